@@ -7,7 +7,7 @@
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use roadstead::client::{Client, ClientOptions, GroupClient, Outcome};
 use roadstead::port::{ConnId, Frame, Port, PortEvent, PortLimits, PortOptions, PortTimers};
-use roadstead_spec::wire::body::{ClientRequest, ClientResponse, Operation};
+use roadstead_spec::wire::body::{ClientRequest, ClientResponse};
 use roadstead_spec::wire::negotiation::{FEATURES, Local, Policy};
 use roadstead_spec::wire::{ClusterId, Header, StoreId};
 use roadstead_spec::{GroupId, Index, NodeId, Term};
@@ -38,7 +38,7 @@ fn answer(port: &Port, conn: ConnId, frames: &[Frame]) {
     for frame in frames {
         let Header::Extended(header) = frame.header else { continue };
         let request = ClientRequest::decode(&header, &frame.body).expect("the client's own");
-        let (Operation::Write(bytes) | Operation::Query { bytes, .. }) = request.operation;
+        let bytes = request.operation.bytes();
         let response = ClientResponse::Committed { index: Index(1), term: Term(1), bytes };
         response
             .encode(NODE, header.group, header.index, &mut out)

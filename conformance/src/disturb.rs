@@ -3,6 +3,7 @@
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use rand::{RngExt, rngs::StdRng};
+use roadstead::config::Protocol;
 use roadstead_conformance::nemesis::{self, Failed, Ground, Kind, Options, Outcome, host};
 use serde_json::json;
 use std::{
@@ -30,6 +31,9 @@ pub(crate) struct Told {
     /// Groups on all of them
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(i32).range(1..=64))]
     groups: i32,
+    /// How the groups are replicated; with pbft node 1 lies
+    #[arg(long, default_value = "raft", value_parser = crate::simulate::protocol)]
+    protocol: Protocol,
     /// Clients at the same time
     #[arg(long, default_value_t = 8)]
     clients: usize,
@@ -144,7 +148,7 @@ fn entered(told: &Told, ground: Ground) -> Vec<String> {
 }
 
 fn options(told: &Told, ground: Ground) -> io::Result<Options> {
-    let possible = |kind: &Kind| nemesis::needs(*kind, told.nodes, ground).is_none();
+    let possible = |kind: &Kind| nemesis::needs(*kind, told.nodes, ground, told.protocol).is_none();
     let all = || Kind::value_variants().iter().copied().filter(possible).collect();
     Ok(Options {
         program: env::current_exe()?,
@@ -152,6 +156,7 @@ fn options(told: &Told, ground: Ground) -> io::Result<Options> {
         ground,
         nodes: told.nodes,
         groups: (1..=told.groups).collect(),
+        protocol: told.protocol,
         clients: told.clients,
         duration: Duration::try_from_secs_f64(told.minutes * 60.0)
             .map_err(|_| io::Error::other("--minutes: a number that is not negative"))?,
@@ -209,6 +214,9 @@ fn summary(options: &Options, outcome: &Outcome) {
         "{} records in {} boots ({} killed), {} steps executed again",
         figures.records, figures.boots, figures.killed, figures.steps
     );
+    let nemesis::Counted { done, unknown } = outcome.counted;
+    println!("a native client has counted to {done}, with {unknown} unknown outcomes");
+    outcome.accused.iter().for_each(|node| println!("node {node} is proved to lie"));
     for violation in &outcome.violations {
         println!("VIOLATED: {violation}");
     }
@@ -230,6 +238,8 @@ fn as_json(options: &Options, outcome: &Outcome) -> serde_json::Value {
         "unknown": outcome.unknown,
         "checked": outcome.checked,
         "events": outcome.events,
+        "counted": outcome.counted.done,
+        "accused": outcome.accused,
         "leads": outcome.leads(),
         "p50_seconds": latencies.p50.as_secs_f64(),
         "p99_seconds": latencies.p99.as_secs_f64(),

@@ -14,6 +14,7 @@ pub fn record(record: &Record) -> String {
         What::Booted { .. } => "the process starts".to_owned(),
         What::Ended => "the process ends in order".to_owned(),
         What::Group { group, fact, .. } => format!("group {group}: {}", self::fact(fact)),
+        What::Pbft { group, fact, .. } => format!("group {group}: {fact:?}"),
         What::Dispatched(step) => dispatched(step),
         What::Linked(Linked { peer, boot, dialled, version }) => format!(
             "{} node {peer}{}, and both speak the {} header",

@@ -33,6 +33,9 @@ pub(crate) struct Options {
     /// How the groups are replicated
     #[arg(long, default_value = "raft", value_parser = protocol)]
     protocol: Protocol,
+    /// pbft groups, of which one member runs twice
+    #[arg(long, conflicts_with = "protocol")]
+    twins: bool,
     /// Inject a bug of the runtime, by its name in `mutants`
     #[arg(long, value_name = "MUTANT", value_parser = bug)]
     inject: Option<Bug>,
@@ -53,7 +56,7 @@ fn bug(name: &str) -> Result<Bug, String> {
     })
 }
 
-fn protocol(word: &str) -> Result<Protocol, String> {
+pub(crate) fn protocol(word: &str) -> Result<Protocol, String> {
     Protocol::parse(word).ok_or_else(|| format!("{word:?}: write {}", Protocol::ALLOWED))
 }
 
@@ -83,6 +86,8 @@ struct Sums {
     unknown: u64,
     recoveries: u64,
     refused: usize,
+    repeated: u64,
+    exposed: u64,
     lasted: u64,
 }
 
@@ -134,6 +139,7 @@ fn run_all(options: &Options, begun: Instant) -> Sums {
 
 fn whole_plan(seed: u64, options: &Options) -> Plan {
     let plan = match options.protocol {
+        _ if options.twins => Plan::twins(seed),
         Protocol::Raft => Plan::new(seed),
         Protocol::Pbft => Plan::pbft(seed),
     };
@@ -164,6 +170,8 @@ impl Sums {
         self.unknown += report.unknown;
         self.recoveries += report.recoveries;
         self.refused += report.refused;
+        self.repeated += report.repeated;
+        self.exposed += u64::from(report.exposed);
         self.lasted += report.lasted;
         if report.violation.is_some() {
             self.violated.push((seed, report));
@@ -175,7 +183,7 @@ impl Sums {
 fn tell(sums: &Sums, took: Duration) {
     println!(
         "sim: {} seeds, {} violated; {:.1} simulated minutes, {} records checked, {} recoveries compared, {} requests answered, {} of unknown outcome, \
-         {} damaged disks refused; {:.1} s",
+         {} answered again, {} damaged disks refused, {} liars exposed; {:.1} s",
         sums.runs,
         sums.violated.len(),
         sums.lasted as f64 / 60e6,
@@ -183,7 +191,9 @@ fn tell(sums: &Sums, took: Duration) {
         sums.recoveries,
         sums.answered,
         sums.unknown,
+        sums.repeated,
         sums.refused,
+        sums.exposed,
         took.as_secs_f64()
     );
 }
@@ -204,6 +214,7 @@ fn explain(seed: u64, report: &Report, options: &Options) {
         .filter_map(|number| whole.faults.get(*number))
         .for_each(|fault| println!("    {fault}"));
     let protocol = match options.protocol {
+        _ if options.twins => " --twins",
         Protocol::Raft => "",
         Protocol::Pbft => " --protocol pbft",
     };

@@ -26,6 +26,8 @@ pub enum Rule {
     Duty5,
     /// What is received was sent.
     Duty6,
+    /// What a PBFT core hears was signed by whom it names.
+    Duty7,
     /// The dispatcher's steps, executed again, are the same; who hears something is registered.
     Dispatch,
     /// Both ends of a link agree, and what is received comes over one.
@@ -44,6 +46,7 @@ impl fmt::Display for Rule {
             Self::Duty4 => "DUTY-4 (bytes and ids belong together)",
             Self::Duty5 => "DUTY-5 (each effect once, commands in order)",
             Self::Duty6 => "DUTY-6 (received means sent)",
+            Self::Duty7 => "DUTY-7 (heard means signed)",
             Self::Link => "LINK (both ends speak one version; only who is linked is heard)",
             Self::Dispatch => "DISPATCH (to registered groups, and refused for a reason)",
         })

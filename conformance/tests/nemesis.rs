@@ -42,7 +42,7 @@ fn nothing_is_violated_where_nothing_is_wrong() {
     );
     let number = |name: &str| outcome[name].as_u64().unwrap();
     assert!(number("answered") > 100 && number("checked") >= number("answered"), "{outcome:#}");
-    assert!(number("events") > 20, "{outcome:#}");
+    assert!(number("events") > 20 && number("counted") > 0, "{outcome:#}");
     assert!(
         number("steps") > 1000 && outcome["faults"].as_array().unwrap().len() >= 2,
         "{outcome:#}"

@@ -30,6 +30,20 @@ fn members_that_lie_change_nothing() {
     }
 }
 
+#[test]
+fn twins_change_nothing_and_are_exposed() {
+    let reports = [1, 2, ].map(|seed| sim::run(&Plan::twins(seed), None));
+    assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");
+    assert!(reports.iter().any(|report| report.exposed), "{reports:#?}");
+}
+
+#[test]
+fn a_pbft_member_that_forgets_a_synced_write_is_noticed() {
+    let plan = |seed| Plan { bug: Some(Bug::OldBackup), ..Plan::pbft(seed) };
+    let violation = (1..=6).find_map(|seed| sim::run(&plan(2 * seed), None).violation).unwrap();
+    assert!(violation.what.contains("DUTY-2"), "{violation:?}");
+}
+
 /// Goal: a seed names one run, also in another process, whose memory lies elsewhere and whose hash
 /// maps would be in another order.
 #[test]

@@ -8,8 +8,9 @@ use roadstead_spec::{
     wire::{
         BodyError, ExtendedHeader, Header, Limits, MessageType, Version, WireError,
         body::{
-            ClientRequest, ClientResponse, Forward, ForwardResponse, NoSpace, NotTaken, RaftBody,
-            Route, SnapshotAnswer, SnapshotChunk, encode_raft, incarnation_of,
+            Bundle, ClientRequest, ClientResponse, Forward, ForwardResponse, NoSpace, NotTaken,
+            Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer, SnapshotChunk,
+            encode_raft, incarnation_of, pack_entries, unpack_entries,
         },
         next_frame,
     },
@@ -120,6 +121,20 @@ macro_rules! round_trip {
 fn between_nodes(header: &ExtendedHeader, body: &[u8]) {
     round_trip!(Forward<'_>, header, body);
     round_trip!(ForwardResponse<'_>, header, body);
+    round_trip!(PbftBody<'_>, header, body);
+    if let Ok(entries) = unpack_entries(body) {
+        let parts = entries.into_iter().map(|it| (it.view, it.kind, &body[it.payload]));
+        assert_eq!(pack_entries(parts), body);
+    }
+    if let Ok(bundle) = Bundle::from_payload(body) {
+        assert_eq!(Bundle::from_payload(&bundle.to_payload()), Ok(bundle));
+    }
+    if let Ok(numbered) = Numbered::from_bytes(body) {
+        assert_eq!(Numbered::from_bytes(&numbered.to_bytes()), Ok(numbered));
+    }
+    if let Ok(receipt) = Receipt::from_bytes(body) {
+        assert_eq!(Receipt::from_bytes(&receipt.to_bytes()), Ok(receipt));
+    }
     round_trip!(SnapshotAnswer, header, body);
     chunk(header, body);
     if let Ok((incarnation, value)) = NotTaken::decode(header, body) {

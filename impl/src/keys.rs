@@ -40,6 +40,11 @@ impl PublicKey {
         self.0.verify_strict(bytes, &signature).is_ok()
     }
 
+    /// The key with these bytes, unless they are none or anybody could sign under it.
+    pub fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
+        VerifyingKey::from_bytes(bytes).ok().filter(|key| !key.is_weak()).map(Self)
+    }
+
     /// Its 32 bytes.
     pub fn as_bytes(&self) -> &[u8; 32] {
         self.0.as_bytes()
@@ -57,8 +62,7 @@ impl FromStr for PublicKey {
     fn from_str(text: &str) -> Result<Self, NotPublicKey> {
         let bytes = text.strip_prefix(PUBLIC).and_then(hex::decode).ok_or(NotPublicKey)?;
         let bytes = <[u8; 32]>::try_from(&bytes[..]).map_err(|_| NotPublicKey)?;
-        let key = VerifyingKey::from_bytes(&bytes).map_err(|_| NotPublicKey)?;
-        if key.is_weak() { Err(NotPublicKey) } else { Ok(Self(key)) }
+        Self::from_bytes(&bytes).ok_or(NotPublicKey)
     }
 }
 
@@ -102,6 +106,14 @@ impl SecretKey {
     /// When the file is there already, or cannot be written.
     pub fn create(file: &Path) -> Result<Self, KeyError> {
         let key = Self::generate()?;
+        key.save(file).map(|()| key)
+    }
+
+    /// Writes the key into a new file that only its owner may read.
+    ///
+    /// # Errors
+    /// When the file is there already, or cannot be written.
+    pub fn save(&self, file: &Path) -> Result<(), KeyError> {
         let failed = |source: io::Error| match source.kind() {
             io::ErrorKind::AlreadyExists => KeyError::Exists(file.to_owned()),
             _ => KeyError::Unwritable { file: file.to_owned(), source },
@@ -109,9 +121,8 @@ impl SecretKey {
         let mut options = fs::OpenOptions::new();
         let mut open =
             options.write(true).create_new(true).mode(0o600).open(file).map_err(failed)?;
-        let text = format!("{SECRET}{}\n", hex::encode(key.0.as_bytes()));
-        open.write_all(text.as_bytes()).and_then(|()| open.sync_all()).map_err(failed)?;
-        Ok(key)
+        let text = format!("{SECRET}{}\n", hex::encode(self.0.as_bytes()));
+        open.write_all(text.as_bytes()).and_then(|()| open.sync_all()).map_err(failed)
     }
 
     /// Reads a key from its file.

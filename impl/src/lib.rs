@@ -75,6 +75,7 @@ pub mod node;
 pub mod port;
 pub mod service;
 pub mod shard;
+mod signing;
 pub mod state_machine;
 pub mod store;
 mod sync;

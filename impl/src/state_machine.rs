@@ -31,8 +31,9 @@ pub struct Command {
     pub id: EntryId,
     /// What the client proposed.
     pub payload: Bytes,
-    /// Whether somebody on this member waits for the answer. If not, an empty one will do, and what
-    /// only the answer needs may be left out. The data must come out the same in either case.
+    /// Whether the answer is needed on this member: somebody waits for it, or it is kept for a client
+    /// that may ask again. If not, an empty one will do, and what only the answer needs may be left
+    /// out. The data must come out the same in either case.
     pub awaited: bool,
 }
 

@@ -34,6 +34,7 @@ const MODELS: &[Register] = &[
     crate::pbft::register,
     crate::watch::register,
     crate::lease::register,
+    crate::sessions::register,
 ];
 
 /// All models with their configurations, walks and mutants.

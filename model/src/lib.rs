@@ -18,6 +18,7 @@ pub mod negotiation;
 pub mod pbft;
 pub mod raft;
 pub mod report;
+pub mod sessions;
 pub mod storage;
 pub mod watch;
 

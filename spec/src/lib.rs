@@ -13,6 +13,7 @@
 //! - [`balance`]: who should lead which group.
 //! - [`dispatch`]: which group a frame belongs to.
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
+//! - [`sessions`]: which commands were executed before.
 //! - [`invariants`]: every local invariant as a named function.
 //! - [`trace`]: the records of a run.
 #![no_std]
@@ -29,6 +30,7 @@ pub mod lease;
 pub mod outbox;
 pub mod pbft;
 pub mod raft;
+pub mod sessions;
 pub mod trace;
 pub mod watch;
 pub mod wire;

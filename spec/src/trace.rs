@@ -32,8 +32,10 @@
 //! that a stream that a kill ends has nothing missing before its end.
 
 mod digest;
+mod pbft;
 
 pub use digest::Digest;
+pub use pbft::PbftFact;
 
 use crate::dispatch::{NotRegistered, Unroutable};
 use crate::outbox::{Ticket, Write};
@@ -68,7 +70,7 @@ pub enum What {
         /// [`FORMAT`] of the records of this boot.
         format: u32,
     },
-    /// Something of one group.
+    /// Something of one Raft group.
     Group {
         /// The group.
         group: GroupId,
@@ -84,6 +86,15 @@ pub enum What {
     Dispatched(Dispatched),
     /// A connection with a peer was negotiated.
     Linked(Linked),
+    /// Something of one PBFT group.
+    Pbft {
+        /// The group.
+        group: GroupId,
+        /// Which life of it.
+        incarnation: Incarnation,
+        /// What happened.
+        fact: PbftFact,
+    },
 }
 
 /// What a negotiation came to at this end, before anything that the connection carries is recorded.

@@ -10,6 +10,7 @@ mod history;
 mod links;
 mod mail;
 mod member;
+mod pbft;
 mod sends;
 mod whole;
 
@@ -30,7 +31,7 @@ use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     invariants::check_pair,
     raft::Message,
-    trace::{Content, Fact, Record, What},
+    trace::{Content, Fact, PbftFact, Record, What},
 };
 use std::collections::{BTreeSet, HashMap};
 use whole::Before;
@@ -41,7 +42,9 @@ pub type Seat = (NodeId, GroupId, Incarnation);
 /// Whose record it is, if it is a group's.
 pub(crate) fn seat(record: &Record) -> Option<Seat> {
     match &record.what {
-        What::Group { group, incarnation, .. } => Some((record.node, *group, *incarnation)),
+        What::Group { group, incarnation, .. } | What::Pbft { group, incarnation, .. } => {
+            Some((record.node, *group, *incarnation))
+        }
         What::Booted { .. } | What::Ended | What::Dispatched(_) | What::Linked(_) => None,
     }
 }
@@ -65,6 +68,7 @@ pub struct Checker {
     histories: HashMap<(GroupId, Incarnation), History>,
     committed: HashMap<(GroupId, Incarnation), Committed>,
     mail: Mail,
+    pbft: HashMap<(GroupId, Incarnation), pbft::Group>,
     /// What the run made use of.
     pub coverage: Coverage,
     /// Recoveries that were compared with what the boot before left.
@@ -92,6 +96,7 @@ impl Checker {
             histories: HashMap::new(),
             committed: HashMap::new(),
             mail: Mail::default(),
+            pbft: HashMap::new(),
             coverage: Coverage::default(),
             recoveries: 0,
             steps: 0,
@@ -108,7 +113,17 @@ impl Checker {
     /// Whether a record can be heard now. A message whose sending was not heard yet must wait for
     /// the sender's records.
     pub fn is_ready(&self, record: &Record) -> bool {
-        !self.is_next(record) || self.parcel(record).is_none_or(|parcel| self.mail.holds(&parcel))
+        let is_sent = || self.parcel(record).is_none_or(|parcel| self.mail.holds(&parcel));
+        !self.is_next(record) || (is_sent() && self.is_signed(record))
+    }
+
+    /// Whether all that a PBFT core hears was signed before, as far as its signers left records.
+    fn is_signed(&self, record: &Record) -> bool {
+        let What::Pbft { group, incarnation, fact } = &record.what else { return true };
+        let group = self.pbft.get(&(*group, *incarnation));
+        pbft::heard(fact).iter().all(|(by, message)| {
+            !self.witnesses.contains(by) || group.is_some_and(|it| it.has_signed(*by, message))
+        })
     }
 
     /// Whether the record follows the one before it. One that does not waits for nobody: it is
@@ -125,6 +140,7 @@ impl Checker {
     pub fn waits_for(record: &Record) -> Option<NodeId> {
         match &record.what {
             What::Group { fact: Fact::Received { from, .. }, .. } => Some(*from),
+            What::Pbft { fact, .. } => pbft::heard(fact).first().map(|(by, _)| *by),
             _ => None,
         }
     }
@@ -137,6 +153,10 @@ impl Checker {
                  received before: {}",
                 crate::print::message(message)
             ),
+            What::Pbft { fact, .. } => {
+                let why = format!("not all of this was signed: {:?}", pbft::heard(fact));
+                return Broken { rule: Rule::Duty7, why };
+            }
             _ => "a record that waits for nothing".into(),
         };
         Broken { rule: Rule::Duty6, why: what }
@@ -151,6 +171,7 @@ impl Checker {
         if let Some(parcel) = self.parcel(&record) {
             ensure(Rule::Duty6, self.mail.take(&parcel), || Self::nobody_sent(&record).why)?;
         }
+        ensure(Rule::Duty7, self.is_signed(&record), || Self::nobody_sent(&record).why)?;
         let Record { node, boot, what, .. } = record;
         match what {
             What::Booted { .. } => {
@@ -159,6 +180,13 @@ impl Checker {
                 Ok(())
             }
             What::Ended => Ok(()),
+            What::Pbft { group, incarnation, fact } => {
+                let group = self.pbft.entry((group, incarnation)).or_default();
+                self.steps += u64::from(matches!(fact, PbftFact::Stepped { .. }));
+                self.recoveries +=
+                    u64::from(matches!(fact, PbftFact::Recovered { .. }) && group.knows(node));
+                group.hear(node, fact)
+            }
             What::Dispatched(step) => {
                 self.coverage.count_dispatched(&step);
                 self.dispatchers.entry(node).or_default().hear(&step)

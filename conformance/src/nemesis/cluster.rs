@@ -41,6 +41,8 @@ impl Cluster {
             ground: options.ground,
             nodes: options.nodes,
             groups: &options.groups,
+            protocol: options.protocol,
+            liar: options.liar(),
             // Its look at a file for every reading of the clock costs time, so only those have it
             // who need it.
             fake_time: options
@@ -59,7 +61,9 @@ impl Cluster {
             .filter(|(from, to)| from != to);
         let faces = pairs.map(|way| (way, options.ground.face(way))).collect();
         let addresses = ids.map(|id| (id, options.ground.node(id))).collect::<BTreeMap<_, _>>();
-        let relay = Relay::start(&faces, &addresses)
+        let liar = nodes.iter().find(|node| Some(node.id) == options.liar());
+        let liar = liar.map(|node| node.liar(options.seed)).transpose()?;
+        let relay = Relay::start(&faces, &addresses, liar)
             .await
             .map_err(Failed::io("the relay between the nodes"))?;
         nodes.iter_mut().try_for_each(Node::start)?;

@@ -18,20 +18,15 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Every group takes a write in, through every node.
-pub(super) async fn serve(
-    client: &mut Client,
-    cluster: &Cluster,
-    groups: &[i32],
-) -> Result<(), String> {
+pub(super) async fn serve(client: &mut Client, options: &Options) -> Result<(), String> {
     let begun = Instant::now();
-    for group in groups {
-        for node in 0..cluster.nodes.len() {
+    for group in &options.groups {
+        for (node, (id, _)) in options.honest().iter().enumerate() {
             while !client.write(node, *group).await {
                 if begun.elapsed() > DEADLINE {
                     return Err(format!(
-                        "group {group} takes no write in through node {}, {DEADLINE:?} after the \
-                         last fault",
-                        node + 1
+                        "group {group} takes no write in through node {id}, {DEADLINE:?} after the \
+                         last fault"
                     ));
                 }
                 sleep(LOOK).await;
@@ -50,27 +45,26 @@ pub(super) async fn settle(
     options: &Options,
 ) -> Result<Vec<String>, Failed> {
     let mut violations = cluster.revive([].into_iter())?;
-    if let Err(violation) = serve(client, cluster, &options.groups).await {
+    if let Err(violation) = serve(client, options).await {
         violations.push(violation);
         return Ok(violations);
     }
+    let (ids, addresses): (Vec<_>, Vec<_>) = options.honest().into_iter().unzip();
     let in_use = book.lock().in_use();
     for (place, node) in
-        in_use.into_iter().flat_map(|place| (0..cluster.nodes.len()).map(move |node| (place, node)))
+        in_use.into_iter().flat_map(|place| (0..ids.len()).map(move |node| (place, node)))
     {
         if !client.read(node, place).await {
             violations.push(format!(
                 "key {} of group {} cannot be read through node {}, and there is no fault",
-                place.1,
-                place.0,
-                node + 1
+                place.1, place.0, ids[node]
             ));
         }
     }
-    violations.extend(level(cluster, options).await.err());
+    violations.extend(level(options).await.err());
     violations.extend(delivered(book).await.err());
     for group in &options.groups {
-        match clients::hashes(&cluster.addresses(), *group).await {
+        match clients::hashes(&addresses, *group).await {
             Ok(hashes) if hashes.len() == 1 => {}
             Ok(hashes) => {
                 violations.push(format!("members of group {group} tell different hashes and revisions of their data: {hashes:?}"))
@@ -81,6 +75,16 @@ pub(super) async fn settle(
     violations.extend(cluster.revive([].into_iter())?);
     violations.extend(end(&mut cluster.nodes).await);
     Ok(violations)
+}
+
+/// Those against whom members have evidence.
+pub(super) async fn accused(options: &Options) -> BTreeSet<u32> {
+    let mut accused = BTreeSet::new();
+    for (_, address) in options.honest() {
+        let groups = admin::groups(address).await.unwrap_or_default();
+        accused.extend(groups.iter().flat_map(|it| &it.equivocations).map(|it| it.member));
+    }
+    accused
 }
 
 /// All watchers have got the last change.
@@ -96,11 +100,11 @@ async fn delivered(book: &Shared) -> Result<(), String> {
 }
 
 /// All members have applied what any of them knows to be committed.
-async fn level(cluster: &Cluster, options: &Options) -> Result<(), String> {
+async fn level(options: &Options) -> Result<(), String> {
     let begun = Instant::now();
     loop {
         let mut told = Vec::new();
-        for address in cluster.addresses() {
+        for (_, address) in options.honest() {
             told.push(admin::groups(address).await.unwrap_or_default());
         }
         // Of each member: what it knows to be committed, and what it has applied; equal everywhere.

@@ -15,6 +15,7 @@
 mod admin;
 mod clients;
 mod cluster;
+mod counter;
 mod fault;
 mod faulty_disk;
 mod finish;
@@ -22,6 +23,7 @@ mod ground;
 pub mod host;
 mod large;
 mod leads;
+mod lies;
 mod older_copy;
 mod page;
 mod process;
@@ -31,6 +33,7 @@ mod watch;
 mod watchers;
 
 pub use clients::Latencies;
+pub use counter::Counted;
 pub use fault::{Fault, Kind};
 pub use ground::Ground;
 pub use page::page;
@@ -40,9 +43,11 @@ use clients::{Client, Shared};
 use cluster::Cluster;
 use large::Large;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead::config::{PBFT_MEMBERS_MIN, Protocol};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
+    net::SocketAddr,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -67,6 +72,8 @@ pub struct Options {
     pub nodes: u32,
     /// Their groups.
     pub groups: Vec<i32>,
+    /// How they are replicated. With PBFT node 1 lies, from the start to the end.
+    pub protocol: Protocol,
     /// Clients at the same time.
     pub clients: usize,
     /// How long there are faults.
@@ -78,6 +85,18 @@ pub struct Options {
     /// Clients ask for stale reads and call them linearizable: an injected bug, which the run must
     /// notice.
     pub stale_reads: bool,
+}
+
+impl Options {
+    fn liar(&self) -> Option<u32> {
+        (self.protocol == Protocol::Pbft).then_some(1)
+    }
+
+    /// The nodes that clients of etcd may trust.
+    fn honest(&self) -> Vec<(u32, SocketAddr)> {
+        let ids = (1..=self.nodes).filter(|id| Some(*id) != self.liar());
+        ids.map(|id| (id, self.ground.node(id))).collect()
+    }
 }
 
 /// A fault that was there.
@@ -106,6 +125,10 @@ pub struct Outcome {
     pub checked: usize,
     /// Events of watches that were checked.
     pub events: u64,
+    /// What a native client has counted.
+    pub counted: Counted,
+    /// Nodes that are proved to lie.
+    pub accused: BTreeSet<u32>,
     /// How long answers took.
     pub latencies: Latencies,
     /// What clients were told instead of an answer, and how often.
@@ -143,6 +166,9 @@ pub enum Failed {
     /// What this kind of fault needs is missing.
     #[error("{0:?} needs {1}; leave it out of --faults, or mend that")]
     Needs(Kind, &'static str),
+    /// Too few nodes.
+    #[error("pbft needs {PBFT_MEMBERS_MIN} nodes; raise --nodes")]
+    TooFew,
     /// The cluster did not serve at first.
     #[error("the cluster does not serve: {0}; the logs are in n*/log of the run's folder")]
     NeverServed(String),
@@ -169,14 +195,16 @@ pub async fn run(
 ) -> Result<Outcome, Failed> {
     check(options)?;
     let (begun, book, seen) = (Instant::now(), Shared::default(), Seen::default());
-    let addresses: Vec<_> = (1..=options.nodes).map(|node| options.ground.node(node)).collect();
+    let addresses: Vec<_> = options.honest().into_iter().map(|(_, address)| address).collect();
+    let counter = counter::client(options).ok_or(Failed::TooFew)?;
     let client = |seed| {
         Client::new(seed, &addresses, &options.groups, options.stale_reads, begun, book.clone())
     };
     let mut cluster = Cluster::start(options, Large::new(client(options.seed))).await?;
     let mut last = client(options.seed);
-    finish::serve(&mut last, &cluster, &options.groups).await.map_err(Failed::NeverServed)?;
+    finish::serve(&mut last, options).await.map_err(Failed::NeverServed)?;
     let (stop, stopped) = tokio::sync::watch::channel(false);
+    let counter = tokio::spawn(counter::run(counter, stopped.clone()));
     let mut asking = JoinSet::new();
     for number in 1..=options.clients as u64 {
         asking.spawn(
@@ -184,8 +212,8 @@ pub async fn run(
         );
     }
     let mut watching = JoinSet::new();
-    for (node, address) in (1..).zip(&addresses) {
-        watching.spawn(watch::watch(node, *address, begun, seen.clone()));
+    for node in 1..=options.nodes {
+        watching.spawn(watch::watch(node, options.ground.node(node), begun, seen.clone()));
     }
     for group in &options.groups {
         for watcher in 0..watchers::STAYS.len() {
@@ -197,6 +225,11 @@ pub async fn run(
     stop.send_replace(true);
     asking.join_all().await;
     cluster.large.answered().await;
+    let counted = counter.await.unwrap_or_else(|error| Err(error.to_string()));
+    let counted = counted.map_err(|why| violations.push(why)).unwrap_or_default();
+    let accused = finish::accused(options).await;
+    let wronged = accused.iter().filter(|node| Some(**node) != options.liar());
+    violations.extend(wronged.map(|node| format!("node {node} does not lie, and is accused")));
     let lasted = begun.elapsed();
     violations.extend(finish::settle(&mut cluster, &mut last, &book, options).await?);
     drop(watching);
@@ -228,6 +261,8 @@ pub async fn run(
         answered: book.answered.len(),
         unknown: book.unknown,
         checked,
+        counted,
+        accused,
         latencies: book.latencies(),
         errors: book.errors.clone(),
         lasted,
@@ -243,14 +278,16 @@ pub async fn run(
 /// The first that is not.
 pub fn check(options: &Options) -> Result<(), Failed> {
     let missing = |kind: &Kind| {
-        needs(*kind, options.nodes, options.ground).map(|needs| Failed::Needs(*kind, needs))
+        needs(*kind, options.nodes, options.ground, options.protocol)
+            .map(|needs| Failed::Needs(*kind, needs))
     };
     options.faults.iter().find_map(missing).map_or(Ok(()), Err)
 }
 
 /// What a kind of fault needs and has not got; `None`: it is possible.
-pub fn needs(kind: Kind, nodes: u32, ground: Ground) -> Option<&'static str> {
+pub fn needs(kind: Kind, nodes: u32, ground: Ground, protocol: Protocol) -> Option<&'static str> {
     match kind {
+        Kind::OldCopy | Kind::Lead if protocol == Protocol::Pbft => Some("--protocol raft"),
         Kind::Ring if nodes < 5 => Some("five nodes (--nodes 5)"),
         Kind::FullDisk if ground == Ground::Loopback => {
             Some("small disks (--ground namespaces, as root)")

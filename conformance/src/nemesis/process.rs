@@ -1,11 +1,15 @@
 //! One node: its process, its files, and what can be done to them.
 
 use super::{Failed, admin::TOKEN, ground::Ground};
-use crate::files;
+use crate::{files, liar::Liar};
+use roadstead::{
+    config::{NodeConfig, Protocol},
+    keys::SecretKey,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     fs::{self, File},
-    io::Write,
+    io::{self, Write},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
     time::Duration,
@@ -37,6 +41,8 @@ pub(super) struct Common<'a> {
     pub(super) ground: Ground,
     pub(super) nodes: u32,
     pub(super) groups: &'a [i32],
+    pub(super) protocol: Protocol,
+    pub(super) liar: Option<u32>,
     pub(super) fake_time: Option<String>,
 }
 
@@ -44,12 +50,14 @@ impl Node {
     /// A node that does not run yet, and its folder.
     pub(super) fn new(id: u32, common: &Common<'_>) -> Result<Self, Failed> {
         let folder = common.folder.join(format!("n{id}"));
+        // What a liar records proves nothing.
+        let trace = if common.liar == Some(id) { &folder } else { common.folder }.join("trace");
         let node = Self {
             id,
             folder,
             program: common.program.to_owned(),
             ground: common.ground,
-            trace: common.folder.join("trace"),
+            trace,
             copies: 0,
             fake_time: common.fake_time.clone(),
             child: None,
@@ -58,7 +66,19 @@ impl Node {
         node.write("node.toml", &config(id, common))?;
         node.write("fault", "")?;
         node.write("clock", "+0")?;
+        let key = node.folder.join("node.key");
+        secret(id).save(&key).map_err(|error| Failed::io(&key)(io::Error::other(error)))?;
         Ok(node)
+    }
+
+    /// What lies in its name.
+    pub(super) fn liar(&self, seed: u64) -> Result<Liar, Failed> {
+        let file = self.folder.join("node.toml");
+        let failed = |why: String| Failed::io(&file)(io::Error::other(why));
+        let config = NodeConfig::load(&file).map_err(|error| failed(error.to_string()))?;
+        let keys = config.keys.ok_or_else(|| failed("it has no key".to_owned()))?;
+        let groups: Vec<_> = config.groups.iter().map(|group| group.id).collect();
+        Ok(Liar::new(config.node, &keys, &groups, seed))
     }
 
     pub(super) fn data(&self) -> PathBuf {
@@ -245,10 +265,15 @@ fn copy(from: &Path, to: &Path) -> Result<(), Failed> {
 const LIMITS: &str =
     "[limits]\nsnapshot_entries = 1000\nsnapshot_keep_entries = 200\nsnapshot_bytes = 8388608\n";
 
+/// The key of a node; it is no secret.
+pub(super) fn secret(id: u32) -> SecretKey {
+    SecretKey::from_bytes([id as u8; 32])
+}
+
 fn config(id: u32, common: &Common<'_>) -> String {
     let members: Vec<u32> = (1..=common.nodes).collect();
     let mut text = format!(
-        "node = {id}\ncluster = \"nemesis\"\ndata = \"data\"\n\n[listen]\naddr = \
+        "node = {id}\nkey = \"node.key\"\ncluster = \"nemesis\"\ndata = \"data\"\n\n[listen]\naddr = \
          \"{}\"\n\n[timers]\nprofile = \"fast\"\n\n{LIMITS}\n[admin]\ntoken = \
          \"{TOKEN}\"\n\n[storage]\nreserve_bytes = {RESERVE_BYTES}\n",
         common.ground.node(id)
@@ -256,10 +281,12 @@ fn config(id: u32, common: &Common<'_>) -> String {
     for peer in members.iter().filter(|peer| **peer != id) {
         text +=
             &format!("\n[[peer]]\nid = {peer}\naddr = \"{}\"\n", common.ground.face((id, *peer)));
+        text += &format!("key = \"{}\"\n", secret(*peer).public());
     }
     for group in common.groups {
         text += &format!(
-            "\n[[group]]\nid = {group}\nmembers = {members:?}\nconsensus_protocol = \"raft\"\n"
+            "\n[[group]]\nid = {group}\nmembers = {members:?}\nconsensus_protocol = \"{}\"\n",
+            common.protocol.name()
         );
     }
     text

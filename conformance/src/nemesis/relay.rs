@@ -5,13 +5,16 @@
 //! there the relay listens, and from the face that `from` shows to `to` it goes on. So each way can
 //! be told from every other by addresses alone, and be cut by a route as well as here.
 
-use super::fault::Way;
+use super::{fault::Way, lies::Lies};
+use crate::liar::Liar;
+use roadstead_spec::NodeId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     future::pending,
     io,
     net::SocketAddr,
     pin::pin,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::{
@@ -51,14 +54,21 @@ impl Relay {
     pub(super) async fn start(
         faces: &BTreeMap<Way, SocketAddr>,
         nodes: &BTreeMap<u32, SocketAddr>,
+        liar: Option<Liar>,
     ) -> io::Result<Self> {
+        let liar = liar.map(|liar| (liar.node.0, Arc::new(Mutex::new(liar))));
         let (wires, watched) = watch::channel(Wires::default());
         for ((dialer, target), face) in faces {
             let listener = TcpListener::bind(face).await?;
             let back =
                 faces.get(&(*target, *dialer)).map_or(*face, |face| SocketAddr::new(face.ip(), 0));
-            let wire =
-                Wire { ways: [(*dialer, *target), (*target, *dialer)], wires: watched.clone() };
+            let liar = liar.clone().filter(|(node, _)| node == dialer);
+            let lies = liar.map(|(_, liar)| Lies::new(liar, NodeId(*target)));
+            let wire = Wire {
+                ways: [(*dialer, *target), (*target, *dialer)],
+                lies,
+                wires: watched.clone(),
+            };
             if let Some(node) = nodes.get(target) {
                 spawn(listen(listener, back, *node, wire));
             }
@@ -91,6 +101,7 @@ impl Relay {
 #[derive(Clone)]
 struct Wire {
     ways: [Way; 2],
+    lies: Option<Lies>,
     wires: watch::Receiver<Wires>,
 }
 
@@ -113,8 +124,8 @@ async fn join(near: TcpStream, back: SocketAddr, node: SocketAddr, wire: Wire) -
     far.set_nodelay(true)?;
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
     let [there, back] = wire.ways;
-    let there = pass(near_in, far_out, there, silences, wire.wires.clone());
-    let back = pass(far_in, near_out, back, silences, wire.wires.clone());
+    let there = pass(near_in, far_out, there, silences, wire.lies, wire.wires.clone());
+    let back = pass(far_in, near_out, back, silences, None, wire.wires.clone());
     let mut wires = wire.wires.clone();
     let broken = async { drop(wires.wait_for(|wires| wires.breaks != breaks).await) };
     let (mut there, mut back, mut broken) = (pin!(there), pin!(back), pin!(broken));
@@ -140,12 +151,13 @@ async fn pass(
     to: OwnedWriteHalf,
     way: Way,
     silences: u64,
+    lies: Option<Lies>,
     wires: watch::Receiver<Wires>,
 ) {
     let (put, take) = mpsc::channel(PIECES_MAX);
     // What was sent before the end still arrives.
     let reading = async {
-        read(from, put, wires.clone()).await;
+        read(from, put, lies, wires.clone()).await;
         pending().await
     };
     select! {
@@ -157,12 +169,16 @@ async fn pass(
 async fn read(
     mut from: OwnedReadHalf,
     put: mpsc::Sender<(Instant, Vec<u8>)>,
+    mut lies: Option<Lies>,
     wires: watch::Receiver<Wires>,
 ) {
     loop {
         let mut piece = Vec::with_capacity(PIECE_BYTES);
         if !matches!(from.read_buf(&mut piece).await, Ok(1..)) {
             return;
+        }
+        if let Some(lies) = &mut lies {
+            piece = lies.twist(&piece);
         }
         let due = Instant::now() + wires.borrow().delay;
         if put.send((due, piece)).await.is_err() {

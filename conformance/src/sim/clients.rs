@@ -16,8 +16,12 @@ use roadstead::{
     shard::{self, Operation as Asked, Rejection},
 };
 use roadstead_spec::{
-    EntryId, GroupId, NodeId,
-    wire::{SMALL_BYTES_MAX, body::Consistency},
+    EntryId, GroupId, Index, NodeId,
+    sessions::{Client, Stamp},
+    wire::{
+        SMALL_BYTES_MAX,
+        body::{Consistency, Numbered, Receipt},
+    },
 };
 use std::collections::BTreeMap;
 
@@ -37,6 +41,8 @@ struct Pending {
     operation: Operation,
     /// A read of whatever its node has applied: no part of a history.
     is_stale: bool,
+    /// A write with a number: it is sent again until it is answered.
+    numbered: Option<Bytes>,
 }
 
 /// One key of one group.
@@ -51,6 +57,10 @@ pub(super) struct Clients {
     think: Micros,
     /// In every fifth seed half of the reads are stale ones, on any member.
     reads_stale: bool,
+    /// In every fifth seed writes have numbers.
+    numbers: bool,
+    /// By client: such a write that waits for its next attempt.
+    unanswered: BTreeMap<usize, Pending>,
     /// A node that lies.
     liar: Option<NodeId>,
     /// An injected bug.
@@ -66,6 +76,8 @@ pub(super) struct Clients {
     pub(super) answered: u64,
     /// Requests of which nobody knows.
     pub(super) unknown: u64,
+    /// Answers that came from the client table.
+    pub(super) repeated: u64,
 }
 
 impl Clients {
@@ -77,6 +89,9 @@ impl Clients {
             keys: plan.keys,
             think: plan.think,
             reads_stale: plan.seed % 5 == 4,
+            numbers: plan.seed % 5 == 3 && plan.bug.is_none(),
+            unanswered: BTreeMap::new(),
+            repeated: 0,
             liar: plan.liar,
             bug: plan.bug,
             moment: 0,
@@ -110,6 +125,9 @@ impl Clients {
         // Clients trust their node.
         let drawn =
             if Some(drawn) == self.liar { NodeId(drawn.0 % self.members + 1) } else { drawn };
+        if let Some(pending) = self.unanswered.remove(&client) {
+            return self.attempt(Pending { node: drawn, ..pending });
+        }
         if self.reads_stale && change == Change::Read && self.rng.random_bool(0.5) {
             return self.read_stale(client, drawn, place);
         }
@@ -138,11 +156,36 @@ impl Clients {
     }
 
     fn send(&mut self, client: usize, node: NodeId, place: Place, change: Change) -> Sent {
+        let operation = Operation { call: self.moment + 1, answer: None, change };
+        let is_numbered = self.numbers
+            && place.0 != GroupId::DEFAULT
+            && !matches!(change, Change::Read | Change::Count);
+        let numbered = is_numbered.then(|| {
+            let (client, asked) = (Client::Drawn(client as u64), self.encode(place.1, change));
+            let stamp = Stamp { client, slot: 0, number: operation.call, floor: Index(0) };
+            Numbered { stamp, signature: None, command: asked.payload() }.to_bytes().into()
+        });
+        self.attempt(Pending { client, node, place, operation, is_stale: false, numbered })
+    }
+
+    fn attempt(&mut self, pending: Pending) -> Sent {
         self.moment += 1;
-        let token = self.moment;
-        let operation = Operation { call: token, answer: None, change };
-        self.pending.insert(token, Pending { client, node, place, operation, is_stale: false });
-        Sent { token, node, group: place.0, asked: self.encode(place.1, change) }
+        let Pending { node, place: (group, key), operation, .. } = pending;
+        let asked = pending
+            .numbered
+            .clone()
+            .map_or_else(|| self.encode(key, operation.change), Asked::Numbered);
+        self.pending.insert(self.moment, pending);
+        Sent { token: self.moment, node, group, asked }
+    }
+
+    /// Keeps a numbered write for its client's next turn; gives any other up.
+    fn no_answer(&mut self, pending: Pending) {
+        let given_up = match pending.numbered {
+            Some(_) => self.unanswered.insert(pending.client, pending),
+            None => Some(pending),
+        };
+        given_up.inspect(|pending| self.note_unknown(pending));
     }
 
     fn last_found(&self, place: Place) -> Value {
@@ -201,8 +244,27 @@ impl Clients {
         token: u64,
         response: &shard::Response,
     ) -> Result<Option<usize>, String> {
-        let Some(mut pending) = self.pending.remove(&token) else { return Ok(None) };
+        let Some(pending) = self.pending.remove(&token) else { return Ok(None) };
         self.moment += 1;
+        let client = pending.client;
+        match response {
+            _ if pending.numbered.is_none() => self.note(pending, response)?,
+            shard::Response::Committed { answer: receipt, index: entry, .. } => {
+                match Receipt::from_bytes(receipt).map_err(|error| error.to_string())? {
+                    Receipt::Answer(EntryId { index, term }, answer) => {
+                        self.repeated += u64::from(index != *entry);
+                        let answer = receipt.slice_ref(answer);
+                        self.note(pending, &shard::Response::Committed { index, term, answer })?;
+                    }
+                    Receipt::Digest(..) | Receipt::Expired => self.note_unknown(&pending),
+                }
+            }
+            _ => self.no_answer(pending),
+        }
+        Ok(Some(client))
+    }
+
+    fn note(&mut self, mut pending: Pending, response: &shard::Response) -> Result<(), String> {
         let change = pending.operation.change;
         match response {
             shard::Response::Committed { answer, index, term }
@@ -213,7 +275,7 @@ impl Clients {
                 pending.operation.answer = Some((self.moment, found));
                 self.places.entry(pending.place.0).or_default().push(Placed {
                     key: pending.place.1,
-                    call: if pending.is_stale { 0 } else { token },
+                    call: if pending.is_stale { 0 } else { pending.operation.call },
                     answer: self.moment,
                     at: EntryId { term: *term, index: *index },
                     is_write: matches!(response, shard::Response::Committed { .. }),
@@ -246,14 +308,12 @@ impl Clients {
                 };
             }
         }
-        Ok(Some(pending.client))
+        Ok(())
     }
 
     /// The request in the answer's place, if that is the injected bug.
     fn echo(&self, key: u64, change: Change) -> Option<Bytes> {
-        (self.bug == Some(Bug::RequestEchoed)).then(|| match self.encode(key, change) {
-            Asked::Write(bytes) | Asked::Query { bytes, .. } => bytes,
-        })
+        (self.bug == Some(Bug::RequestEchoed)).then(|| self.encode(key, change).payload().clone())
     }
 
     /// A node's process is gone, and with it all answers. Returns the clients that waited.
@@ -266,8 +326,9 @@ impl Clients {
             .collect();
         let gone: Vec<Pending> =
             gone.into_iter().filter_map(|token| self.pending.remove(&token)).collect();
-        gone.iter().for_each(|pending| self.note_unknown(pending));
-        gone.into_iter().map(|pending| pending.client).collect()
+        let clients = gone.iter().map(|pending| pending.client).collect();
+        gone.into_iter().for_each(|pending| self.no_answer(pending));
+        clients
     }
 
     fn note_unknown(&mut self, pending: &Pending) {
@@ -287,7 +348,8 @@ impl Clients {
     /// Whether every key's history is linearizable; what is still under way is something of which
     /// nobody knows.
     pub(super) fn check(&mut self) -> Result<(), String> {
-        for pending in std::mem::take(&mut self.pending).into_values() {
+        let unanswered = std::mem::take(&mut self.unanswered).into_values();
+        for pending in std::mem::take(&mut self.pending).into_values().chain(unanswered) {
             self.note_unknown(&pending);
         }
         for ((group, key), history) in &self.histories {

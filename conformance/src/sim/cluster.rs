@@ -6,19 +6,22 @@ use super::{
     clients::{Clients, Sent},
     disk::{Disk, Loss},
     evidence::Evidence,
-    liar::Liar,
-    life::{Birth, Life, NoStart},
+    life::{self, Birth, Life, NoStart},
     network::{ConnNumber, Network, Side},
     plan::{Fault, Micros, Plan, SECOND},
     spoil::Spoiler,
 };
+use crate::liar::Liar;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::shard::{Input, Operation, Rejection, ReplyTo, Request, Response};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{Lane, negotiation::Policy},
 };
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 /// How long a client waits for an answer.
 const PATIENCE_MS: u64 = 3_000;
@@ -122,6 +125,7 @@ pub(super) struct Cluster {
     pub(super) evidence: Evidence,
     pub(super) spoiler: Spoiler,
     pub(super) liar: Option<Liar>,
+    pub(super) hears_twin: BTreeSet<NodeId>,
     pub(super) rng: StdRng,
     lives: u64,
     /// Clients ask, faults begin.
@@ -142,23 +146,26 @@ impl Cluster {
             refused: None,
             backup: None,
         };
+        let honest = plan.members().into_iter().filter(|node| !plan.lies(*node));
+        let liar = |node| Liar::new(node, &life::keys(&plan, node), &plan.groups, plan.seed);
         let mut cluster = Self {
             now: 0,
             calendar: BTreeMap::new(),
             events: 0,
-            nodes: plan.members().into_iter().map(node).collect(),
+            nodes: plan.machines().into_iter().map(node).collect(),
             network: Network::new(plan.tuning.network_max, seeded(0x4e45_7457)),
             clients: Clients::new(&plan),
             probed: Vec::new(),
-            evidence: Evidence::new(plan.members(), folder),
+            evidence: Evidence::new(honest.collect(), folder),
             spoiler: Spoiler::new(plan.bug),
-            liar: plan.liar.map(|node| Liar::new(&plan, node)),
+            liar: plan.liar.filter(|_| plan.twin.is_none()).map(liar),
+            hears_twin: BTreeSet::new(),
             rng: seeded(0x0077_0e1d),
             lives: 0,
             busy: true,
             plan,
         };
-        for node in cluster.plan.members() {
+        for node in cluster.plan.machines() {
             cluster.at(0, Event::Start(node));
         }
         for client in 0..cluster.plan.clients {
@@ -293,10 +300,11 @@ impl Cluster {
         let is_other =
             self.plan.bug == Some(Bug::OtherNodesId) && number > u64::from(self.plan.nodes);
         let birth = Birth {
-            node: if is_other { other } else { id },
+            node: if is_other { other } else { self.plan.node_on(id) },
             number,
             now: self.now,
-            seed,
+            // Twins start once, and alike: or the others would know one for a copy.
+            seed: if self.plan.twin.is_some() && self.plan.lies(id) { 0 } else { seed },
             policy: self.node(id).policy,
         };
         let begun = Life::begin(&self.nodes[id.0 as usize - 1].disk, &self.plan, &birth);
@@ -304,7 +312,9 @@ impl Cluster {
             Ok(life) => {
                 let boot = life.boot;
                 self.node(id).life = Some(life);
-                self.evidence.begin(id, boot);
+                if !self.plan.lies(id) {
+                    self.evidence.begin(id, boot);
+                }
                 self.start_disk(id, number);
                 self.wake(id, number);
             }

@@ -44,7 +44,7 @@ pub(super) struct Evidence {
     pub(super) records: u64,
     pub(super) broken: Option<Violation>,
     digest: DefaultHasher,
-    recent: BTreeMap<NodeId, VecDeque<String>>,
+    recent: BTreeMap<NodeId, VecDeque<Record>>,
     boots: BTreeMap<NodeId, Boot>,
     folder: Option<PathBuf>,
 }
@@ -118,9 +118,9 @@ impl Evidence {
         if recent.len() == TIMELINE_MAX {
             recent.pop_front();
         }
-        recent.push_back(print::record(&record));
+        recent.push_back(record.clone());
         let group = match &record.what {
-            What::Group { group, .. } => format!(", group {group}"),
+            What::Group { group, .. } | What::Pbft { group, .. } => format!(", group {group}"),
             What::Booted { .. } | What::Ended | What::Dispatched(_) | What::Linked(_) => {
                 String::new()
             }
@@ -138,7 +138,7 @@ impl Evidence {
     pub(super) fn violated(&mut self, node: Option<NodeId>, what: String) {
         let timeline = node
             .and_then(|id| self.recent.get(&id))
-            .map(|recent| recent.iter().cloned().collect())
+            .map(|recent| recent.iter().map(print::record).collect())
             .unwrap_or_default();
         self.broken.get_or_insert(Violation { at: self.now, what, timeline });
     }

@@ -39,6 +39,7 @@ impl Cluster {
                     self.network.block(from, to);
                 }
             }
+            FaultKind::HearsTwin => self.switch_twins(node),
             FaultKind::Reset => self.reset(node),
             FaultKind::Forgotten => self.forget_connections(node),
             FaultKind::SlowNetwork { by_ms } => drop(self.network.slow.insert(node, by_ms * MILLI)),
@@ -87,6 +88,7 @@ impl Cluster {
                 self.crash(node, Loss::Process);
                 self.start_soon(node);
             }
+            FaultKind::HearsTwin => self.switch_twins(node),
             FaultKind::Pause
             | FaultKind::Reset
             | FaultKind::Forgotten

@@ -34,6 +34,9 @@ pub(super) fn run(cluster: &mut Cluster) {
         last_reads(cluster);
         all_end(cluster);
     }
+    if let Some(node) = accused(cluster).into_iter().find(|node| !cluster.plan.lies(*node)) {
+        cluster.violated(Some(node), format!("node {node} does not lie, and is accused of it"));
+    }
     if cluster.evidence.broken.is_none()
         && let Err((seat, broken)) = cluster.evidence.checker.finish()
     {
@@ -44,6 +47,14 @@ pub(super) fn run(cluster: &mut Cluster) {
     {
         cluster.violated(None, why);
     }
+}
+
+/// Those against whom somebody has evidence.
+pub(super) fn accused(cluster: &Cluster) -> BTreeSet<NodeId> {
+    let lives = cluster.nodes.iter().filter_map(|node| node.life.as_ref());
+    let all =
+        lives.flat_map(|life| cluster.plan.groups.iter().filter_map(|it| life.shard.status(*it)));
+    all.flat_map(|status| status.equivocations).map(|it| NodeId(it.member)).collect()
 }
 
 /// Writes to every group until one is acknowledged, then waits until all members that take part

@@ -23,7 +23,7 @@ use roadstead::{
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     wire::{
-        self, ClusterId, FEATURE_LANES, FEATURE_TRANSFER, Lane, StoreId,
+        self, ClusterId, FEATURE_LANES, FEATURE_NUMBERS, FEATURE_TRANSFER, Lane, StoreId,
         negotiation::{Known, Local, Policy},
     },
 };
@@ -129,7 +129,7 @@ impl Life {
                 store: StoreId(store.identity.store),
                 boot: store.boot,
                 starts: store.registry.lives().starts,
-                features: FEATURE_LANES | FEATURE_TRANSFER,
+                features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS,
                 policy: birth.policy,
             },
             shard: Shard::new(options, birth.seed),

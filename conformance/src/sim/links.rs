@@ -35,6 +35,9 @@ impl Cluster {
         if self.postponed(id, || Event::Dial { node: id, life, peer, lane }) {
             return;
         }
+        let Some(machine) = self.reached(id, peer) else {
+            return self.redial(id, life, peer, lane);
+        };
         let (now, nonce) = (self.now, self.rng.random());
         let Some(current) = self.life(id, life) else { return };
         if current.dialled.contains_key(&(peer, lane))
@@ -50,7 +53,7 @@ impl Cluster {
             current.met(peer),
             nonce,
         );
-        let conn = self.network.dial((id, life), peer, session);
+        let conn = self.network.dial((id, life), machine, session);
         if let Some(current) = self.life(id, life) {
             current.dialled.insert((peer, lane), conn);
         }

@@ -23,7 +23,6 @@ mod faults;
 mod finish;
 pub mod hunt;
 pub mod injected;
-mod liar;
 mod life;
 mod links;
 mod network;
@@ -31,6 +30,7 @@ mod places;
 pub mod plan;
 mod spoil;
 mod turns;
+mod twins;
 
 use cluster::Cluster;
 pub use evidence::Violation;
@@ -61,6 +61,10 @@ pub struct Report {
     pub recoveries: u64,
     /// Nodes that refused to take part with a damaged disk.
     pub refused: usize,
+    /// Whether members ended with evidence against the one that lies.
+    pub exposed: bool,
+    /// Numbered writes that were sent again, and answered from the client table.
+    pub repeated: u64,
 }
 
 /// Executes a plan. With a folder every node's records are also written there, for `replay`.
@@ -83,6 +87,8 @@ pub fn run(plan: &Plan, folder: Option<PathBuf>) -> Report {
         answered: cluster.clients.answered,
         unknown: cluster.clients.unknown,
         recoveries: cluster.evidence.checker.recoveries,
+        exposed: !finish::accused(&cluster).is_empty(),
+        repeated: cluster.clients.repeated,
         refused: cluster.nodes.iter().filter(|node| node.refused.is_some()).count(),
     }
 }

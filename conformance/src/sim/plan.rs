@@ -74,6 +74,8 @@ pub enum FaultKind {
     /// The node is killed and comes back as a release that speaks the legacy header only; at the
     /// end of the fault it is upgraded.
     OldRelease,
+    /// The node is connected with the liar's twin instead of the liar.
+    HearsTwin,
 }
 
 /// A fault with its place and time.
@@ -129,6 +131,8 @@ pub struct Plan {
     pub protocol: Protocol,
     /// A node that lies, see `liar.rs`.
     pub liar: Option<NodeId>,
+    /// A machine on which that node runs a second time, see `twins.rs`. Then that is all its lie.
+    pub twin: Option<NodeId>,
 }
 
 /// Small limits, so that a short run meets them.
@@ -180,6 +184,7 @@ impl Plan {
             tuning,
             protocol: Protocol::Raft,
             liar: None,
+            twin: None,
         }
     }
 

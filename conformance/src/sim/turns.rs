@@ -104,7 +104,7 @@ impl Cluster {
             Lifecycle::Opened(group) => self.opened(id, life, group),
             // Whoever lies may fall for it.
             Lifecycle::Failed(group, _)
-                if self.node(id).damaged.is_some() || self.plan.liar == Some(id) =>
+                if self.node(id).damaged.is_some() || self.plan.lies(id) =>
             {
                 self.opened(id, life, group)
             }

@@ -76,7 +76,7 @@ impl Tape {
     pub(crate) fn fact_mut(&mut self, (boot, record): At) -> &mut Fact {
         match &mut self.boots[boot].records[record].what {
             What::Group { fact, .. } => fact,
-            What::Booted { .. } | What::Ended | What::Dispatched(_) | What::Linked(_) => {
+            _ => {
                 panic!("no fact")
             }
         }
@@ -105,7 +105,7 @@ impl Tape {
 fn fact(record: &Record) -> Option<&Fact> {
     match &record.what {
         What::Group { fact, .. } => Some(fact),
-        What::Booted { .. } | What::Ended | What::Dispatched(_) | What::Linked(_) => None,
+        _ => None,
     }
 }
 
@@ -115,6 +115,6 @@ pub(crate) fn seat(
 ) -> Option<(roadstead_spec::GroupId, roadstead_spec::Incarnation)> {
     match &record.what {
         What::Group { group, incarnation, .. } => Some((*group, *incarnation)),
-        What::Booted { .. } | What::Ended | What::Dispatched(_) | What::Linked(_) => None,
+        _ => None,
     }
 }

@@ -375,4 +375,12 @@ fn groups(registry: &mut Registry, groups: &[GroupStatus]) {
             (vec![("group", group.id.to_string())], of(group))
         });
     }
+    let liars: Vec<_> = groups
+        .iter()
+        .flat_map(|group| group.equivocations.iter().map(|it| (group.id, it.member)))
+        .collect();
+    let about = ("group_equivocation", "1 for a member that is proved to lie");
+    many(registry, Kind::Gauge, about, &liars, |(group, member)| {
+        (vec![("group", group.to_string()), ("member", member.to_string())], 1.0)
+    });
 }

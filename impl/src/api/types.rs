@@ -187,6 +187,28 @@ pub struct GroupStatus {
     /// Why it takes no writes just now, and what to do; absent when it takes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unavailable: Option<String>,
+    /// PBFT: members that are proved to lie.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub equivocations: Vec<Equivocation>,
+}
+
+/// A primary has proposed two batches for one place. Whoever has its public key can check that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Equivocation {
+    /// Who.
+    pub member: u32,
+    /// In which view.
+    pub view: u64,
+    /// The bytes that it signed ([`crate::shard::pbft::seal`]), hexadecimal.
+    pub signed: [String; 2],
+    /// Its Ed25519 signatures for them, hexadecimal.
+    pub signatures: [String; 2],
+}
+
+impl Equivocation {
+    /// What it means, and what to do.
+    pub const ADVICE: &'static str = "it has proposed two batches for one place, so it lies or its \
+        key is stolen; stop that node (docs/protocols.md, When a member lies)";
 }
 
 /// Whether a group works on this node.

@@ -7,7 +7,8 @@ use super::job::TransferId;
 /// Consecutive items of a snapshot.
 ///
 /// `items`: per item key length u32, value length u32 (big-endian), key, value; keys are relative
-/// to the group and ascend.
+/// to the group and ascend. The first chunk may begin with the table of what was executed, as an item
+/// without a key whose key length is `u32::MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
     /// Place in the transfer; the first is 0.
@@ -33,10 +34,17 @@ impl Chunk {
         self.crc == checksum(transfer, self.sequence, &self.items, self.done)
     }
 
-    /// The items, or `None` behind the first one that does not decode. No copy: they are slices of
-    /// the chunk.
+    /// The table of what was executed, if the chunk begins with it.
+    pub(super) fn executed(&self) -> Option<&[u8]> {
+        let (length, rest) = self.items.strip_prefix(&NO_KEY)?.split_first_chunk()?;
+        rest.get(..u32::from_be_bytes(*length) as usize)
+    }
+
+    /// The machine's items, or `None` behind the first one that does not decode. No copy: they are
+    /// slices of the chunk.
     pub fn decode(&self) -> impl Iterator<Item = Option<(Bytes, Bytes)>> + use<> {
-        let mut rest = self.items.clone();
+        let first = self.executed().map_or(0, |table| ITEM_HEADER_BYTES + table.len());
+        let mut rest = self.items.slice(first..);
         std::iter::from_fn(move || {
             if rest.is_empty() {
                 return None;
@@ -52,6 +60,13 @@ impl Chunk {
 
 /// Bytes that an item takes beside its key and value.
 pub(super) const ITEM_HEADER_BYTES: usize = 8;
+
+const NO_KEY: [u8; 4] = u32::MAX.to_be_bytes();
+
+/// The table of what was executed, as the first chunk begins with it.
+pub(super) fn encode_executed(table: &[u8]) -> Vec<u8> {
+    [&NO_KEY, &(table.len() as u32).to_be_bytes(), table].concat()
+}
 
 /// Appends one item.
 pub(super) fn encode_item(key: &[u8], value: &[u8], into: &mut Vec<u8>) {

@@ -1,111 +1,169 @@
-//! Which bundles of a PBFT group were executed, so that each is executed once: whoever signed a
-//! bundle sends it again when it seems lost, and a member that lies may do so for ever.
+//! What was executed, so that nothing is twice: commands of clients ([`roadstead_spec::sessions`]),
+//! and bundles of a PBFT group. It changes in one batch with the data, and travels with a snapshot.
 //!
-//! Bundles of a node are executed in the order of their numbers. One that comes late, behind a later
-//! one, never is: its node sees that, and asks anew under another number.
+//! Bundles of a node are executed in the order of their numbers. One that comes behind a later one
+//! never is: its node sees that, and asks anew under another number.
 
 use super::{failure::Failure, job::StateEpoch};
-use crate::store::{
-    engine::{Batch, Read, Space},
-    prefix::{self, Local},
-    record,
+use crate::{
+    signing,
+    store::{
+        engine::{Batch, Read, Space},
+        prefix::{self, Local},
+        record::{self, RecordError},
+    },
 };
 use bytes::Bytes;
-use roadstead_spec::{NodeId, wire::body::Bundle};
-use std::collections::BTreeMap;
+use roadstead_spec::{
+    EntryId, Index, NodeId,
+    sessions::{ANSWER_BYTES_MAX, Client, Execution, Kept, TABLE_BYTES_MAX, Table, Verdict},
+    wire::body::{Bundle, Numbered, Receipt},
+};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+};
 
-/// By node the newest bundle that was executed: boot and number. As many as there are members.
+/// Of one group.
 #[derive(Debug, Default)]
 pub(super) struct Executed {
-    newest: BTreeMap<NodeId, (u64, u64)>,
-    /// What is stored is older.
-    dirty: bool,
+    /// Boot and number of each member's newest bundle.
+    bundles: BTreeMap<NodeId, (u64, u64)>,
+    clients: Table,
+    /// Records that are newer than what is stored.
+    changed: BTreeSet<Record>,
 }
 
-fn key(local: Local, epoch: StateEpoch) -> Bytes {
-    prefix::state_applied(local, epoch.0).key(b"executed")
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Record {
+    Bundles,
+    Horizon,
+    Session(Client),
 }
+
+// Their keys lie behind that of the applied entry.
+const BUNDLES: &[u8] = b"executed";
+const HORIZON: &[u8] = b"horizon";
+const SESSION: u8 = b's';
 
 impl Executed {
     /// What belongs to the data of this epoch.
     pub(super) fn read(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Self, Failure> {
-        let key = key(local, epoch);
-        let unreadable = |error: &dyn std::fmt::Display| Failure::Unreadable(error.to_string());
-        let Some(value) = read.get(Space::State, &key).map_err(|error| unreadable(&error))? else {
-            return Ok(Self::default());
+        let prefix = prefix::state_applied(local, epoch.0);
+        let (mut bundles, mut horizon, mut sessions) = (BTreeMap::new(), Index(0), BTreeMap::new());
+        let mut take = |key: &[u8], value: &[u8]| {
+            match key.strip_prefix(prefix.as_slice()) {
+                Some(BUNDLES) => bundles = record::decode(key, value)?,
+                Some(HORIZON) => horizon = record::decode(key, value)?,
+                Some([SESSION, client @ ..]) => {
+                    let client = postcard::from_bytes(client).map_err(|_| RecordError::Content)?;
+                    sessions.insert(client, record::decode(key, value)?);
+                }
+                _ => return Err(RecordError::Content),
+            }
+            Ok(())
         };
-        let newest = record::decode(&key, &value).map_err(|error| unreadable(&error))?;
-        Ok(Self { newest, dirty: false })
+        let mut taken = Ok(());
+        read.scan(Space::State, &prefix.key(&[0])..&prefix.end(), &mut |key, value| {
+            taken = take(key, &value);
+            if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })
+        .map_err(|error| Failure::Unreadable(error.to_string()))?;
+        taken.map_err(|error| Failure::Unreadable(error.to_string()))?;
+        Ok(Self { bundles, clients: Table::new(horizon, sessions), changed: BTreeSet::new() })
     }
 
-    /// As it travels with a snapshot; empty if nothing was executed. Equal tables give equal bytes.
-    pub(super) fn to_bytes(&self) -> Bytes {
-        if self.newest.is_empty() {
-            return Bytes::new();
-        }
-        // Numbers always encode.
-        postcard::to_stdvec(&self.newest).unwrap_or_default().into()
+    /// As it travels with a snapshot, unless it is empty. Equal tables give equal bytes.
+    pub(super) fn to_bytes(&self) -> Option<Vec<u8>> {
+        let (horizon, sessions) = (self.clients.horizon(), self.clients.sessions());
+        let is_empty = self.bundles.is_empty() && sessions.is_empty();
+        postcard::to_stdvec(&(&self.bundles, horizon, sessions)).ok().filter(|_| !is_empty)
     }
 
     /// What came with a snapshot, to be written.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes(bytes).ok().map(|newest| Self { newest, dirty: true })
+        let (bundles, horizon, sessions) = postcard::from_bytes(bytes).ok()?;
+        let clients = Table::new(horizon, sessions);
+        let sessions = clients.sessions().keys().copied().map(Record::Session);
+        let changed = sessions.chain([Record::Bundles, Record::Horizon]).collect();
+        Some(Self { bundles, clients, changed })
     }
 
     /// Whether this bundle's commands are executed now; they are not a second time.
     pub(super) fn admits(&mut self, bundle: &Bundle) -> bool {
-        let newest = self.newest.entry(bundle.by).or_default();
+        let newest = self.bundles.entry(bundle.by).or_default();
         let is_new = (bundle.boot, bundle.number) > *newest;
-        if is_new {
-            *newest = (bundle.boot, bundle.number);
-            self.dirty = true;
-        }
+        *newest = (bundle.boot, bundle.number).max(*newest);
+        self.changed.insert(Record::Bundles);
         is_new
+    }
+
+    /// Executes the numbered command of entry `at` if it is new, and hands its receipt to `answer`.
+    pub(super) fn once(
+        &mut self,
+        at: EntryId,
+        payload: &Bytes,
+        execute: impl FnOnce(Bytes) -> Result<Bytes, Failure>,
+        answer: impl FnOnce(Receipt<'_>),
+    ) -> Result<(), Failure> {
+        // A member that lies can put anything into the log.
+        let Ok(numbered) = Numbered::from_bytes(payload) else {
+            answer(Receipt::Expired);
+            return Ok(());
+        };
+        let command = Sha256::digest(numbered.command).first_chunk().copied().unwrap_or_default();
+        match self.clients.judge(&numbered.stamp, command, at.index) {
+            Verdict::New if signing::is_authentic(&numbered) => {
+                let bytes = execute(payload.slice_ref(numbered.command))?;
+                self.clients
+                    .record(&numbered.stamp, Execution { command, at, answer: kept(&bytes) });
+                self.changed.insert(Record::Session(numbered.stamp.client));
+                while let Some(client) = self.clients.evict(TABLE_BYTES_MAX) {
+                    self.changed.extend([Record::Session(client), Record::Horizon]);
+                }
+                answer(Receipt::Answer(at, &bytes));
+            }
+            Verdict::Seen(before) => answer(match &before.answer {
+                Kept::Whole(bytes) => Receipt::Answer(before.at, bytes),
+                Kept::Digest(digest) => Receipt::Digest(before.at, *digest),
+            }),
+            Verdict::New | Verdict::Expired => answer(Receipt::Expired),
+        }
+        Ok(())
     }
 
     /// Puts what changed into the batch that has the commands' changes.
     pub(super) fn put(&mut self, batch: &mut Batch, local: Local, epoch: StateEpoch) {
-        let key = key(local, epoch);
-        // Numbers always encode.
-        if std::mem::take(&mut self.dirty)
-            && let Ok(value) = record::encode(&key, &self.newest)
-        {
-            batch.put(Space::State, key, value);
+        let prefix = prefix::state_applied(local, epoch.0);
+        // Numbers and bytes always encode.
+        while let Some(changed) = self.changed.pop_first() {
+            let key = match changed {
+                Record::Bundles => prefix.key(BUNDLES),
+                Record::Horizon => prefix.key(HORIZON),
+                Record::Session(of) => {
+                    prefix.key(&postcard::to_stdvec(&(SESSION, of)).unwrap_or_default())
+                }
+            };
+            let value = match changed {
+                Record::Bundles => Some(record::encode(&key, &self.bundles)),
+                Record::Horizon => Some(record::encode(&key, &self.clients.horizon())),
+                Record::Session(of) => {
+                    self.clients.sessions().get(&of).map(|it| record::encode(&key, it))
+                }
+            };
+            match value {
+                Some(value) => batch.put(Space::State, key, value.unwrap_or_default()),
+                None => batch.delete(Space::State, key),
+            }
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::{
-        engine::{Durability, Engine},
-        memory::MemoryEngine,
-    };
-    use roadstead_spec::wire::body::Signature;
-
-    fn bundle(by: u32, boot: u64, number: u64) -> Bundle {
-        let signature = Signature([[0; 32]; 2]);
-        Bundle { by: NodeId(by), boot, number, count: 1, signature }
-    }
-
-    /// Goal: no bundle is executed twice, whatever is replayed, also after a restart (BFT-SMaRt
-    /// 7e4de7f6); and one that comes too late is dead, so that its node may ask anew.
-    #[test]
-    fn a_bundle_is_executed_once_and_never_behind_a_later_one() {
-        let (engine, local, epoch) = (MemoryEngine::new(), Local(3), StateEpoch(1));
-        let mut executed = Executed::read(&engine, local, epoch).unwrap();
-        let tries =
-            [(1, 1, 1, true), (1, 1, 1, false), (1, 1, 3, true), (1, 1, 2, false), (2, 1, 1, true)];
-        for (by, boot, number, admitted) in tries {
-            assert_eq!(executed.admits(&bundle(by, boot, number)), admitted, "{by} {number}");
-        }
-        let mut batch = Batch::default();
-        executed.put(&mut batch, local, epoch);
-        engine.commit(batch, Durability::Synced).unwrap();
-        let mut executed = Executed::read(&engine, local, epoch).unwrap();
-        assert!(!executed.admits(&bundle(1, 1, 3)), "after a restart");
-        assert!(executed.admits(&bundle(1, 2, 1)), "a new boot counts from 1 again");
-        assert!(!executed.admits(&bundle(1, 1, 9)), "and the old one is over");
+fn kept(answer: &[u8]) -> Kept {
+    if answer.len() <= ANSWER_BYTES_MAX {
+        Kept::Whole(answer.to_vec())
+    } else {
+        Kept::Digest(Sha256::digest(answer).into())
     }
 }

@@ -1,7 +1,7 @@
 //! One group: its machine, what it has applied, and what waits to be applied in this turn.
 
 use bytes::Bytes;
-use roadstead_spec::{EntryId, Index, trace::Content, wire::body::Bundle};
+use roadstead_spec::{EntryId, Index, trace::Content};
 use std::{collections::VecDeque, time::Duration};
 
 use super::{
@@ -10,14 +10,15 @@ use super::{
     failure::Failure,
     job::{Done, GroupKey, JobName, Outcome, StateEpoch},
     machine::Fenced,
+    run::{Run, Scratch},
     staging::Staging,
     transaction::{Keys, Overlay, Transaction, View},
 };
 use crate::{
-    state_machine::{Command, StateMachine},
+    state_machine::StateMachine,
     store::{
         engine::{Batch, EngineError, Read},
-        entry::{Entry, EntryKind},
+        entry::Entry,
         prefix,
     },
     trace,
@@ -71,8 +72,7 @@ pub(super) struct Buffers {
     pub(super) overlay: Overlay,
     /// Whether the run is recorded: then each apply says what it applied.
     pub(super) traced: bool,
-    commands: Vec<Command>,
-    answers: Vec<Bytes>,
+    scratch: Scratch,
 }
 
 impl Group {
@@ -208,8 +208,8 @@ impl Group {
         taken
     }
 
-    /// Applies what is queued, up to about this cost, by one call of the machine, and puts data and
-    /// applied entry into the batch, all or nothing.
+    /// Applies what is queued, up to about this cost, and puts data and applied entry into the batch,
+    /// all or nothing.
     pub(super) fn apply(
         &mut self,
         cost_max: usize,
@@ -220,8 +220,6 @@ impl Group {
     ) {
         let mut queued = self.take_queued(cost_max);
         let mut contents = contents(&queued, buffers.traced).into_iter();
-        buffers.commands.clear();
-        buffers.answers.clear();
         match self.try_apply(&mut queued, read, buffers) {
             Ok(ends) => {
                 buffers.overlay.drain_into(&mut batch.changes);
@@ -232,18 +230,12 @@ impl Group {
                     self.applied = through;
                     data::put_applied(batch, self.key.local, self.epoch, through);
                 }
-                let mut answers = buffers
-                    .commands
-                    .drain(..)
-                    .map(|command| command.id.index)
-                    .zip(buffers.answers.drain(..))
-                    .peekable();
-                for (job, through) in queued.iter().zip(ends) {
-                    let from = job.answers_from.unwrap_or(Index(u64::MAX));
+                let mut answers = buffers.scratch.awaited.drain(..).peekable();
+                for through in ends {
                     let of_job = std::iter::from_fn(|| {
                         answers.next_if(|(index, _)| *index <= through.index)
                     });
-                    let answers = of_job.filter(|(index, _)| *index >= from).collect();
+                    let answers = of_job.collect();
                     let content = contents.next().unwrap_or_default();
                     done.push(Done::Group(
                         self.key,
@@ -253,6 +245,7 @@ impl Group {
             }
             Err(failure) => {
                 buffers.overlay.clear();
+                buffers.scratch = Scratch::default();
                 self.fail(failure.clone());
                 queued.extend(self.take_queued(usize::MAX));
                 done.extend(queued.iter().map(|_| self.failed(failure.clone(), JobName::Apply)));
@@ -264,7 +257,7 @@ impl Group {
         Done::Group(self.key, Outcome::Failed { reason, of })
     }
 
-    /// The last entry of each queued job. Nothing has changed outside the buffers when it fails.
+    /// The last entry of each queued job. Nothing is in the batch when it fails.
     fn try_apply(
         &mut self,
         queued: &mut [Queued],
@@ -275,43 +268,21 @@ impl Group {
             Life::Running(machine) => machine,
             Life::Failed(failure) => return Err(failure.clone()),
         };
-        let mut last = self.applied;
+        let mut run = Run {
+            machine,
+            executed: &mut self.executed,
+            transaction: Transaction::new(read, &self.keys, &mut buffers.overlay),
+            scratch: &mut buffers.scratch,
+            applied: self.applied,
+            last: self.applied,
+        };
         let mut ends = Vec::with_capacity(queued.len());
         for job in queued {
-            expect_next(last.index.next(), job.first)?;
-            // Commands of a bundle that was executed before. A job ends with the end of a bundle.
-            let mut passed_over = 0;
-            for entry in job.entries.drain(..) {
-                last = EntryId { term: entry.term, index: last.index.next() };
-                match entry.kind {
-                    EntryKind::Noop | EntryKind::Batch | EntryKind::Checkpoint => {}
-                    EntryKind::Bundle => {
-                        let bundle = Bundle::from_payload(&entry.payload)
-                            .map_err(|error| Failure::Unreadable(error.to_string()))?;
-                        passed_over = if self.executed.admits(&bundle) { 0 } else { bundle.count };
-                    }
-                    EntryKind::Command if passed_over > 0 => passed_over -= 1,
-                    EntryKind::Command => {
-                        let awaited = job.answers_from.is_some_and(|from| from <= last.index);
-                        buffers.commands.push(Command {
-                            id: last,
-                            payload: entry.payload,
-                            awaited,
-                        });
-                    }
-                }
-            }
-            ends.push(last);
+            expect_next(run.last.index.next(), job.first)?;
+            run.take(std::mem::take(&mut job.entries), job.answers_from)?;
+            ends.push(run.last);
         }
-        if !buffers.commands.is_empty() {
-            let mut transaction = Transaction::new(read, &self.keys, &mut buffers.overlay);
-            machine.apply(
-                &buffers.commands,
-                &mut transaction,
-                &mut buffers.answers,
-                self.applied,
-            )?;
-        }
+        run.flush()?;
         Ok(ends)
     }
 

@@ -172,9 +172,7 @@ impl Applier {
                 self.snapshot_read(key, transfer, sequence)
             }
             Work::SnapshotClose { transfer } => self.snapshot_close(key, transfer),
-            Work::StageBegin { transfer, at, executed } => {
-                self.stage_begin(key, transfer, at, executed)
-            }
+            Work::StageBegin { transfer, at } => self.stage_begin(key, transfer, at),
             Work::StageChunk { transfer, chunk } => self.stage_chunk(key, transfer, &chunk),
             Work::StageAbort { transfer } => self.stage_abort(key, transfer),
             Work::Install { epoch } => self.install(key, epoch)?,

@@ -128,8 +128,6 @@ pub enum Work {
         transfer: TransferId,
         /// Last entry that the snapshot covers.
         at: EntryId,
-        /// As [`Outcome::SnapshotOpened`] told; empty for Raft.
-        executed: Bytes,
     },
     /// Store a chunk. Answer: [`Outcome::StageWants`] the next sequence (a repeated chunk changes
     /// nothing, a damaged one or a gap is answered with the one that is missing); after the last
@@ -195,7 +193,7 @@ pub enum Outcome {
     Applied {
         /// The last of them.
         through: EntryId,
-        /// One per command from `answers_from` on.
+        /// One per command from `answers_from` on; that of a numbered one is a receipt.
         answers: Vec<(Index, Bytes)>,
         /// All of them, as their bytes were, if the run is recorded; otherwise nothing.
         content: Content,
@@ -229,8 +227,6 @@ pub enum Outcome {
         transfer: TransferId,
         /// Last entry that it covers.
         at: EntryId,
-        /// Which bundles of a pbft group were executed: part of the state, beside the machine's data.
-        executed: Bytes,
     },
     /// A chunk of a view.
     SnapshotChunk {

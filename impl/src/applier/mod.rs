@@ -29,6 +29,7 @@ mod host;
 mod job;
 mod machine;
 mod queries;
+mod run;
 mod sending;
 mod snapshots;
 mod staging;

@@ -31,6 +31,8 @@ pub(super) type Name = (Local, TransferId);
 struct View {
     read: Box<dyn Read + Send + Sync>,
     keys: Keys,
+    /// What the first chunk begins with.
+    head: Vec<u8>,
     chunk_bytes: usize,
     /// Full first keys of consecutive chunks; the front is chunk `front`. The last one has not been
     /// read yet, unless the end was.
@@ -54,7 +56,7 @@ impl Views {
         &mut self,
         now: Duration,
         name: Name,
-        keys: Keys,
+        (head, keys): (Vec<u8>, Keys),
         chunk_bytes: usize,
         engine: &dyn Engine,
     ) -> Result<(), Gone> {
@@ -70,6 +72,7 @@ impl Views {
             opened: now,
             used: now,
             keys,
+            head,
         };
         self.views.insert(name, view);
         Ok(())
@@ -126,7 +129,8 @@ impl View {
         let Some(start) = start else {
             return Err(ReadError::Gone(Gone::OutOfReach { wanted: sequence, next }));
         };
-        let (items, behind) = self.items_from(start).map_err(ReadError::Engine)?;
+        let head = if sequence == 0 { &self.head[..] } else { &[] };
+        let (items, behind) = self.items_from(head, start).map_err(ReadError::Engine)?;
         let chunk = Chunk::new(transfer, sequence, items, behind.is_none());
         if sequence == next && !self.ended {
             match behind {
@@ -142,8 +146,9 @@ impl View {
     }
 
     /// The items of one chunk and the first key behind it.
-    fn items_from(&self, start: &[u8]) -> Result<(Bytes, Option<Bytes>), EngineError> {
+    fn items_from(&self, head: &[u8], start: &[u8]) -> Result<(Bytes, Option<Bytes>), EngineError> {
         let mut items = Vec::with_capacity(self.chunk_bytes);
+        items.extend_from_slice(head);
         let mut behind = None;
         let prefix_bytes = self.keys.prefix().len();
         self.read.scan(Space::State, start..self.keys.end(), &mut |key, value| {

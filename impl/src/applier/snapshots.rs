@@ -1,11 +1,10 @@
 //! The applier's snapshot jobs: sending a view, receiving beside the data in use, switching over.
 
-use bytes::Bytes;
 use roadstead_spec::EntryId;
 
 use super::{
     SWEEPS_PER_GROUP_MAX,
-    chunk::Chunk,
+    chunk::{Chunk, encode_executed},
     data,
     failure::Failure,
     host::Applier,
@@ -36,11 +35,11 @@ impl Applier {
         let outcome = match self.views.open(
             self.now,
             (key.local, transfer),
-            keys,
+            (executed.as_deref().map(encode_executed).unwrap_or_default(), keys),
             chunk_bytes,
             &*self.engine,
         ) {
-            Ok(()) => Outcome::SnapshotOpened { transfer, at, executed },
+            Ok(()) => Outcome::SnapshotOpened { transfer, at },
             Err(why) => Outcome::SnapshotGone { transfer, why },
         };
         self.answer(key, outcome);
@@ -69,13 +68,7 @@ impl Applier {
         self.answer(key, Outcome::SnapshotGone { transfer, why: Gone::Closed });
     }
 
-    pub(super) fn stage_begin(
-        &mut self,
-        key: GroupKey,
-        transfer: TransferId,
-        at: EntryId,
-        executed: Bytes,
-    ) {
+    pub(super) fn stage_begin(&mut self, key: GroupKey, transfer: TransferId, at: EntryId) {
         let pending = self.sweeper.pending(key.local);
         let group = match self.running(key, JobName::Stage(transfer)) {
             Ok(group) => group,
@@ -105,7 +98,7 @@ impl Applier {
                 let abandoned = group.staging.take();
                 let epoch = StateEpoch(group.epoch_max.0 + 1);
                 group.epoch_max = epoch;
-                group.staging = Some(Staging::new(transfer, at, epoch, executed));
+                group.staging = Some(Staging::new(transfer, at, epoch));
                 if let Some(abandoned) = abandoned {
                     self.sweep_epoch(key, abandoned.epoch);
                 }

@@ -1,7 +1,6 @@
 //! Receiving a snapshot: chunks are written beside the data in use, under an epoch of their own,
 //! until all are there and durable.
 
-use bytes::Bytes;
 use roadstead_spec::EntryId;
 
 use super::{
@@ -20,8 +19,6 @@ pub(super) struct Staging {
     pub(super) at: EntryId,
     pub(super) epoch: StateEpoch,
     pub(super) stage: Stage,
-    /// See [`Executed`].
-    executed: Bytes,
 }
 
 /// How far a reception is.
@@ -48,13 +45,8 @@ pub(super) enum Step {
 }
 
 impl Staging {
-    pub(super) fn new(
-        transfer: TransferId,
-        at: EntryId,
-        epoch: StateEpoch,
-        executed: Bytes,
-    ) -> Self {
-        Self { transfer, at, epoch, stage: Stage::Receiving { next: 0 }, executed }
+    pub(super) fn new(transfer: TransferId, at: EntryId, epoch: StateEpoch) -> Self {
+        Self { transfer, at, epoch, stage: Stage::Receiving { next: 0 } }
     }
 
     /// Puts the chunk into the batch if it is the one that is missing.
@@ -73,6 +65,11 @@ impl Staging {
         if chunk.sequence != next || !chunk.is_intact(self.transfer) {
             return Ok(Step::Wants(next));
         }
+        if let Some(table) = chunk.executed() {
+            let mut executed =
+                Executed::from_bytes(table).ok_or(Refusal::Malformed(chunk.sequence))?;
+            executed.put(batch, group.local, self.epoch);
+        }
         let prefix = prefix::state_data(group.local, self.epoch.0);
         for item in chunk.decode() {
             let Some((key, value)) = item.filter(|(key, value)| fits(key, value)) else {
@@ -83,11 +80,6 @@ impl Staging {
         }
         overlay.drain_into(&mut batch.changes);
         if chunk.done {
-            if !self.executed.is_empty() {
-                let mut executed = Executed::from_bytes(&self.executed)
-                    .ok_or(Refusal::Malformed(chunk.sequence))?;
-                executed.put(batch, group.local, self.epoch);
-            }
             data::put_applied(batch, group.local, self.epoch, self.at);
             self.stage = Stage::Syncing;
             return Ok(Step::AwaitSync);

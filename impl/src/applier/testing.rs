@@ -192,7 +192,7 @@ impl StateMachineHarness {
         if at.index == Index(0) {
             return Ok(copy);
         }
-        let mut answer = copy.run(Work::StageBegin { transfer, at, executed: Bytes::new() })?;
+        let mut answer = copy.run(Work::StageBegin { transfer, at })?;
         let epoch = loop {
             answer = match answer {
                 Outcome::StageWants { sequence, .. } => {

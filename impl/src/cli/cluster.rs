@@ -7,9 +7,10 @@ use tokio::task::JoinSet;
 
 use crate::{
     api::types::{
-        GroupList, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Queues, Role,
+        Equivocation, GroupList, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus,
+        Queues, Role,
     },
-    config::HostPort,
+    config::{HostPort, Protocol},
 };
 
 use super::admin::{Admin, AdminError};
@@ -167,8 +168,10 @@ fn view(nodes: &[Told<'_>]) -> Option<GroupView> {
     let last = told.iter().map(|(_, group)| group.last).max()?;
     let members: Vec<MemberView> =
         authority.members.iter().map(|&node| member(node, nodes, leading, last)).collect();
-    let (alive, quorum) =
-        (members.iter().filter(|member| member.state.is_alive()).count(), members.len() / 2 + 1);
+    let alive = members.iter().filter(|member| member.state.is_alive()).count();
+    let quorum = Protocol::parse(&authority.consensus_protocol)
+        .unwrap_or(Protocol::Raft)
+        .quorum(members.len());
     Some(GroupView {
         id: authority.id,
         healthy: leader.is_some()
@@ -181,7 +184,7 @@ fn view(nodes: &[Told<'_>]) -> Option<GroupView> {
         quorum,
         members,
         queues: told.iter().fold(Queues::default(), |sum, (_, group)| add(sum, group.queues)),
-        problems: told.iter().filter_map(|(status, group)| problem(status.node, group)).collect(),
+        problems: told.iter().flat_map(|(status, group)| problems(status.node, group)).collect(),
     })
 }
 
@@ -262,16 +265,26 @@ fn add(a: Queues, b: Queues) -> Queues {
     }
 }
 
-fn problem(node: u32, group: &GroupStatus) -> Option<String> {
-    let why = match &group.state {
+fn problems(node: u32, group: &GroupStatus) -> impl Iterator<Item = String> {
+    let liars = group
+        .equivocations
+        .iter()
+        .map(|it| format!("member {}, view {}: {}", it.member, it.view, Equivocation::ADVICE));
+    why_unavailable(group)
+        .into_iter()
+        .chain(liars)
+        .map(move |why| format!("group {}, node {node}: {why}", group.id))
+}
+
+fn why_unavailable(group: &GroupStatus) -> Option<String> {
+    Some(match &group.state {
         GroupState::Failed { reason } => format!("failed: {reason}"),
         GroupState::Recovering => {
             group.unavailable.clone().unwrap_or_else(|| "recovering".to_owned())
         }
         GroupState::Removing => "being removed".to_owned(),
         GroupState::Running => group.unavailable.clone()?,
-    };
-    Some(format!("group {}, node {node}: {why}", group.id))
+    })
 }
 
 impl GroupView {
@@ -317,6 +330,7 @@ pub(super) mod tests {
             queues: Queues { writes: 1, ..Queues::default() },
             idle_seconds: 0.5,
             unavailable: None,
+            equivocations: Vec::new(),
         }
     }
 

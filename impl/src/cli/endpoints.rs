@@ -1,10 +1,17 @@
 //! Which nodes a command talks to, and how.
 
-use std::{path::PathBuf, str::FromStr, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
 
 use clap::Args;
 
 use crate::{
+    GroupId,
+    client::Members,
     config::{HostPort, NotHostPort},
     tls::ClientTls,
 };
@@ -116,4 +123,12 @@ impl Endpoints {
              --endpoints HOST:PORT,…",
         )
     }
+}
+
+/// The members of a group, from the file behind `--verify`.
+pub(super) fn members(file: &Path, group: GroupId) -> Result<Members, Failure> {
+    let text = fs::read_to_string(file).map_err(|error| error.to_string());
+    let members =
+        text.and_then(|text| Members::parse(&text, group).map_err(|error| error.to_string()));
+    members.map_err(|why| Failure::Usage(format!("--verify {}: {why}", file.display())))
 }

@@ -1,6 +1,6 @@
 //! The key-value service, typed.
 
-use super::{Consistency, GroupClient, Outcome, Rejected, Unknown};
+use super::{Consistency, GroupClient, Outcome, Rejected, Unknown, VerifyingClient};
 use crate::service::kv::{
     Answer, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse,
     ExportRequest, ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse,
@@ -13,7 +13,13 @@ use thiserror::Error;
 /// A group whose service is `kv`. The requests are those of etcd v3.
 #[derive(Clone, Debug)]
 pub struct KvClient {
-    group: GroupClient,
+    via: Via,
+}
+
+#[derive(Clone, Debug)]
+enum Via {
+    OneNode(GroupClient),
+    Verified(VerifyingClient),
 }
 
 /// Why there is no response.
@@ -40,7 +46,7 @@ macro_rules! expect {
     ($self:ident, $response:expr, $variant:ident) => {
         match $response {
             Response::$variant(response) => Ok(response),
-            _ => Err(KvFailure::NotKv($self.group.id())),
+            _ => Err(KvFailure::NotKv($self.group())),
         }
     };
 }
@@ -48,12 +54,21 @@ macro_rules! expect {
 impl KvClient {
     /// Speaks with this group.
     pub const fn new(group: GroupClient) -> Self {
-        Self { group }
+        Self { via: Via::OneNode(group) }
+    }
+
+    /// Believes only what enough members have signed. Reads then go through the log, whatever
+    /// consistency they ask for, and have the limits of commands.
+    pub const fn verifying(group: VerifyingClient) -> Self {
+        Self { via: Via::Verified(group) }
     }
 
     /// The group's number.
-    pub const fn group(&self) -> roadstead_spec::GroupId {
-        self.group.id()
+    pub fn group(&self) -> roadstead_spec::GroupId {
+        match &self.via {
+            Via::OneNode(group) => group.id(),
+            Via::Verified(group) => group.id(),
+        }
     }
 
     /// Sets a key.
@@ -134,7 +149,11 @@ impl KvClient {
     /// Any request that changes something.
     async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
         request.check()?;
-        match self.group.write(request.encode()).await {
+        let outcome = match &self.via {
+            Via::OneNode(group) => group.write(request.encode()).await,
+            Via::Verified(group) => group.write(request.encode()).await,
+        };
+        match outcome {
             Outcome::Committed { answer, .. } => self.read(&answer),
             Outcome::Rejected { reason } => Err(reason.into()),
             Outcome::Unknown { why } => Err(why.into()),
@@ -146,12 +165,13 @@ impl KvClient {
         request: &Request,
         consistency: Consistency,
     ) -> Result<Response, KvFailure> {
-        let answer = self.group.query(request.encode(), consistency).await?;
+        let Via::OneNode(group) = &self.via else { return self.change(request).await };
+        let answer = group.query(request.encode(), consistency).await?;
         self.read(&answer.bytes)
     }
 
     fn read(&self, answer: &[u8]) -> Result<Response, KvFailure> {
-        let answer: Answer = decode(answer).map_err(|_| KvFailure::NotKv(self.group.id()))?;
+        let answer: Answer = decode(answer).map_err(|_| KvFailure::NotKv(self.group()))?;
         Ok(answer?)
     }
 }

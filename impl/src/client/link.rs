@@ -12,8 +12,8 @@ use roadstead_spec::wire::body::{ClientRequest, Operation};
 use roadstead_spec::wire::legacy::translate::{Asked, Ends, Untranslatable};
 use roadstead_spec::wire::negotiation::{Caller, Dialer, Link as Negotiated, Refusal, Target};
 use roadstead_spec::wire::{
-    Correlator, ExtendedHeader, Header, LegacyResponse, Limits, MessageType, Version, WireError,
-    bytes_wanted, next_frame,
+    Correlator, ExtendedHeader, FEATURE_NUMBERS, Header, LegacyResponse, Limits, MessageType,
+    Version, WireError, bytes_wanted, next_frame,
 };
 use roadstead_spec::{GroupId, NodeId};
 use std::collections::HashMap;
@@ -51,6 +51,8 @@ pub(super) enum NotBegun {
     Gone(String),
     /// The node speaks version 0, which has no room for the request.
     Legacy(String),
+    /// The node does not know numbered commands.
+    Unnumbered,
     /// The request cannot be put on the wire.
     Wire(WireError),
 }
@@ -65,6 +67,8 @@ pub(super) struct Link {
     pub(super) node: NodeId,
     /// The header that both ends agreed on.
     version: Version,
+    /// What the node understands.
+    features: u64,
     state: Mutex<State>,
     /// Something waits to be written.
     wake: Notify,
@@ -117,7 +121,7 @@ impl Link {
     ) -> Result<Arc<Self>, NoLink> {
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
         let agreed = timeout(patience, negotiate(&mut stream, address, caller, nonce)).await;
-        let (node, version) =
+        let (node, version, features) =
             agreed.map_err(|_| failed(format!("no answer within {patience:?}")))??;
         let state = State {
             out: Vec::new(),
@@ -131,6 +135,7 @@ impl Link {
         let link = Arc::new(Self {
             node,
             version,
+            features,
             state: Mutex::new(state),
             wake: Notify::new(),
             closing: Notify::new(),
@@ -160,8 +165,11 @@ impl Link {
         if before >= QUEUED_BYTES_MAX {
             return Err(NotBegun::Gone("the node does not read its requests".to_owned()));
         }
-        let (Operation::Write(bytes) | Operation::Query { bytes, .. }) = request.operation;
-        Limits::default().check_entry(bytes.len()).map_err(NotBegun::Wire)?;
+        let needs_numbers = matches!(request.operation, Operation::Numbered(_) | Operation::Floor);
+        if needs_numbers && self.features & FEATURE_NUMBERS == 0 {
+            return Err(NotBegun::Unnumbered);
+        }
+        Limits::default().check_entry(request.operation.bytes().len()).map_err(NotBegun::Wire)?;
         match self.version {
             Version::Extended => request
                 .encode(Some(self.node), group, id, &mut state.out)
@@ -196,8 +204,8 @@ impl Link {
         };
         let command = match operation {
             _ if group != GroupId::DEFAULT => return Err(refuse("no other group")),
-            Operation::Query { .. } => return Err(refuse("no queries")),
             Operation::Write(command) => command,
+            _ => return Err(refuse("no queries")),
         };
         let start = state.out.len();
         let asked =
@@ -224,7 +232,7 @@ impl Link {
     /// Ends the link if nothing has come on it since `since`: the node may be gone without a word.
     pub(super) fn close_if_silent(&self, since: Instant) {
         if self.lock().heard < since {
-            self.close("the node has said nothing for the whole time of a request");
+            self.close("the node has said nothing while a request waited");
         }
     }
 
@@ -410,13 +418,13 @@ fn take_piece(
     Ok(Some((Header::Extended(header), whole.slice_ref(body))))
 }
 
-/// Tells the node that a client calls; returns which node it is, and the header that it speaks.
+/// Tells the node that a client calls; returns which node it is, its header, and its features.
 async fn negotiate(
     stream: &mut Stream,
     address: &str,
     caller: Caller,
     nonce: u64,
-) -> Result<(NodeId, Version), NoLink> {
+) -> Result<(NodeId, Version, u64), NoLink> {
     let failed = |reason: CloseReason| NoLink::Connect {
         address: address.to_owned(),
         why: reason.to_string(),
@@ -432,8 +440,10 @@ async fn negotiate(
     loop {
         if let Dialer::Done(outcome) = dialer {
             return match outcome.map_err(refused)? {
-                Negotiated::Node(identity) => Ok((identity.node, Version::Extended)),
-                Negotiated::Legacy => Ok((answerer, Version::Legacy)),
+                Negotiated::Node(identity) => {
+                    Ok((identity.node, Version::Extended, identity.features))
+                }
+                Negotiated::Legacy => Ok((answerer, Version::Legacy, 0)),
                 Negotiated::Client { .. } => {
                     Err(refused(Refusal::Contradiction("a client answered")))
                 }

@@ -1,8 +1,10 @@
 //! The native client: writes and queries to any group, over one pipelined connection per node, on
 //! the same port as everything else.
 //!
-//! It follows a group's leader, tries again what certainly did not happen, and never tries again
-//! what may have: see [`Outcome`]. Works on every tokio runtime; clones share their connections.
+//! It follows a group's leader and tries again until a request's time is over. A write carries a
+//! number, so it happens once however often it is sent: see [`Outcome`]. Writes to group 0 carry
+//! none, and are sent again only if they certainly did not happen. [`VerifyingClient`] trusts no
+//! single member of a PBFT group. Works on every tokio runtime; clones share their connections.
 //!
 //! ```no_run
 //! # async fn example() {
@@ -10,7 +12,7 @@
 //! use roadstead::GroupId;
 //!
 //! let client = Client::new(ClientOptions::of(["127.0.0.1:7400", "127.0.0.1:7401"]));
-//! match client.group(GroupId::DEFAULT).write("a command of your state machine").await {
+//! match client.group(GroupId::new(1).unwrap()).write("a command of your state machine").await {
 //!     Outcome::Committed { index, answer, .. } => println!("entry {index}: {answer:?}"),
 //!     Outcome::Rejected { reason } => println!("it has not happened: {reason}"),
 //!     Outcome::Unknown { why } => println!("it may have happened: {why}"),
@@ -22,18 +24,22 @@ mod kv;
 mod large;
 mod link;
 mod nodes;
+mod once;
 mod options;
 mod outcome;
 mod request;
+mod sessions;
 mod target;
+mod verifying;
 
 pub use kv::{KvClient, KvFailure};
 pub use options::ClientOptions;
 pub use outcome::{Answer, Outcome, Rejected, Unknown};
 pub use roadstead_spec::wire::body::Consistency;
+pub use verifying::{BadMembers, Members, VerifyingClient};
 
 use nodes::{Nodes, OfGroup};
-use request::{Attempts, End, Request};
+use request::{Attempts, End};
 use roadstead_spec::GroupId;
 use roadstead_spec::wire::{Lane, body::Operation};
 use std::sync::Arc;
@@ -108,7 +114,7 @@ impl GroupClient {
     /// Replicates and applies a command. If the returned future is dropped, the write may or may
     /// not happen.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Outcome {
-        self.request(Operation::Write(command.as_ref())).await.into()
+        self.request(Operation::Write(command.as_ref()), Instant::now() + self.timeout).await.into()
     }
 
     /// Asks the state machine.
@@ -117,20 +123,22 @@ impl GroupClient {
         query: impl AsRef<[u8]>,
         consistency: Consistency,
     ) -> Result<Answer, Rejected> {
-        match self.request(Operation::Query { bytes: query.as_ref(), consistency }).await {
+        let query = Operation::Query { bytes: query.as_ref(), consistency };
+        match self.request(query, Instant::now() + self.timeout).await {
             End::Answered(answer) => Ok(answer),
             End::Rejected(reason) => Err(reason),
-            // Of a query neither comes: it is checked again, and asked again.
-            End::Committed { .. } => Err(self.timed_out("a write's answer to a query".to_owned())),
+            // Of a query none of these comes: it is checked again, and asked again.
+            End::Committed { .. } | End::Unnumbered => {
+                Err(self.timed_out("a write's answer to a query".to_owned()))
+            }
             End::Unknown(why) => Err(self.timed_out(why.to_string())),
         }
     }
 
-    async fn request(&self, operation: Operation<'_>) -> End {
-        let deadline = Instant::now() + self.timeout;
-        let (Operation::Write(bytes) | Operation::Query { bytes, .. }) = operation;
-        let _turn = match (operation, Lane::of_bytes(bytes.len())) {
-            (Operation::Write(_), Lane::Bulk) => {
+    async fn request(&self, operation: Operation<'_>, deadline: Instant) -> End {
+        let bytes = operation.bytes();
+        let _turn = match Lane::of_bytes(bytes.len()) {
+            Lane::Bulk if operation.is_write() => {
                 let Some(turn) = self.of_group.large.begin(bytes.len(), deadline).await else {
                     let last = "waiting behind this client's other large writes to the group";
                     return End::Rejected(self.timed_out(last.to_owned()));
@@ -146,13 +154,10 @@ impl GroupClient {
                 ),
             );
         };
-        Attempts::new(
-            &self.shared.nodes,
-            &self.of_group.target,
-            Request { group: self.group, operation, deadline },
-        )
-        .run()
-        .await
+        match operation {
+            Operation::Write(command) => self.write_once(command, deadline).await,
+            _ => Attempts::new(self, operation, deadline).run().await,
+        }
     }
 
     /// Waits until the request fits among those under way; one that is larger than the bound has

@@ -4,6 +4,7 @@ use super::large::Large;
 use super::link::Link;
 use super::options::ClientOptions;
 use super::outcome::NoLink;
+use super::sessions::Sessions;
 use super::target::Target;
 use crate::port::{Address, Stream, tune};
 use rand::rngs::StdRng;
@@ -57,6 +58,7 @@ pub(super) struct OfGroup {
     /// Who leads.
     pub(super) target: Target,
     pub(super) large: Large,
+    pub(super) sessions: Sessions,
 }
 
 impl Nodes {
@@ -85,11 +87,13 @@ impl Nodes {
 
     pub(super) fn of_group(&self, group: GroupId) -> Arc<OfGroup> {
         let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(
-            groups.entry(group).or_insert_with(|| {
-                Arc::new(OfGroup { target: Target::new(), large: Large::new() })
-            }),
-        )
+        Arc::clone(groups.entry(group).or_insert_with(|| {
+            Arc::new(OfGroup {
+                target: Target::new(),
+                large: Large::new(),
+                sessions: Sessions::default(),
+            })
+        }))
     }
 
     /// How many addresses are known.

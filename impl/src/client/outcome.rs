@@ -24,8 +24,8 @@ pub enum Outcome {
         /// Why.
         reason: Rejected,
     },
-    /// It may have happened, or may still happen. The client does not send it again: whether that
-    /// does harm only its caller knows.
+    /// It may have happened, or may still happen, at most once. To write the command anew may do it
+    /// twice. With a number that is rare: no quorum has answered for all of the request's time.
     Unknown {
         /// Why it is not known.
         why: Unknown,
@@ -130,6 +130,12 @@ pub enum Rejected {
     NoEndpoints,
 }
 
+impl Rejected {
+    pub(super) fn unnumbered(group: GroupId) -> Self {
+        Self::Malformed { group, why: "the group takes no numbered commands".to_owned() }
+    }
+}
+
 /// Why it is not known whether a write happened.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unknown {
@@ -156,6 +162,14 @@ pub enum Unknown {
          that client and node are of one release"
     )]
     Malformed(String),
+    /// The write has happened, in this entry. Only its answer is not known.
+    #[error(
+        "the write has happened (entry {0}), but its answer was lost, and too large to be kept"
+    )]
+    AnswerLost(Index),
+    /// Too few members have signed the same answer.
+    #[error("too few members have signed the same answer ({0}); a write may have happened")]
+    Unverified(String),
 }
 
 /// Why there is no connection to a node.

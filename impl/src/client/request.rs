@@ -1,8 +1,9 @@
 //! One request from its first attempt to its end: where to, whether to try again, when to stop.
 //!
-//! A write is sent again only when the attempt before certainly did nothing: the node said so, or
-//! not one byte of it left. A query is sent again in any case.
+//! A write without a number is sent again only when the attempt before certainly did nothing: the
+//! node said so, or not one byte of it left. Everything else is sent again in any case.
 
+use super::GroupClient;
 use super::link::{InFlight, Link, NotBegun, Reply};
 use super::nodes::Nodes;
 use super::outcome::{Answer, Outcome, Rejected, Unknown};
@@ -12,7 +13,7 @@ use bytes::Bytes;
 use roadstead_spec::wire::body::{ClientRequest, ClientResponse, Operation, Rejection};
 use roadstead_spec::wire::legacy::ResultCode;
 use roadstead_spec::wire::legacy::translate::{Asked, Heard, WriteOutcome};
-use roadstead_spec::wire::{ExtendedHeader, LegacyResponse, WireError};
+use roadstead_spec::wire::{ExtendedHeader, Lane, LegacyResponse, WireError};
 use roadstead_spec::{GroupId, Index, Term};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,21 +26,30 @@ const RETRY_MAX: Duration = Duration::from_millis(200);
 /// Added to the wait after a busy node has refused a request: to receive it again is work, too.
 const BUSY_PER_KIB: Duration = Duration::from_millis(1);
 
+/// Longer than an election takes, and half of a request's default time.
+const SILENCE_MAX: Duration = Duration::from_millis(2_500);
+
 /// What is asked.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Request<'a> {
-    pub(super) group: GroupId,
-    pub(super) operation: Operation<'a>,
-    pub(super) deadline: Instant,
+struct Request<'a> {
+    group: GroupId,
+    operation: Operation<'a>,
+    deadline: Instant,
 }
 
 /// How a request ended, whatever it was.
 #[derive(Debug)]
 pub(super) enum End {
-    Committed { index: Index, term: Term, answer: Bytes },
+    Committed {
+        index: Index,
+        term: Term,
+        answer: Bytes,
+    },
     Answered(Answer),
     Rejected(Rejected),
     Unknown(Unknown),
+    /// Nothing has happened, since the group takes no numbered commands.
+    Unnumbered,
 }
 
 /// What follows from one attempt.
@@ -53,6 +63,8 @@ enum Verdict {
     NotHere,
     /// This node, or its peers, speak version 0, which has no room for the request.
     Legacy(String),
+    /// A numbered write may have happened: try another node.
+    InDoubt(Unknown),
 }
 
 impl From<End> for Outcome {
@@ -61,6 +73,9 @@ impl From<End> for Outcome {
             End::Committed { index, term, answer } => Self::Committed { index, term, answer },
             End::Rejected(reason) => Self::Rejected { reason },
             End::Unknown(why) => Self::Unknown { why },
+            End::Unnumbered => {
+                Self::Unknown { why: Unknown::Node("it takes no numbered commands".to_owned()) }
+            }
             End::Answered(_) => {
                 Self::Unknown { why: Unknown::Malformed("a query's answer to a write".to_owned()) }
             }
@@ -83,14 +98,21 @@ pub(super) struct Attempts<'a> {
     legacy: Option<String>,
     /// Why the last attempt failed. That says more than an attempt which the deadline cut short.
     last_failure: String,
+    /// Why an earlier attempt may have had an effect.
+    pub(super) doubt: Option<Unknown>,
 }
 
 impl<'a> Attempts<'a> {
-    pub(super) fn new(nodes: &'a Nodes, target: &'a Target, request: Request<'a>) -> Self {
+    pub(super) fn new(
+        client: &'a GroupClient,
+        operation: Operation<'a>,
+        deadline: Instant,
+    ) -> Self {
         Self {
-            nodes,
-            target,
-            request,
+            nodes: &client.shared.nodes,
+            target: &client.of_group.target,
+            request: Request { group: client.group, operation, deadline },
+            doubt: None,
             backoff: Backoff::new(RETRY_MIN, RETRY_MAX),
             redirected: 0,
             not_here: 0,
@@ -100,10 +122,17 @@ impl<'a> Attempts<'a> {
     }
 
     /// Attempts until the end or the deadline.
-    pub(super) async fn run(mut self) -> End {
+    pub(super) async fn run(&mut self) -> End {
+        match (self.repeat().await, &self.doubt) {
+            (End::Rejected(_) | End::Unnumbered, Some(doubt)) => End::Unknown(doubt.clone()),
+            (end, _) => end,
+        }
+    }
+
+    async fn repeat(&mut self) -> End {
         loop {
             let outcome = self.attempt().await;
-            let (Operation::Write(bytes) | Operation::Query { bytes, .. }) = self.request.operation;
+            let bytes = self.request.operation.bytes();
             let refused = if matches!(outcome, Err(Verdict::Again(_))) { bytes.len() } else { 0 };
             let (wait, why) = match outcome {
                 Ok(end) => return end,
@@ -122,6 +151,7 @@ impl<'a> Attempts<'a> {
                     self.redirected += 1;
                     (self.redirected > 1, why)
                 }
+                Err(Verdict::InDoubt(why)) => (true, self.doubt.insert(why).to_string()),
                 Err(Verdict::Again(why) | Verdict::Elsewhere { why, .. }) => {
                     self.redirected = 0;
                     (true, why)
@@ -175,9 +205,15 @@ impl<'a> Attempts<'a> {
                 self.nodes.rotate(self.target, place);
                 return Err(Verdict::Legacy(why));
             }
+            Err(NotBegun::Unnumbered) => return Ok(End::Unnumbered),
             Err(NotBegun::Wire(error)) => return Ok(self.unreadable(&error)),
         };
-        match timeout_at(self.request.deadline, inflight.reply()).await {
+        let mut reply = timeout_at(self.silent_until(began), inflight.reply()).await;
+        if reply.is_err() && Instant::now() < self.request.deadline {
+            link.close_if_silent(began);
+            reply = timeout_at(self.request.deadline, inflight.reply()).await;
+        }
+        match reply {
             Ok(Reply::Answer(header, body)) => self.check(place, &header, &body),
             Ok(Reply::Legacy(header, body)) => self.check_legacy(place, &header, &body),
             Ok(Reply::Lost { sent: false, why }) => Err(self.leave(place, why)),
@@ -185,6 +221,18 @@ impl<'a> Attempts<'a> {
                 self.interrupted(place, Unknown::ConnectionLost(why))
             }
             Err(_) => Ok(self.unanswered(place, inflight, began)),
+        }
+    }
+
+    /// How long a node may say nothing at all. A small numbered write keeps time for another node.
+    fn silent_until(&self, began: Instant) -> Instant {
+        let Request { operation, deadline, .. } = self.request;
+        let is_small = Lane::of_bytes(operation.bytes().len()) == Lane::Control;
+        match operation {
+            Operation::Numbered(_) | Operation::Floor if is_small && self.nodes.len() > 1 => {
+                deadline.min(began + SILENCE_MAX)
+            }
+            _ => deadline,
         }
     }
 
@@ -290,6 +338,7 @@ impl<'a> Attempts<'a> {
             Rejection::GroupFailed(why) => {
                 Err(self.leave(place, format!("the group has stopped on the node: {why}")))
             }
+            Rejection::Unnumbered => Ok(End::Unnumbered),
             Rejection::Busy => Err(Verdict::Again("the node is busy".to_owned())),
             Rejection::NoSuchGroup => {
                 self.nodes.rotate(self.target, place);
@@ -317,13 +366,15 @@ impl<'a> Attempts<'a> {
         Verdict::Elsewhere { why, named: false }
     }
 
-    /// The attempt may have had an effect: the end of a write, and another attempt of a query,
-    /// which has none.
+    /// The attempt may have been carried out.
     fn interrupted(&self, place: usize, why: Unknown) -> Result<End, Verdict> {
-        if self.is_write() {
-            Ok(End::Unknown(why))
-        } else {
-            Err(self.leave(place, why.to_string()))
+        match self.request.operation {
+            Operation::Write(_) => Ok(End::Unknown(why)),
+            Operation::Numbered(_) => {
+                self.nodes.rotate(self.target, place);
+                Err(Verdict::InDoubt(why))
+            }
+            Operation::Query { .. } | Operation::Floor => Err(self.leave(place, why.to_string())),
         }
     }
 
@@ -354,6 +405,6 @@ impl<'a> Attempts<'a> {
     }
 
     const fn is_write(&self) -> bool {
-        matches!(self.request.operation, Operation::Write(_))
+        self.request.operation.is_write()
     }
 }

@@ -36,6 +36,15 @@ impl Protocol {
         }
     }
 
+    /// How many of so many members a write needs.
+    pub fn quorum(self, members: usize) -> usize {
+        use roadstead_spec::pbft::{Paper, Rules};
+        match self {
+            Self::Raft => members / 2 + 1,
+            Self::Pbft => Paper::quorum(members),
+        }
+    }
+
     /// The protocol of this name, in any letter case.
     pub fn parse(word: &str) -> Option<Self> {
         [Self::Raft, Self::Pbft].into_iter().find(|it| it.name().eq_ignore_ascii_case(word))

@@ -5,6 +5,7 @@ use super::{
     handle::{Command, Observation},
     open,
     options::{Data, GroupError, GroupOptions},
+    outdated::Heard,
 };
 use crate::{
     api::types::{
@@ -24,7 +25,7 @@ use crate::{
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
-    wire::{StoreId, Version},
+    wire::{StoreId, Version, body::Numbered},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -271,9 +272,14 @@ impl EventLoop {
         if boot != self.parts.registry.lives().boot || !self.waiting.opening.is_empty() {
             return; // dealt with already, or too early: the peer is dialled again
         }
-        if !self.outdated_for.insert(peer) {
-            return tracing::error!(%peer, "another process runs with a copy of this node's data folder; stop one of the two");
-        }
+        let liars = self.parts.registry.groups().map(|it| it.protocol.liars(it.members.len()));
+        let met = match self.outdated.hear(peer, met, liars.max().unwrap_or(0)) {
+            Heard::TooFew => return,
+            Heard::OlderThan(met) => met,
+            Heard::Again => {
+                return tracing::error!(%peer, "another process runs with a copy of this node's data folder; stop one of the two");
+            }
+        };
         tracing::error!(
             %peer, met, boot,
             "this data folder is an older copy of the one that the peer knows: votes and acknowledged entries may be missing; each group asks all its other \
@@ -453,18 +459,22 @@ fn folder_bytes(folder: &Path) -> u64 {
 }
 
 fn log_entry(entry: &store::Entry, index: u64) -> LogEntry {
-    let shown = entry.payload.get(..LOG_PREVIEW_BYTES).unwrap_or(&entry.payload);
+    let numbered = Numbered::from_bytes(&entry.payload)
+        .ok()
+        .filter(|_| entry.kind == store::EntryKind::Numbered);
+    let payload = numbered.map_or(&entry.payload[..], |numbered| numbered.command);
+    let shown = payload.get(..LOG_PREVIEW_BYTES).unwrap_or(payload);
     LogEntry {
         index,
         epoch: entry.term.0,
         kind: match entry.kind {
             store::EntryKind::Noop => EntryKind::Noop,
-            store::EntryKind::Command => EntryKind::Command,
+            store::EntryKind::Command | store::EntryKind::Numbered => EntryKind::Command,
             store::EntryKind::Batch => EntryKind::Batch,
             store::EntryKind::Bundle => EntryKind::Bundle,
             store::EntryKind::Checkpoint => EntryKind::Checkpoint,
         },
-        size: entry.payload.len() as u64,
+        size: payload.len() as u64,
         preview: hex::encode(shown),
         command: None,
     }

@@ -5,6 +5,7 @@ use super::{
     handle::Command,
     open::{self, millis},
     options::{NodeOptions, StartError},
+    outdated::Outdated,
     threads::{Errands, LogReads},
     workers::{Applying, Durability, Ended},
 };
@@ -132,7 +133,7 @@ pub(crate) struct EventLoop {
     /// Since when the disk runs full.
     pub(super) short_since: Option<Instant>,
     /// Peers that took this node's folder for an older copy.
-    pub(super) outdated_for: BTreeSet<NodeId>,
+    pub(super) outdated: Outdated,
 }
 
 /// The node ends.
@@ -161,7 +162,7 @@ impl EventLoop {
             fatal: None,
             has_cause: false,
             short_since: None,
-            outdated_for: BTreeSet::new(),
+            outdated: Outdated::default(),
         }
     }
 

@@ -124,7 +124,7 @@ impl Handle {
         operation: Operation,
         timeout: Duration,
     ) -> Response {
-        let write = matches!(operation, Operation::Write(_));
+        let write = !matches!(operation, Operation::Query { .. });
         let (reply, answer) = oneshot::channel();
         if self.commands.send(Command::Request { group, operation, timeout, reply }).await.is_err()
         {

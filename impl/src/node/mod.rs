@@ -11,6 +11,7 @@ mod files;
 mod handle;
 mod open;
 mod options;
+mod outdated;
 mod threads;
 mod workers;
 

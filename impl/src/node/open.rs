@@ -28,7 +28,7 @@ use roadstead_spec::{
     GroupId, NodeId, pbft,
     raft::HardState,
     wire::{
-        self, ClusterId, FEATURE_LANES, FEATURE_TRANSFER, StoreId,
+        self, ClusterId, FEATURE_LANES, FEATURE_NUMBERS, FEATURE_TRANSFER, StoreId,
         negotiation::{Local, Policy},
     },
 };
@@ -445,7 +445,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
             store: StoreId(store),
             boot,
             starts,
-            features: FEATURE_LANES | FEATURE_TRANSFER,
+            features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS,
             policy,
         },
         peers: options.peers.iter().map(peer).collect(),

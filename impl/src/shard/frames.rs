@@ -16,7 +16,7 @@ use crate::{
     store::{Backlog, prefix::Local},
 };
 use roadstead_spec::{
-    Index, NodeId,
+    GroupId, Index, NodeId, Term,
     dispatch::Unroutable,
     raft::{Event, Message},
     trace::Dispatched,
@@ -121,7 +121,7 @@ impl Shard {
     ) -> Result<(), WireError> {
         let (incarnation, forward) = Forward::decode(header, &frame.body)?;
         let request = Request {
-            operation: Operation::Write(frame.body.slice_ref(forward.command)),
+            operation: Operation::write(forward.numbered, frame.body.slice_ref(forward.command)),
             deadline: self.ctx.now.plus(forward.timeout_ms.into()),
             reply: ReplyTo::Peer {
                 node: peer,
@@ -178,12 +178,37 @@ impl Shard {
         };
         let operation = match request.operation {
             body::Operation::Write(command) => Operation::Write(frame.body.slice_ref(command)),
+            // The log of group 0 must remain one that the legacy header can carry.
+            body::Operation::Numbered(_) if header.group == GroupId::DEFAULT => {
+                return self.ctx.reply(
+                    header.group,
+                    reply,
+                    Response::Rejected(Rejection::Unnumbered),
+                );
+            }
+            body::Operation::Numbered(command) => {
+                Operation::Numbered(frame.body.slice_ref(command))
+            }
+            body::Operation::Floor => {
+                let floor = self.floor(header.group).unwrap_or_else(Response::Rejected);
+                return self.ctx.reply(header.group, reply, floor);
+            }
             body::Operation::Query { bytes, consistency } => {
                 Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
             }
         };
         let deadline = self.ctx.now.plus(request.timeout_ms.into());
         self.request(header.group, Request { operation, deadline, reply });
+    }
+
+    /// How far a group is committed, as this node knows it.
+    fn floor(&mut self, group: GroupId) -> Result<Response, Rejection> {
+        let local = self.registry.route_any(group, self.ctx.now.0).ok();
+        let slot = local.and_then(|local| self.slots.get_mut(local.0 as usize)?.as_mut());
+        let slot = slot.ok_or(Rejection::NoSuchGroup)?;
+        let commit = slot.running().map(|running| running.member().extent().commit);
+        let applied = commit.ok_or_else(|| slot.rejection())?;
+        Ok(Response::Answered { applied, term: Term(0), answer: Default::default() })
     }
 }
 

@@ -67,6 +67,11 @@ impl Heirs {
         self.features.get(&peer).is_some_and(|features| features & FEATURE_TRANSFER != 0)
     }
 
+    /// Whether the peer's last hello was without a feature.
+    pub(crate) fn lacks(&self, peer: NodeId, feature: u64) -> bool {
+        self.features.get(&peer).is_some_and(|features| features & feature == 0)
+    }
+
     fn stops(&self, now: Millis, peer: NodeId) -> bool {
         self.stopping.get(&peer).is_some_and(|until| *until > now)
     }

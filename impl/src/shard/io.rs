@@ -4,14 +4,17 @@ use super::{response::Response, timers::Millis};
 use crate::{
     applier::{self, GroupKey},
     port::{CloseReason, ConnId},
-    store::{self, entry::Entry, submission::Submission},
+    store::{self, EntryKind, entry::Entry, submission::Submission},
     trace::Dump,
 };
 use bytes::Bytes;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     trace::Linked,
-    wire::{Lane, body::Consistency},
+    wire::{
+        Lane,
+        body::{Consistency, Numbered},
+    },
 };
 
 /// Where an answer goes.
@@ -53,6 +56,8 @@ pub enum ReplyTo {
 pub enum Operation {
     /// Replicate a command and apply it.
     Write(Bytes),
+    /// The same with a [`Numbered`] command; the answer is its receipt.
+    Numbered(Bytes),
     /// Ask the state machine; changes nothing.
     Query {
         /// The question.
@@ -60,6 +65,36 @@ pub enum Operation {
         /// How fresh the answer is.
         consistency: Consistency,
     },
+}
+
+impl Operation {
+    /// What it carries.
+    pub const fn payload(&self) -> &Bytes {
+        let (Self::Write(bytes) | Self::Numbered(bytes) | Self::Query { bytes, .. }) = self;
+        bytes
+    }
+
+    /// What of that the state machine gets.
+    pub(crate) fn for_machine(&self) -> &[u8] {
+        match self {
+            Self::Numbered(bytes) => Numbered::from_bytes(bytes).map_or(bytes, |it| it.command),
+            Self::Write(bytes) | Self::Query { bytes, .. } => bytes,
+        }
+    }
+
+    /// Kind and payload of a write's entry.
+    pub(crate) fn into_entry(self) -> Option<(EntryKind, Bytes)> {
+        match self {
+            Self::Write(payload) => Some((EntryKind::Command, payload)),
+            Self::Numbered(payload) => Some((EntryKind::Numbered, payload)),
+            Self::Query { .. } => None,
+        }
+    }
+
+    /// A write, with or without a number.
+    pub(crate) const fn write(numbered: bool, payload: Bytes) -> Self {
+        if numbered { Self::Numbered(payload) } else { Self::Write(payload) }
+    }
 }
 
 /// A request of a client, whichever way it came.
@@ -76,9 +111,7 @@ pub struct Request {
 impl Request {
     /// Size of what is written or asked.
     pub(crate) fn bytes(&self) -> usize {
-        match &self.operation {
-            Operation::Write(bytes) | Operation::Query { bytes, .. } => bytes.len(),
-        }
+        self.operation.payload().len()
     }
 }
 

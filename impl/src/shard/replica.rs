@@ -3,7 +3,7 @@
 
 use super::{
     context::Context,
-    io::{LogRead, Operation, ReadFor, Request},
+    io::{LogRead, ReadFor, Request},
     judge::Judge,
     note,
     pending::{PendingReads, PendingWrite, PendingWrites},
@@ -245,11 +245,8 @@ impl Replica {
             (Origin::Proposed, Payloads::Proposed(requests)) => {
                 let term = self.state.hard.term;
                 let mut index = first;
-                for request in requests.drain(..) {
-                    let Request { operation: Operation::Write(payload), deadline, reply } = request
-                    else {
-                        continue;
-                    };
+                for Request { operation, deadline, reply } in requests.drain(..) {
+                    let Some((kind, payload)) = operation.into_entry() else { continue };
                     self.writes.push(PendingWrite {
                         index,
                         reply,
@@ -257,7 +254,7 @@ impl Replica {
                         deadline,
                         bytes: payload.len(),
                     });
-                    entries.push(Entry { term, kind: EntryKind::Command, payload });
+                    entries.push(Entry { term, kind, payload });
                     index = index.next();
                 }
             }

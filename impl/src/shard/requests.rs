@@ -4,6 +4,7 @@
 use super::{
     context::{Context, Forwarded, encoded},
     io::{Operation, ReplyTo, Request},
+    judge::Judge,
     large::{LargeWrites, let_in},
     pending::PendingQuery,
     replica::{Payloads, Replica},
@@ -13,9 +14,9 @@ use crate::applier::{QueryId, Work};
 use bytes::Bytes;
 use roadstead_spec::{
     GroupId, Index, NodeId,
-    raft::Event,
+    raft::{Event, NodeSet},
     wire::{
-        Lane,
+        ENTRY_BYTES_MAX, FEATURE_NUMBERS, Lane,
         body::{Consistency, Forward, Route},
     },
 };
@@ -41,6 +42,30 @@ pub(crate) fn overloaded(
     Some(Rejection::Busy(why))
 }
 
+/// Why a group of these members takes no such request, whatever state it is in.
+pub(crate) fn unfit(
+    ctx: &Context,
+    judge: Judge,
+    members: &NodeSet,
+    request: &Request,
+) -> Option<Rejection> {
+    let (bytes, limits) = (request.operation.for_machine(), &ctx.options.limits);
+    let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
+    let is_old =
+        |member| ctx.legacy.speaks_legacy(member) || ctx.heirs.lacks(member, FEATURE_NUMBERS);
+    match request.operation {
+        _ if is_client && judge.is_for_nodes(bytes) => {
+            Some(Rejection::Malformed("only nodes may ask this".to_owned()))
+        }
+        Operation::Query { .. } => None,
+        _ if bytes.len() > limits.max_entry_bytes || request.bytes() > ENTRY_BYTES_MAX as usize => {
+            Some(Rejection::too_large(limits))
+        }
+        Operation::Numbered(_) if members.iter().any(is_old) => Some(Rejection::Unnumbered),
+        Operation::Write(_) | Operation::Numbered(_) => None,
+    }
+}
+
 impl Replica {
     /// Takes a request in, or answers it at once.
     pub(crate) fn request(&mut self, ctx: &mut Context, request: Request) {
@@ -49,20 +74,9 @@ impl Replica {
         if !is_stale && let Some(rejection) = self.cut_off(ctx) {
             return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
         }
-        let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
+        let unfit = unfit(ctx, self.judge, self.params.voters(), &request);
         let rejection = match &request.operation {
-            Operation::Write(bytes) | Operation::Query { bytes, .. }
-                if is_client && self.judge.is_for_nodes(bytes) =>
-            {
-                Some(Rejection::Malformed("only nodes may ask this".to_owned()))
-            }
-            Operation::Write(payload) if payload.len() > ctx.options.limits.max_entry_bytes => {
-                Some(Rejection::too_large(&ctx.options.limits))
-            }
-            Operation::Write(_) if !self.leads() => return self.forward(ctx, request),
-            Operation::Write(payload) => {
-                self.lacks_space_for(ctx, payload).or_else(|| self.overloaded(ctx, payload.len()))
-            }
+            _ if unfit.is_some() => unfit,
             Operation::Query { consistency: Consistency::Linearizable, .. }
                 if self.stays_behind(ctx) =>
             {
@@ -70,6 +84,10 @@ impl Replica {
             }
             Operation::Query { .. } => (self.reads.len() >= ctx.options.limits.group_reads)
                 .then_some(Rejection::Busy("too many reads wait")),
+            _ if !self.leads() => return self.forward(ctx, request),
+            write => self
+                .lacks_space_for(ctx, write.for_machine())
+                .or_else(|| self.overloaded(ctx, request.bytes())),
         };
         if let Some(rejection) = rejection {
             ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
@@ -78,7 +96,10 @@ impl Replica {
         }
         ctx.large.note_busy(ctx.now, self.local);
         match request {
-            Request { operation: Operation::Write(ref payload), .. } => {
+            Request {
+                operation: Operation::Write(ref payload) | Operation::Numbered(ref payload),
+                ..
+            } => {
                 self.write_bytes += payload.len();
                 if LargeWrites::is_large(payload.len()) {
                     self.large.push_back(request);
@@ -217,7 +238,7 @@ impl Replica {
                 Response::Rejected(Rejection::Busy("too many forwarded writes wait")),
             );
         }
-        let Operation::Write(command) = &request.operation else { return };
+        let command = request.operation.payload();
         let (number, lane) = (ctx.number(), Lane::of_bytes(command.len()));
         if ctx.legacy.carries(self.group, leader_id) {
             if !ctx.legacy.ask_write(ctx.now, (ctx.options.node, leader_id), number, command) {
@@ -237,8 +258,14 @@ impl Replica {
                 incarnation: self.key.incarnation,
             };
             let timeout_ms = request.deadline.since(ctx.now).try_into().unwrap_or(u32::MAX);
-            let forward =
-                Forward { origin_boot: ctx.options.boot, request: number, timeout_ms, command };
+            let numbered = matches!(request.operation, Operation::Numbered(_));
+            let forward = Forward {
+                origin_boot: ctx.options.boot,
+                request: number,
+                timeout_ms,
+                command,
+                numbered,
+            };
             encoded(forward.encode(&route, ctx.out.peer(leader_id, lane)));
         }
         let forwarded = Forwarded {

@@ -119,6 +119,9 @@ pub enum Rejection {
     /// A quorum is out of reach because peers speak the legacy header, which carries group 0 only.
     #[error("{0}")]
     PeerIsLegacy(String),
+    /// A member does not know numbered commands.
+    #[error("a member runs a release without numbered commands; send the command without a number")]
+    Unnumbered,
 }
 
 impl Response {
@@ -212,6 +215,7 @@ impl Rejection {
                     leader: Some(body::LeaderHint { node: *node, address }),
                 }
             }
+            Self::Unnumbered => body::Rejection::Unnumbered,
             Self::NoSuchGroup => body::Rejection::NoSuchGroup,
             Self::Busy(_) => body::Rejection::Busy,
             Self::TooLarge { limit } => body::Rejection::TooLarge { limit: *limit },
@@ -231,6 +235,7 @@ impl Rejection {
                 Self::NotLeader { leader: leader.map(|hint| hint.node) }
             }
             body::Rejection::NoLeader => Self::NotLeader { leader: None },
+            body::Rejection::Unnumbered => Self::Unnumbered,
             body::Rejection::NoSuchGroup => Self::NoSuchGroup,
             body::Rejection::Busy => Self::Busy("another node has no room"),
             body::Rejection::TooLarge { limit } => Self::TooLarge { limit },

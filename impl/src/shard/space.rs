@@ -118,7 +118,7 @@ impl Replica {
         message: &Message,
         spans: &[PayloadSpan],
     ) -> bool {
-        let brings_commands = || spans.iter().any(|span| span.kind == EntryKind::Command);
+        let brings_commands = || spans.iter().any(|span| span.kind.is_command());
         ctx.space.room == Room::Full
             && matches!(message, Message::AppendEntries { .. })
             && brings_commands()

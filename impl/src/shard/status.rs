@@ -83,6 +83,7 @@ impl Shard {
             queues: Queues::default(),
             idle_seconds: idle_ms as f64 / 1000.0,
             unavailable: None,
+            equivocations: Vec::new(),
         };
         match &slot.phase {
             Phase::Opening(..) => {

@@ -6,6 +6,7 @@ mod disks;
 mod group;
 mod handover;
 mod host;
+mod lies;
 mod lives;
 mod logs;
 mod machine;

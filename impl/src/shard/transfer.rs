@@ -11,7 +11,6 @@ use super::{
     timers::Millis,
 };
 use crate::applier::{Chunk, Gone, RESUME_CHUNKS_MAX, StateEpoch, TransferId, Work};
-use bytes::Bytes;
 use roadstead_spec::{
     EntryId, NodeId, Term,
     raft::Event,
@@ -275,8 +274,7 @@ impl Replica {
             if self.transfers.incoming.as_ref().is_some_and(|incoming| incoming.staged.is_some()) {
                 return;
             }
-            let executed = Bytes::new();
-            ctx.out.job(self.key, Work::StageBegin { transfer, at, executed });
+            ctx.out.job(self.key, Work::StageBegin { transfer, at });
         }
         self.transfers.incoming = Some(Incoming {
             from,

@@ -364,3 +364,23 @@ fn parse(bytes: &[u8]) -> Result<Parsed, Flaw> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_torn_tail_is_refused_only_if_fjall_cannot_cut_it() {
+        for (last_batch, blocks) in [(None, false), (None, true), (Some(5), false), (Some(5), true)]
+        {
+            let damage = Damage {
+                file: PathBuf::new(),
+                offset: 0,
+                last_batch,
+                intact_behind: false,
+                blocks,
+            };
+            assert_eq!(damage.check(5, Path::new("")).is_err(), blocks);
+        }
+    }
+}

@@ -369,3 +369,15 @@ fn read_item(engine: &dyn Engine, local: Local, first: Index) -> Result<Item, Lo
     })?;
     Item::parse(&key, value).map_err(|source| LogError::Damaged { local, first, source })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_stay_only_behind_a_snapshot_of_the_same_log() {
+        let at = |term| EntryId { term: Term(term), index: Index(5) };
+        assert!(GroupLog::new(Local(1), at(2)).install(at(2), true).is_ok());
+        assert!(GroupLog::new(Local(1), at(2)).install(at(3), true).is_err());
+    }
+}

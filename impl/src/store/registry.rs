@@ -27,6 +27,15 @@ pub enum Protocol {
 }
 
 impl Protocol {
+    /// How many of so many members may lie.
+    pub fn liars(self, members: usize) -> usize {
+        use roadstead_spec::pbft::{Paper, Rules};
+        match self {
+            Self::Raft => 0,
+            Self::Pbft => Paper::faults(members),
+        }
+    }
+
     /// The word in configuration, status and metrics.
     pub const fn name(self) -> &'static str {
         match self {

@@ -193,6 +193,15 @@ mod tests {
         Mark { boot: 1, start: 5, batch, digest: batch * 7 }
     }
 
+    #[test]
+    fn a_witness_is_used_from_its_first_batch_on() {
+        let file = MemoryFile::default();
+        let mut witness = Witness::create(Box::new(file.clone()), 9).unwrap();
+        assert!(!was_used(&file));
+        witness.write(mark(1)).unwrap();
+        assert!(was_used(&file));
+    }
+
     /// Whatever byte of the slot being written is torn, the other slot testifies.
     #[test]
     fn a_torn_write_leaves_the_older_slot() {

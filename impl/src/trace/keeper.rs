@@ -5,7 +5,7 @@ use super::{dump::Dump, recorder::Recorder, ring::Ring};
 use roadstead_spec::{
     GroupId, Incarnation,
     raft::Event,
-    trace::{Dispatched, Fact, Linked},
+    trace::{Dispatched, Fact, Linked, PbftFact},
 };
 
 /// Keeps records. Never both ways at once: a trace file holds what a ring would, up to the same
@@ -41,6 +41,18 @@ impl Keeper {
     ) {
         if let Self::File(recorder) = self {
             recorder.record(group, incarnation, &fact());
+        }
+    }
+
+    /// The same of a PBFT group. The last records have nothing of those.
+    pub(crate) fn pbft(
+        &mut self,
+        group: GroupId,
+        incarnation: Incarnation,
+        fact: impl FnOnce() -> PbftFact,
+    ) {
+        if let Self::File(recorder) = self {
+            recorder.pbft(group, incarnation, &fact());
         }
     }
 

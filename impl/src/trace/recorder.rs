@@ -5,7 +5,7 @@ use crate::store::entry::Entry;
 use roadstead_spec::{
     GroupId, Incarnation, Index,
     raft::Event,
-    trace::{Content, Digest, Dispatched, FORMAT, Fact, Linked},
+    trace::{Content, Digest, Dispatched, FORMAT, Fact, Linked, PbftFact},
 };
 use serde::Serialize;
 
@@ -18,6 +18,7 @@ pub(super) enum What<'a, F> {
     Ended,
     Dispatched(Dispatched),
     Linked(Linked),
+    Pbft { group: GroupId, incarnation: Incarnation, fact: &'a PbftFact },
 }
 
 /// [`Fact::Stepped`] by reference, with nothing but the event.
@@ -53,6 +54,11 @@ impl Recorder {
     /// Records what happened to a group.
     pub(crate) fn record(&mut self, group: GroupId, incarnation: Incarnation, fact: &Fact) {
         self.put(&What::Group { group, incarnation, fact });
+    }
+
+    /// The same of a PBFT group.
+    pub(crate) fn pbft(&mut self, group: GroupId, incarnation: Incarnation, fact: &PbftFact) {
+        self.put(&What::Pbft { group, incarnation, fact });
     }
 
     /// Records what the dispatcher did.

@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use roadstead::{
-    applier::{Outcome, Work},
+    applier::Work,
     store::{
         entry::{Entry, EntryKind},
         memory::Survivors,
@@ -43,17 +43,9 @@ fn what_was_executed_is_known_after_a_restart() {
 
 #[test]
 fn what_was_executed_travels_with_a_snapshot() {
-    let (mut from, mut to, transfer) =
-        (Node::with_groups(&[1]), Node::with_groups(&[1]), transfer(1));
+    let mut from = Node::with_groups(&[1]);
     counted(&mut from, 1, (1, 1, 5));
-    let opened = from.one(group(1), Work::SnapshotOpen { transfer, chunk_bytes: 1_000 });
-    let Outcome::SnapshotOpened { at, executed, .. } = opened else { panic!("{opened:?}") };
-    let read = from.one(group(1), Work::SnapshotRead { transfer, sequence: 0 });
-    let Outcome::SnapshotChunk { chunk, .. } = read else { panic!("{read:?}") };
-    to.one(group(1), Work::StageBegin { transfer, at, executed });
-    let staged = to.one(group(1), Work::StageChunk { transfer, chunk });
-    let Outcome::Staged { epoch, .. } = staged else { panic!("{staged:?}") };
-    to.one(group(1), Work::Install { epoch });
+    let mut to = from.copy();
     assert_eq!(counted(&mut to, 4, (1, 1, 5)), "2");
     assert_eq!(counted(&mut to, 7, (1, 1, 6)), "4");
 }

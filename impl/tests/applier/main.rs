@@ -5,6 +5,7 @@ mod bundles;
 mod crash;
 mod fair;
 mod harness;
+mod sessions;
 mod snapshot;
 mod support;
 mod thread;

@@ -66,8 +66,7 @@ fn refusal(outcome: &Outcome) -> Refusal {
 
 /// Sends what is wanted until all is staged.
 fn stage_all(from: &mut Node, to: &mut Node, transfer: TransferId, at: EntryId) -> StateEpoch {
-    let mut outcome =
-        to.one(group(1), Work::StageBegin { transfer, at, executed: Default::default() });
+    let mut outcome = to.one(group(1), Work::StageBegin { transfer, at });
     loop {
         match outcome {
             Outcome::StageWants { sequence, .. } => {
@@ -104,10 +103,7 @@ fn a_view_is_the_state_at_its_applied_entry_while_writes_go_on() {
         Job::Group(group(1), apply(42, &["put zzz not", "del key0003"])),
     ];
     from.turn(jobs);
-    let mut outcome = to.one(
-        group(1),
-        Work::StageBegin { transfer: transfer(1), at: id(1, 41), executed: Default::default() },
-    );
+    let mut outcome = to.one(group(1), Work::StageBegin { transfer: transfer(1), at: id(1, 41) });
     let mut next = 44;
     let epoch = loop {
         match outcome {
@@ -162,7 +158,7 @@ proptest! {
     fn whatever_the_network_does_the_copy_is_whole(faults in prop::collection::vec((0..6u8, any::<u8>()), 0..40)) {
         let (mut from, mut to) = (sender(30), receiver());
         let at = open_view(&mut from, transfer(1));
-        let mut wanted = wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at, executed: Default::default() }));
+        let mut wanted = wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at }));
         let mut read = 0;
         for (fault, choice) in faults {
             let sequence = match fault {
@@ -181,7 +177,7 @@ proptest! {
                 2 => chunk.sequence += 1 + u64::from(choice % 3),
                 3 => chunk.done = !chunk.done,
                 4 => {
-                    prop_assert_eq!(wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at, executed: Default::default() })), wanted, "a reconnect");
+                    prop_assert_eq!(wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at })), wanted, "a reconnect");
                     continue;
                 }
                 _ => {}
@@ -291,10 +287,7 @@ fn an_installation_survives_a_crash_at_every_step() {
         let expected = from.data(group(1), FIRST_EPOCH);
 
         // 1. In the middle of the chunks.
-        to.one(
-            group(1),
-            Work::StageBegin { transfer: transfer(1), at, executed: Default::default() },
-        );
+        to.one(group(1), Work::StageBegin { transfer: transfer(1), at });
         for sequence in 0..3 {
             let chunk = read_chunk(&mut from, transfer(1), sequence).unwrap();
             stage(&mut to, transfer(1), &chunk);
@@ -373,33 +366,21 @@ fn receptions_are_refused_by_name() {
     let at = open_view(&mut from, transfer(1));
     let chunk = read_chunk(&mut from, transfer(1), 0).unwrap();
     assert_eq!(refusal(&stage(&mut to, transfer(1), &chunk)), Refusal::Unknown);
-    let stale = to.one(
-        group(1),
-        Work::StageBegin { transfer: transfer(1), at: id(1, 2), executed: Default::default() },
-    );
+    let stale = to.one(group(1), Work::StageBegin { transfer: transfer(1), at: id(1, 2) });
     assert_eq!(refusal(&stale), Refusal::Stale { at: id(1, 2), applied: id(1, 2) });
 
     // Another transfer replaces an unfinished one, and must not be continued by its chunks.
-    to.one(group(1), Work::StageBegin { transfer: transfer(1), at, executed: Default::default() });
+    to.one(group(1), Work::StageBegin { transfer: transfer(1), at });
     stage(&mut to, transfer(1), &chunk);
     open_view(&mut from, transfer(2));
-    assert_eq!(
-        wants(&to.one(
-            group(1),
-            Work::StageBegin { transfer: transfer(2), at, executed: Default::default() }
-        )),
-        0
-    );
+    assert_eq!(wants(&to.one(group(1), Work::StageBegin { transfer: transfer(2), at })), 0);
     assert_eq!(refusal(&stage(&mut to, transfer(1), &chunk)), Refusal::Unknown);
     assert_eq!(wants(&stage(&mut to, transfer(2), &chunk)), 0, "the checksum covers the transfer");
 
     // A complete one stays until it is installed or aborted by name, since the log database may
     // name it at any moment.
     let epoch = stage_all(&mut from, &mut to, transfer(2), at);
-    let begun = to.one(
-        group(1),
-        Work::StageBegin { transfer: transfer(3), at: id(1, 99), executed: Default::default() },
-    );
+    let begun = to.one(group(1), Work::StageBegin { transfer: transfer(3), at: id(1, 99) });
     assert_eq!(refusal(&begun), Refusal::Installing(transfer(2)));
     let again = stage(&mut to, transfer(2), &chunk);
     assert!(matches!(again, Outcome::Staged { epoch: staged, .. } if staged == epoch), "{again:?}");
@@ -419,10 +400,7 @@ fn chunks_that_do_not_decode_end_the_reception() {
         &b"\0\0\0\x09\0\0\0\0short"[..],
         &[vec![0, 1, 0, 0, 0, 0, 0, 0], vec![b'k'; 65_536]].concat(),
     ] {
-        to.one(
-            group(1),
-            Work::StageBegin { transfer: transfer(1), at: id(1, 50), executed: Default::default() },
-        );
+        to.one(group(1), Work::StageBegin { transfer: transfer(1), at: id(1, 50) });
         let chunk = Chunk::new(transfer(1), 0, items.to_vec().into(), true);
         assert_eq!(refusal(&stage(&mut to, transfer(1), &chunk)), Refusal::Malformed(0));
     }
@@ -451,17 +429,15 @@ fn a_machine_that_refuses_the_snapshots_data_fails_its_group_only() {
 fn a_sync_does_not_complete_a_reception_that_began_after_it() {
     let (mut from, mut to) = (sender(3), receiver());
     let at = open_view(&mut from, transfer(1));
-    to.one(group(1), Work::StageBegin { transfer: transfer(1), at, executed: Default::default() });
+    to.one(group(1), Work::StageBegin { transfer: transfer(1), at });
     let chunk = read_chunk(&mut from, transfer(1), 0).unwrap();
     assert!(chunk.done);
     let mut jobs = vec![Job::Group(group(1), Work::StageChunk { transfer: transfer(1), chunk })];
     assert!(to.applier.turn(to.now, &mut jobs).unwrap().is_empty());
     let ticket = to.applier.sync_wanted().unwrap();
     for number in [2, 1] {
-        let mut jobs = vec![Job::Group(
-            group(1),
-            Work::StageBegin { transfer: transfer(number), at, executed: Default::default() },
-        )];
+        let mut jobs =
+            vec![Job::Group(group(1), Work::StageBegin { transfer: transfer(number), at })];
         to.applier.turn(to.now, &mut jobs).unwrap();
     }
     match &to.applier.synced(&ticket.sync().unwrap())[..] {
@@ -471,10 +447,7 @@ fn a_sync_does_not_complete_a_reception_that_began_after_it() {
         other => panic!("{other:?}"),
     }
     assert_eq!(
-        wants(&to.one(
-            group(1),
-            Work::StageBegin { transfer: transfer(1), at, executed: Default::default() }
-        )),
+        wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at })),
         0,
         "not complete"
     );

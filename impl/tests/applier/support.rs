@@ -146,6 +146,22 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// A new node that has got group 1 by a snapshot.
+    pub(crate) fn copy(&mut self) -> Self {
+        let (mut to, transfer) = (Self::with_groups(&[1]), transfer(1));
+        let opened = self.one(group(1), Work::SnapshotOpen { transfer, chunk_bytes: 1_000 });
+        let Outcome::SnapshotOpened { at, .. } = opened else { panic!("{opened:?}") };
+        let mut staged = to.one(group(1), Work::StageBegin { transfer, at });
+        while let Outcome::StageWants { sequence, .. } = staged {
+            let read = self.one(group(1), Work::SnapshotRead { transfer, sequence });
+            let Outcome::SnapshotChunk { chunk, .. } = read else { panic!("{read:?}") };
+            staged = to.one(group(1), Work::StageChunk { transfer, chunk });
+        }
+        let Outcome::Staged { epoch, .. } = staged else { panic!("{staged:?}") };
+        to.one(group(1), Work::Install { epoch });
+        to
+    }
+
     pub(crate) fn new(engine: MemoryEngine) -> Self {
         let applier = Applier::new(Arc::new(engine.clone()));
         Self { engine, applier, now: Duration::ZERO }

@@ -112,8 +112,7 @@ fn a_snapshot_over_fjall_is_the_state_at_its_applied_entry() {
     run(&mut from, apply(1, &commands.iter().map(String::as_str).collect::<Vec<_>>()));
     let (transfer, mut next) = (transfer(1), 201);
     run(&mut from, Work::SnapshotOpen { transfer, chunk_bytes: 500 });
-    let mut outcome =
-        run(&mut to, Work::StageBegin { transfer, at: id(1, 200), executed: Default::default() });
+    let mut outcome = run(&mut to, Work::StageBegin { transfer, at: id(1, 200) });
     let epoch = loop {
         match outcome {
             Outcome::StageWants { sequence, .. } => {

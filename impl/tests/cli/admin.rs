@@ -172,6 +172,7 @@ impl Node {
             queues: Queues::default(),
             idle_seconds: 0.0,
             unavailable: None,
+            equivocations: Vec::new(),
         }
     }
 }

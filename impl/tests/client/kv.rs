@@ -38,6 +38,9 @@ fn client() -> (KvClient, Rc<Cell<u64>>) {
                         .expect("a frame")
                 };
                 match ClientRequest::decode(&header, &frame.body).expect("a request").operation {
+                    Operation::Numbered(_) | Operation::Floor => {
+                        panic!("it has not offered numbers")
+                    }
                     Operation::Write(bytes) => {
                         counted.set(counted.get() + 1);
                         let id = EntryId { term: Term(1), index: Index(counted.get()) };

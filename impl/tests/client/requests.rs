@@ -94,10 +94,8 @@ fn parts(frame: &Frame) -> (roadstead_spec::wire::ExtendedHeader, ClientRequest<
 }
 
 fn read(frame: &Frame) -> (bool, Bytes) {
-    match parts(frame).1.operation {
-        Operation::Write(bytes) => (true, Bytes::copy_from_slice(bytes)),
-        Operation::Query { bytes, .. } => (false, Bytes::copy_from_slice(bytes)),
-    }
+    let operation = parts(frame).1.operation;
+    (operation.is_write(), Bytes::copy_from_slice(operation.bytes()))
 }
 
 fn answer(port: &Port, id: u32, conn: ConnId, frame: &Frame, said: &Said) {
@@ -106,8 +104,8 @@ fn answer(port: &Port, id: u32, conn: ConnId, frame: &Frame, said: &Said) {
         (Said::Done, Operation::Write(bytes)) => {
             ClientResponse::Committed { index: Index(5), term: Term(2), bytes }
         }
-        (Said::Done, Operation::Query { bytes, .. }) => {
-            ClientResponse::QueryResult { applied: Index(5), bytes }
+        (Said::Done, query) => {
+            ClientResponse::QueryResult { applied: Index(5), bytes: query.bytes() }
         }
         (Said::NotLeader(leader), _) => {
             let leader =

@@ -8,6 +8,7 @@ mod legacy_wire;
 mod memory;
 #[path = "../../../spec/tests/wire/nuraft_frames/mod.rs"]
 mod nuraft_frames;
+mod once;
 #[path = "../protocols/mod.rs"]
 mod protocols;
 mod sizes;

@@ -1,13 +1,14 @@
 //! Nodes without a disk.
 
 use super::{answer, write_until_done};
+use crate::protocols::on_both_protocols;
 use crate::support::{Cluster, SNAPSHOT_ENTRIES, until};
 use roadstead::api::types::PeerState;
+use roadstead::config::Protocol;
 use roadstead_spec::NodeId;
 
-#[tokio::test]
-async fn a_cluster_in_memory_replicates_compacts_and_reads_everywhere() {
-    let cluster = Cluster::start_in_memory(3, &[1, 2]).await;
+async fn a_cluster_in_memory_replicates_compacts_and_reads_everywhere(protocol: Protocol) {
+    let cluster = Cluster::start_in_memory(protocol, &[1, 2]).await;
     let leader = cluster.leader(1).await;
     let group = cluster.group(leader, 1).await;
     for sum in 1..=2 * SNAPSHOT_ENTRIES {
@@ -32,7 +33,7 @@ async fn a_cluster_in_memory_replicates_compacts_and_reads_everywhere() {
 /// It has forgotten its vote, so it must not vote under its old name.
 #[tokio::test]
 async fn the_successor_of_a_node_in_memory_is_refused() {
-    let mut cluster = Cluster::start_in_memory(3, &[1]).await;
+    let mut cluster = Cluster::start_in_memory(Protocol::Raft, &[1]).await;
     let leader = cluster.leader(1).await;
     assert_eq!(write_until_done(&cluster.group(leader, 1).await, "add 3").await, "3");
     let gone = cluster.nodes().into_iter().find(|node| *node != leader).unwrap();
@@ -51,4 +52,8 @@ async fn the_successor_of_a_node_in_memory_is_refused() {
         "the other two go on"
     );
     cluster.shutdown().await;
+}
+
+on_both_protocols! {
+    a_cluster_in_memory_replicates_compacts_and_reads_everywhere,
 }

@@ -2,7 +2,9 @@
 //! accepts, the others take.
 
 use super::{answer, support, write_until_done};
+use crate::protocols::on_both_protocols;
 use bytes::Bytes;
+use roadstead::config::Protocol;
 use roadstead::{
     client::{Client, ClientOptions, Consistency, Outcome, Rejected, Unknown},
     config::Limits,
@@ -20,9 +22,8 @@ fn follower(cluster: &Cluster, leader: NodeId) -> NodeId {
 
 /// A change of `max_entry_bytes` has reached one node, and its leader accepts an entry that this
 /// node would refuse from a client.
-#[tokio::test]
-async fn a_member_takes_what_its_leader_has_accepted() {
-    let mut cluster = Cluster::start(3, &[1]).await;
+async fn a_member_takes_what_its_leader_has_accepted(protocol: Protocol) {
+    let mut cluster = Cluster::of(protocol, &[1]).await;
     let leader = cluster.leader(1).await;
     let small = follower(&cluster, leader);
     cluster.stop_node(small).await;
@@ -67,14 +68,15 @@ async fn large_answers_to_forwarded_writes_cost_no_link() {
 }
 
 /// One native connection, shared by all: a request and answers beyond their bounds end alone.
-#[tokio::test]
-async fn what_is_too_large_costs_a_client_its_request_only() {
-    let mut cluster = Cluster::prepare(1, &[1], Default::default());
+async fn what_is_too_large_costs_a_client_its_request_only(protocol: Protocol) {
+    let mut cluster = Cluster::prepare_of(protocol, &[1]);
     cluster.set_limits(NodeId(1), Limits { max_entry_bytes: 1 << 20, ..Limits::default() });
-    cluster.start_node(NodeId(1)).await;
+    cluster.start_all().await;
     cluster.leader(1).await;
     let id = GroupId::new(1).unwrap();
-    let group = Client::new(ClientOptions::of([cluster.address(NodeId(1)).to_string()])).group(id);
+    let group = Client::new(ClientOptions::of([cluster.address(NodeId(1)).to_string()]))
+        .group(id)
+        .with_timeout(support::DEADLINE);
     let sum = |outcome| match outcome {
         Outcome::Committed { answer, .. } => answer,
         other => panic!("{other:?}"),
@@ -94,17 +96,13 @@ async fn what_is_too_large_costs_a_client_its_request_only() {
     assert_eq!(refused.err(), Some(Rejected::AnswerTooLarge { group: id, size: MOST as u64 + 1 }));
     assert_eq!(sum(added), "3");
     let unknown = group.write(format!("say {}", MOST + 1)).await;
-    assert!(
-        matches!(&unknown, Outcome::Unknown { why: Unknown::Node(why) } if why.contains("the write is committed")),
-        "{unknown:?}"
-    );
+    assert!(matches!(&unknown, Outcome::Unknown { why: Unknown::AnswerLost(_) }), "{unknown:?}");
     cluster.shutdown().await;
 }
 
 /// Every limit as small as the configuration allows, and a value that is far larger than any of
 /// them.
-#[tokio::test]
-async fn a_snapshot_passes_the_smallest_limits() {
+async fn a_snapshot_passes_the_smallest_limits(protocol: Protocol) {
     let smallest = Limits {
         max_entry_bytes: 1 << 10,
         max_frame_bytes: 4 << 10,
@@ -116,8 +114,8 @@ async fn a_snapshot_passes_the_smallest_limits() {
         ..Limits::default()
     };
     smallest.check().unwrap();
-    let mut cluster = Cluster::prepare(3, &[1], Default::default());
-    for node in [1, 2, 3].map(NodeId) {
+    let mut cluster = Cluster::prepare_of(protocol, &[1]);
+    for node in crate::protocols::nodes(protocol) {
         cluster.set_limits(node, smallest);
         cluster.start_node(node).await;
     }
@@ -144,4 +142,10 @@ async fn a_snapshot_passes_the_smallest_limits() {
     })
     .await;
     cluster.shutdown().await;
+}
+
+on_both_protocols! {
+    a_member_takes_what_its_leader_has_accepted,
+    what_is_too_large_costs_a_client_its_request_only,
+    a_snapshot_passes_the_smallest_limits,
 }

@@ -101,18 +101,24 @@ impl Cluster {
 
     /// As many nodes as the protocol needs.
     pub(crate) async fn of(protocol: Protocol, groups: &[i32]) -> Self {
-        let nodes = protocols::nodes(protocol);
-        let groups_of = |id: &i32| protocols::group(protocol, *id, "counter", &nodes);
-        let empty = Self::prepare(nodes.len() as u32, &[], HeaderPolicy::Auto);
-        let mut cluster = Self { groups: groups.iter().map(groups_of).collect(), ..empty };
+        let mut cluster = Self::prepare_of(protocol, groups);
         cluster.start_all().await;
         cluster
     }
 
+    /// The same, not started yet.
+    pub(crate) fn prepare_of(protocol: Protocol, groups: &[i32]) -> Self {
+        let nodes = protocols::nodes(protocol);
+        let groups = groups.iter().map(|id| protocols::group(protocol, *id, "counter", &nodes));
+        Self {
+            groups: groups.collect(),
+            ..Self::prepare(nodes.len() as u32, &[], HeaderPolicy::Auto)
+        }
+    }
+
     /// Nodes that forget everything with their end.
-    pub(crate) async fn start_in_memory(nodes: u32, groups: &[i32]) -> Self {
-        let mut cluster =
-            Self { data: |_| Data::Memory, ..Self::prepare(nodes, groups, HeaderPolicy::Auto) };
+    pub(crate) async fn start_in_memory(protocol: Protocol, groups: &[i32]) -> Self {
+        let mut cluster = Self { data: |_| Data::Memory, ..Self::prepare_of(protocol, groups) };
         cluster.start_all().await;
         cluster
     }
@@ -124,7 +130,7 @@ impl Cluster {
         cluster
     }
 
-    async fn start_all(&mut self) {
+    pub(crate) async fn start_all(&mut self) {
         for id in self.addresses.keys().copied().collect::<Vec<_>>() {
             self.start_node(id).await;
         }

@@ -1,14 +1,15 @@
 //! Alarms that an operator raises.
 
+use crate::protocols::on_both_protocols;
 use crate::support::{Cluster, ROUTED, get, put, refusal, until};
+use roadstead::config::Protocol;
 use roadstead_proto::etcdserverpb::{
     self as pb, AlarmType, alarm_request::AlarmAction, maintenance_client::MaintenanceClient,
 };
 
 /// Goal: an alarm holds in all groups, on all members, until it is disarmed.
-#[tokio::test]
-async fn alarms_refuse_requests_until_they_are_disarmed() {
-    let mut cluster = Cluster::start().await;
+async fn alarms_refuse_requests_until_they_are_disarmed(protocol: Protocol) {
+    let mut cluster = Cluster::of(protocol).await;
     let (asked, other) = (cluster.nodes()[0], cluster.nodes()[1]);
     let mut maintenance = MaintenanceClient::new(cluster.channel(asked).await);
     let mut ask = async |action: AlarmAction, kind: AlarmType| {
@@ -40,4 +41,8 @@ async fn alarms_refuse_requests_until_they_are_disarmed() {
     })
     .await;
     cluster.shutdown().await;
+}
+
+on_both_protocols! {
+    alarms_refuse_requests_until_they_are_disarmed,
 }

@@ -255,9 +255,8 @@ async fn session(address: SocketAddr) -> Vec<String> {
     s.lines
 }
 
-#[tokio::test]
-async fn sessions_are_those_with_etcd() {
-    let ours = Alone::start().await;
+async fn sessions_are_those_with_etcd(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let found = session(ours.address).await;
     assert!(found.len() > 100, "{found:#?}");
     if has(Tool::Etcd) {
@@ -335,4 +334,5 @@ async fn users_hold_everywhere(protocol: Protocol) {
 
 on_both_protocols! {
     users_hold_everywhere,
+    sessions_are_those_with_etcd,
 }

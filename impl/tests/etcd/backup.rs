@@ -1,6 +1,8 @@
 //! A snapshot as etcd's clients take it becomes the data of a new group.
 
+use crate::protocols::on_both_protocols;
 use crate::support::{Alone, connect, get, put, refusal};
+use roadstead::config::Protocol;
 use roadstead_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, lease_client::LeaseClient,
     maintenance_client::MaintenanceClient,
@@ -26,10 +28,9 @@ async fn hash(channel: &Channel) -> u32 {
     maintenance.hash(pb::HashRequest {}).await.unwrap().into_inner().hash
 }
 
-#[tokio::test]
-async fn a_snapshot_can_be_restored() {
+async fn a_snapshot_can_be_restored(protocol: Protocol) {
     let (folder, origin, new) =
-        (TempDir::new().unwrap(), Alone::start().await, Alone::start().await);
+        (TempDir::new().unwrap(), Alone::start(protocol).await, Alone::start(protocol).await);
     let channel = connect(origin.address).await;
     let mut kv = KvClient::new(channel.clone());
     LeaseClient::new(channel.clone())
@@ -84,4 +85,8 @@ async fn a_snapshot_can_be_restored() {
     assert_eq!(again.status.code(), Some(1), "{again:?}");
     origin.shutdown().await;
     new.shutdown().await;
+}
+
+on_both_protocols! {
+    a_snapshot_can_be_restored,
 }

@@ -236,9 +236,8 @@ async fn one_connection_carries_a_thousand_calls_at_once(protocol: Protocol) {
 
 /// Goal: a message that is too large is refused before memory is taken for it, and costs the
 /// connection nothing else.
-#[tokio::test]
-async fn a_message_that_is_too_large_is_refused_alone() {
-    let cluster = Cluster::start().await;
+async fn a_message_that_is_too_large_is_refused_alone(protocol: Protocol) {
+    let cluster = Cluster::of(protocol).await;
     let mut kv = cluster.kv(NODES[0]).await;
     let large = |bytes: usize| pb::PutRequest {
         key: "k".into(),
@@ -260,9 +259,8 @@ async fn a_message_that_is_too_large_is_refused_alone() {
 
 /// Goal: a client that stalls is let go, with all that the node holds for it. Method: one that
 /// speaks HTTP/2 and never answers a ping; one that only waits meanwhile is served afterwards.
-#[tokio::test]
-async fn a_client_that_stalls_is_let_go() {
-    let cluster = Cluster::start().await;
+async fn a_client_that_stalls_is_let_go(protocol: Protocol) {
+    let cluster = Cluster::of(protocol).await;
     let mut waiting = cluster.kv(NODES[0]).await;
     let mut still = TcpStream::connect(cluster.address(NODES[0])).await.unwrap();
     let empty_settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
@@ -282,9 +280,8 @@ async fn a_client_that_stalls_is_let_go() {
 }
 
 /// Goal: what is not served says so at once, and login as an etcd without authentication does.
-#[tokio::test]
-async fn what_is_not_served_says_so() {
-    let cluster = Cluster::start().await;
+async fn what_is_not_served_says_so(protocol: Protocol) {
+    let cluster = Cluster::of(protocol).await;
     let channel = cluster.channel(NODES[0]).await;
     let added =
         ClusterClient::new(channel.clone()).member_add(pb::MemberAddRequest::default()).await;
@@ -409,21 +406,11 @@ async fn physical_compaction_waits_until_the_data_is_gone(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-on_both_protocols! {
-    any_node_serves_reads_and_writes,
-    a_lone_member_answers_serializable_reads_only,
-    clients_outlive_the_leader,
-    groups_are_chosen_by_key_or_by_name,
-    one_connection_carries_a_thousand_calls_at_once,
-    maintenance_tells_how_things_are,
-    physical_compaction_waits_until_the_data_is_gone,
-}
-
 /// Goal: old revisions go by themselves, and young ones stay. Method: write until the first one is gone.
-#[tokio::test]
-async fn history_is_kept_for_as_long_as_configured() {
+async fn history_is_kept_for_as_long_as_configured(protocol: Protocol) {
     let kept = Duration::from_secs(1);
-    let node = Alone::with(EtcdConfig { history: Some(kept), ..EtcdConfig::default() }).await;
+    let node =
+        Alone::with(protocol, EtcdConfig { history: Some(kept), ..EtcdConfig::default() }).await;
     let mut kv = KvClient::new(connect(node.address).await);
     let begun = Instant::now();
     let at = |revision| pb::RangeRequest { revision, ..get("a") };
@@ -442,4 +429,18 @@ async fn history_is_kept_for_as_long_as_configured() {
     assert!(begun.elapsed() >= kept);
     kv.range(at(last)).await.unwrap();
     node.shutdown().await;
+}
+
+on_both_protocols! {
+    any_node_serves_reads_and_writes,
+    a_lone_member_answers_serializable_reads_only,
+    clients_outlive_the_leader,
+    groups_are_chosen_by_key_or_by_name,
+    one_connection_carries_a_thousand_calls_at_once,
+    maintenance_tells_how_things_are,
+    physical_compaction_waits_until_the_data_is_gone,
+    a_message_that_is_too_large_is_refused_alone,
+    a_client_that_stalls_is_let_go,
+    what_is_not_served_says_so,
+    history_is_kept_for_as_long_as_configured,
 }

@@ -4,16 +4,10 @@
 use crate::language::{Case, Sent, own_cases, scripts, sent};
 use crate::odd;
 use crate::server::{Etcd, Server};
-use roadstead::{
-    GroupId, NodeId,
-    config::Timers,
-    launcher::Launcher,
-    node::{GroupOptions, NodeOptions},
-};
+use crate::{protocols::on_both_protocols, support::Alone};
+use roadstead::config::Protocol;
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_tools::{Tool, has};
-use std::time::Duration;
-use tempfile::TempDir;
 
 /// Fewer would be a smaller promise than the documentation gives.
 const CASES_MIN: usize = 60;
@@ -93,26 +87,15 @@ fn short(text: &str) -> &str {
     text.get(..2_000).unwrap_or(text)
 }
 
-#[tokio::test]
-async fn answers_are_those_of_etcd() {
+async fn answers_are_those_of_etcd(protocol: Protocol) {
     if !has(Tool::Etcd) {
         return;
     }
     let etcd = Etcd::start();
-    let folder = TempDir::new().unwrap();
-    let node = NodeId(1);
-    let groups = vec![GroupOptions::raft(GroupId::new(1).unwrap(), "kv", &[node])];
-    let address = crate::free_port::free_address();
-    let options = NodeOptions {
-        cluster: 7,
-        timers: Timers::fast(),
-        groups,
-        ..NodeOptions::new(node, address, folder.path())
-    };
-    let launcher = Launcher::bind(address, options).await.unwrap();
+    let ours = Alone::start(protocol).await;
     let mut pair = Pair {
         etcd: Server::connect(etcd.address).await,
-        ours: Server::connect(address).await,
+        ours: Server::connect(ours.address).await,
         differing: Vec::new(),
         compared: 0,
     };
@@ -149,5 +132,9 @@ async fn answers_are_those_of_etcd() {
         pair.differing.len(),
         pair.differing.join("\n")
     );
-    launcher.shutdown(Duration::from_secs(1)).await.unwrap();
+    ours.shutdown().await;
+}
+
+on_both_protocols! {
+    answers_are_those_of_etcd,
 }

@@ -1,6 +1,8 @@
 //! The interface as JSON: the same requests to a real etcd and to a node of ours.
 
+use crate::protocols::on_both_protocols;
 use crate::{server::Etcd, support::Alone};
+use roadstead::config::Protocol;
 use roadstead_tools::{Tool, has};
 use serde_json::Value;
 use std::{net::SocketAddr, time::Duration};
@@ -120,9 +122,8 @@ async fn watch(address: SocketAddr) -> Vec<Value> {
     results
 }
 
-#[tokio::test]
-async fn answers_are_those_of_etcd() {
-    let alone = Alone::start().await;
+async fn answers_are_those_of_etcd(protocol: Protocol) {
+    let alone = Alone::start(protocol).await;
     let ours = alone.address;
     let etcd = has(Tool::Etcd).then(Etcd::start);
     for (path, body) in REQUESTS {
@@ -143,4 +144,8 @@ async fn answers_are_those_of_etcd() {
     let large = format!(r#"{{"key": "{}"}}"#, "A".repeat(100 << 20));
     assert!(ask(ours, "/v3/kv/range", &large).await.starts_with("413"));
     alone.shutdown().await;
+}
+
+on_both_protocols! {
+    answers_are_those_of_etcd,
 }

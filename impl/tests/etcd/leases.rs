@@ -86,9 +86,8 @@ async fn session(address: SocketAddr) -> Vec<String> {
     lines
 }
 
-#[tokio::test]
-async fn sessions_are_those_with_etcd() {
-    let ours = Alone::start().await;
+async fn sessions_are_those_with_etcd(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let found = session(ours.address).await;
     assert!(found.len() > 20, "{found:#?}");
     if has(Tool::Etcd) {
@@ -204,4 +203,5 @@ on_both_protocols! {
     a_lease_that_has_ended_in_one_group_has_ended,
     renewals_of_one_stream_share_entries,
     leases_outlive_leaders_and_end_on_time,
+    sessions_are_those_with_etcd,
 }

@@ -122,9 +122,8 @@ async fn elections(address: SocketAddr) -> Vec<String> {
     lines
 }
 
-#[tokio::test]
-async fn sessions_are_those_with_etcd() {
-    let ours = Alone::start().await;
+async fn sessions_are_those_with_etcd(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let found = [locks(ours.address).await, elections(ours.address).await];
     assert_eq!(
         found[0],
@@ -193,4 +192,5 @@ async fn an_earlier_call_does_not_take_the_place_of_a_later_one(protocol: Protoc
 on_both_protocols! {
     an_earlier_call_does_not_take_the_place_of_a_later_one,
     a_client_that_gives_up_leaves_the_queue,
+    sessions_are_those_with_etcd,
 }

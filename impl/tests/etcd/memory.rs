@@ -1,7 +1,9 @@
 //! What the calls of one client leave to those of others.
 
+use crate::protocols::on_both_protocols;
 use crate::support::{Alone, connect, get_range};
 use axum::body::Body as Text;
+use roadstead::config::Protocol;
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use std::future::poll_fn;
 use tonic::{
@@ -33,9 +35,8 @@ async fn ask(channel: &mut Channel) -> Result<http::Response<Body>, Status> {
 
 /// Goal: a client with many answers that it does not read is refused further ones, and others get
 /// theirs. Method: one connection asks until it is refused; another one then asks for as much.
-#[tokio::test]
-async fn a_greedy_reader_leaves_room_for_others() {
-    let ours = Alone::start().await;
+async fn a_greedy_reader_leaves_room_for_others(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let mut greedy = connect(ours.address).await;
     let mut kv = KvClient::new(connect(ours.address).await).max_decoding_message_size(usize::MAX);
     for n in 0..VALUES {
@@ -56,4 +57,8 @@ async fn a_greedy_reader_leaves_room_for_others() {
     assert_eq!(answer.get_ref().kvs.len(), VALUES);
     drop(unread);
     ours.shutdown().await;
+}
+
+on_both_protocols! {
+    a_greedy_reader_leaves_room_for_others,
 }

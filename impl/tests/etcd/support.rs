@@ -164,32 +164,49 @@ impl Cluster {
     }
 }
 
-/// One node with group 1, to be compared with a real etcd.
+/// Group 1 alone, on as few nodes as its protocol allows, of which clients know one.
 pub(crate) struct Alone {
     _folder: TempDir,
-    node: Launcher,
+    nodes: Vec<Launcher>,
     pub(crate) address: SocketAddr,
 }
 
 impl Alone {
-    pub(crate) async fn start() -> Self {
-        Self::with(EtcdConfig::default()).await
+    pub(crate) async fn start(protocol: Protocol) -> Self {
+        Self::with(protocol, EtcdConfig::default()).await
     }
 
-    pub(crate) async fn with(etcd: EtcdConfig) -> Self {
-        let (folder, address) = (TempDir::new().unwrap(), free_address());
-        let options = NodeOptions {
-            timers: Timers::fast(),
-            groups: vec![GroupOptions::raft(group(1), "kv", &NODES[..1])],
-            etcd,
-            ..NodeOptions::new(NODES[0], address, folder.path())
+    pub(crate) async fn with(protocol: Protocol, etcd: EtcdConfig) -> Self {
+        let (ids, timers) = match protocol {
+            Protocol::Raft => (vec![NODES[0]], Timers::fast()),
+            Protocol::Pbft => (
+                protocols::nodes(protocol),
+                Timers { request_timeout: DEADLINE, ..Timers::default() },
+            ),
         };
-        let node = Launcher::bind(address, options).await.unwrap();
-        Self { _folder: folder, node, address }
+        let addresses: BTreeMap<_, _> = ids.iter().map(|id| (*id, free_address())).collect();
+        let (folder, mut nodes) = (TempDir::new().unwrap(), Vec::new());
+        // The first one starts last, and finds all others.
+        for (id, address) in addresses.iter().rev() {
+            let peers = addresses.iter().filter(|(other, _)| *other != id);
+            let options = NodeOptions {
+                timers,
+                cluster: CLUSTER,
+                peers: peers.map(|(other, at)| (*other, at.to_string())).collect(),
+                groups: vec![protocols::group(protocol, 1, "kv", &ids)],
+                keys: Some(protocols::keys(CLUSTER, &ids, *id)),
+                etcd: etcd.clone(),
+                ..NodeOptions::new(*id, *address, folder.path().join(id.to_string()))
+            };
+            nodes.push(Launcher::bind(*address, options).await.unwrap());
+        }
+        Self { _folder: folder, nodes, address: addresses[&ids[0]] }
     }
 
     pub(crate) async fn shutdown(self) {
-        self.node.shutdown(Duration::from_secs(1)).await.unwrap();
+        for node in self.nodes {
+            node.shutdown(Duration::from_secs(1)).await.unwrap();
+        }
     }
 }
 

@@ -185,9 +185,8 @@ async fn session(address: std::net::SocketAddr) -> Vec<String> {
 }
 
 /// Goal: clients see what they would see with etcd.
-#[tokio::test]
-async fn sessions_are_those_with_etcd() {
-    let ours = Alone::start().await;
+async fn sessions_are_those_with_etcd(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let found = session(ours.address).await;
     assert!(found.len() > 20, "{found:#?}");
     if has(Tool::Etcd) {
@@ -235,14 +234,9 @@ async fn watches_see_each_change_once_and_in_order(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-on_both_protocols! {
-    watches_see_each_change_once_and_in_order,
-}
-
 /// Goal: a client that watches more than the node has memory for is refused, and others are served.
-#[tokio::test]
-async fn a_greedy_watcher_leaves_room_for_others() {
-    let ours = Alone::start().await;
+async fn a_greedy_watcher_leaves_room_for_others(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let large = "k".repeat(60 << 10);
     let mut greedy = Session::open(connect(ours.address).await, watch(&large, "")).await;
     let mut served = 0;
@@ -268,10 +262,9 @@ async fn a_greedy_watcher_leaves_room_for_others() {
 
 /// Goal: a watcher that has not read for longer than memory reaches gets everything, in responses
 /// that a client with gRPC's default limit takes.
-#[tokio::test]
-async fn a_watcher_that_does_not_read_catches_up_in_small_responses() {
+async fn a_watcher_that_does_not_read_catches_up_in_small_responses(protocol: Protocol) {
     const WRITES: i64 = 200;
-    let ours = Alone::start().await;
+    let ours = Alone::start(protocol).await;
     let mut slow = Session::open(connect(ours.address).await, watch("k", "")).await;
     let (mut kv, value) = (KvClient::new(connect(ours.address).await), "x".repeat(100 << 10));
     for _ in 0..WRITES {
@@ -294,10 +287,9 @@ async fn a_watcher_that_does_not_read_catches_up_in_small_responses() {
 }
 
 /// Goal: a quiet watch learns how far the store is, and one that starts later is not taken back.
-#[tokio::test]
-async fn progress_is_notified_to_synced_watches_only() {
+async fn progress_is_notified_to_synced_watches_only(protocol: Protocol) {
     let progress = Some(Duration::from_millis(20));
-    let ours = Alone::with(EtcdConfig { progress, ..EtcdConfig::default() }).await;
+    let ours = Alone::with(protocol, EtcdConfig { progress, ..EtcdConfig::default() }).await;
     let from = |start_revision| pb::WatchCreateRequest {
         start_revision,
         progress_notify: true,
@@ -316,9 +308,8 @@ async fn progress_is_notified_to_synced_watches_only() {
 }
 
 /// Goal: a revision that is larger than a message comes in fragments, if the client takes them.
-#[tokio::test]
-async fn a_large_revision_comes_in_fragments() {
-    let ours = Alone::start().await;
+async fn a_large_revision_comes_in_fragments(protocol: Protocol) {
+    let ours = Alone::start(protocol).await;
     let filters = vec![FilterType::Noput as i32];
     let request =
         pb::WatchCreateRequest { fragment: true, prev_kv: true, filters, ..watch("k", "l") };
@@ -335,9 +326,8 @@ async fn a_large_revision_comes_in_fragments() {
 }
 
 /// Goal: a client that requires a leader does not stay with a member that is cut off.
-#[tokio::test]
-async fn a_stream_that_requires_a_leader_ends_without_one() {
-    let mut cluster = Cluster::start().await;
+async fn a_stream_that_requires_a_leader_ends_without_one(protocol: Protocol) {
+    let mut cluster = Cluster::of(protocol).await;
     let nodes = cluster.nodes();
     let request_union = Some(RequestUnion::CreateRequest(watch("a", "")));
     let requests = tonic::codegen::tokio_stream::once(pb::WatchRequest { request_union });
@@ -355,11 +345,10 @@ async fn a_stream_that_requires_a_leader_ends_without_one() {
 
 /// Goal: a client that sends many small messages without waiting is slowed down, and not taken for
 /// an attack. Method: each message is a frame of its own, as with gRPC for Go and C.
-#[tokio::test]
-async fn thousands_of_watches_are_created_at_once() {
+async fn thousands_of_watches_are_created_at_once(protocol: Protocol) {
     use tonic::codegen::tokio_stream::{StreamExt, iter};
     const WATCHES: i64 = 8_000;
-    let ours = Alone::start().await;
+    let ours = Alone::start(protocol).await;
     let requests = iter(0..WATCHES).then(|_| async {
         tokio::task::yield_now().await;
         pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch("a", ""))) }
@@ -370,4 +359,15 @@ async fn thousands_of_watches_are_created_at_once() {
         assert_eq!(responses.message().await.unwrap().unwrap().watch_id, id);
     }
     ours.shutdown().await;
+}
+
+on_both_protocols! {
+    watches_see_each_change_once_and_in_order,
+    sessions_are_those_with_etcd,
+    a_greedy_watcher_leaves_room_for_others,
+    a_watcher_that_does_not_read_catches_up_in_small_responses,
+    progress_is_notified_to_synced_watches_only,
+    a_large_revision_comes_in_fragments,
+    a_stream_that_requires_a_leader_ends_without_one,
+    thousands_of_watches_are_created_at_once,
 }

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/model.md");
-const MODELS: [(&str, &str); 7] = [
+const MODELS: [(&str, &str); 8] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -18,6 +18,7 @@ const MODELS: [(&str, &str); 7] = [
     ("pbft", "## PBFT"),
     ("watch", "## Watches"),
     ("lease", "## Leases"),
+    ("sessions", "## The client table"),
 ];
 
 /// Goal: the document lists every invariant of a model, in its words, and no other. Method: the

@@ -1,6 +1,5 @@
 //! Short names of bytes and states, to compare what should be the same.
 
-use crate::raft::State;
 use core::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +26,7 @@ impl Digest {
     }
 
     /// Digest of a state. The same in every build whose types are the same.
-    pub fn of_state(state: &State) -> Self {
+    pub fn of_state(state: &impl Hash) -> Self {
         let mut fold = Fold::default();
         state.hash(&mut fold);
         Self(fold.finish())

@@ -64,7 +64,7 @@ impl Checker {
         let follows = last.is_some_and(|(boot, sequence)| next == (boot, sequence + 1));
         match record.what {
             What::Booted { .. } => ensure(record.sequence == 0, "a boot begins with record 0"),
-            What::Ended | What::Dispatched(_) | What::Linked(_) => {
+            What::Ended | What::Dispatched(_) | What::Linked(_) | What::Pbft { .. } => {
                 ensure(follows, "a record is missing or out of order")
             }
             What::Group { fact, .. } => {

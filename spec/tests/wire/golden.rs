@@ -4,11 +4,13 @@
 
 use roadstead_spec::pbft::{Certificate, ChainDigest, Change, Message as Pbft, Position};
 use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
+use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Checkpoint, ClientRequest, ClientResponse, Consistency, Entries, EntryKind, Fetch, Forward,
-    ForwardResponse, LeaderHint, NoSpace, NotTaken, Operation, PbftBody, RaftBody, Rejection,
-    Route, Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing,
-    StateTransfer, Vote, encode_raft, pack_entries, unpack_entries,
+    ForwardResponse, LeaderHint, NoSpace, NotTaken, Numbered, Operation, PbftBody, Proposal,
+    RaftBody, Receipt, Rejection, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk,
+    SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft, pack_entries,
+    unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{Acceptor, Dialer, FEATURES, Known, Local, Policy, Target};
 use roadstead_spec::wire::{
@@ -140,7 +142,17 @@ fn client_frames() -> Vec<(&'static str, Vec<u8>)> {
         frame
     };
     let leader = Some(LeaderHint { node: NodeId(3), address: "10.0.0.3:7000" });
+    let stamp = Stamp { client: Client::Drawn(77), slot: 1, number: 2, floor: Index(6) };
+    let numbered = Numbered { stamp, signature: None, command: b"put a=1" }.to_bytes();
+    let at @ EntryId { term, index } = EntryId { term: Term(2), index: Index(7) };
+    let receipt = Receipt::Answer(at, b"ok").to_bytes();
     vec![
+        ("client_request, floor", request(Operation::Floor)),
+        ("client_request, numbered", request(Operation::Numbered(&numbered))),
+        (
+            "client_response, receipt",
+            response(ClientResponse::Committed { index, term, bytes: &receipt }),
+        ),
         ("client_request, write", request(Operation::Write(b"put a=1"))),
         (
             "client_request, query",
@@ -209,7 +221,13 @@ fn client_frames() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
-    let forward = Forward { origin_boot: 5, request: 77, timeout_ms: 900, command: b"put a=1" };
+    let forward = Forward {
+        origin_boot: 5,
+        request: 77,
+        timeout_ms: 900,
+        command: b"put a=1",
+        numbered: false,
+    };
     let outcome = ClientResponse::Committed { index: Index(302), term: Term(7), bytes: b"ok" };
     let forwarded = ForwardResponse { origin_boot: 5, request: 77, outcome };
     let crc = SnapshotChunk::crc_of(b"items");
@@ -290,14 +308,14 @@ fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
         first: Index(1),
         wants_checkpoint: false,
     };
-    let state = [0xc3; 32];
+    let state = StateDigest { bytes: 300, hash: [0xc3; 32] };
+    let given_up = Proposal { view, prev: at(7, 9), end: at(9, 5), signature };
     let offer = StateTransfer::Offer {
         number: 5,
         at: at(9, 5),
         view,
         state,
         votes: vec![vote(1), vote(2), vote(4)],
-        executed: b"table",
     };
     let piece = StateTransfer::Piece { number: 5, sequence: 2, done: true, items: b"items" };
     let bodies = [
@@ -326,6 +344,7 @@ fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("pbft, state offered", PbftBody::State(offer)),
         ("pbft, state asked", PbftBody::State(StateTransfer::Ask { number: 5, sequence: 2 })),
         ("pbft, piece of a state", PbftBody::State(piece)),
+        ("pbft, proposal given up", PbftBody::Proposals(given_up, None)),
     ];
     let frame = |(name, body): (&'static str, PbftBody<'_>)| {
         let frame = encoded(|out| body.encode(&route(), out).unwrap());
@@ -431,6 +450,9 @@ fn every_message_has_its_golden_bytes() {
             )
         })
         .collect();
+    if std::env::var_os("ROADSTEAD_REWRITE").is_some() {
+        return std::fs::write("tests/data/wire-v1.golden", found).unwrap();
+    }
     let golden = include_str!("../data/wire-v1.golden");
     for (found, golden) in found.lines().zip(golden.lines()) {
         assert_eq!(found, golden, "the wire format changed");

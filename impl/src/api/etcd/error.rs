@@ -114,7 +114,9 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::AnswerTooLarge { .. } => {
             Status::resource_exhausted(format!("roadstead: {rejection}"))
         }
-        Rejection::Malformed(why) => Status::internal(format!("roadstead: group {group}: {why}")),
+        Rejection::Malformed(_) | Rejection::Unnumbered => {
+            Status::internal(format!("roadstead: group {group}: {rejection}"))
+        }
     }
 }
 

@@ -67,6 +67,9 @@ pub(super) struct Options {
     /// milliseconds, which a stall would have kept from asking
     #[arg(long, value_name = "MS", value_parser = interval, conflicts_with = "rate")]
     pub(super) expected_interval_ms: Option<f64>,
+    /// Native targets: sign requests and verify answers, as `roadstead kv --verify` does
+    #[arg(long, value_name = "FILE")]
+    pub(super) verify: Option<std::path::PathBuf>,
     /// Whether to speak TLS [default: if --cacert is given]
     #[arg(long, value_name = "BOOL")]
     pub(super) tls: Option<bool>,

@@ -50,6 +50,7 @@ pub(super) struct Subject {
     protocol: Protocol,
     endpoints: Vec<HostPort>,
     tls: Option<ClientTls>,
+    verify: Option<PathBuf>,
     pids: Option<Vec<u32>>,
     /// What it is to be asked, one after the other.
     pub(super) workloads: Vec<Workload>,
@@ -77,12 +78,16 @@ impl Subject {
             let text = "tls=true needs the authority of the nodes' certificates: --cacert FILE";
             return Err(Failure::Usage(format!("{name}: {text}")));
         }
+        if options.verify.is_some() && target.protocol != Protocol::Native {
+            return Err(Failure::Usage(format!("{name}: --verify needs a native:// target")));
+        }
         Ok(Self {
             name: name.to_owned(),
             protocol: target.protocol,
             endpoints,
             tls,
             workloads: Workload::all(&options, target.protocol)?,
+            verify: options.verify,
             pids: options.pids,
         })
     }
@@ -121,7 +126,9 @@ impl Subject {
         let tls = self.tls.as_ref();
         let (run, (result, cost)) = match self.protocol {
             Protocol::Native => {
-                let sessions = NativeSessions::new(&self.endpoints, workload, timeout, tls);
+                let verify = self.verify.as_deref();
+                let sessions =
+                    NativeSessions::new(&self.endpoints, workload, timeout, tls, verify)?;
                 announce(&run)?;
                 (run, execute(&sessions, workload, &watch, settings).await?)
             }

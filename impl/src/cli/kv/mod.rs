@@ -14,7 +14,10 @@ mod txn;
 mod txn_json;
 mod txn_text;
 
-use std::time::{Duration, Instant};
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use clap::{Args as ClapArgs, Subcommand};
@@ -23,12 +26,18 @@ use tokio::task::JoinSet;
 use crate::{
     GroupId,
     api::types::{ErrorBody, ErrorCode, Routed},
-    client::{Client, ClientOptions, KvClient, KvFailure, Rejected},
+    client::{Client, ClientOptions, KvClient, KvFailure, Rejected, VerifyingClient},
     hex,
 };
 
 use self::text::Encoding;
-use super::{admin::Admin, block_on, endpoints::Endpoints, failure::Failure, output::Output};
+use super::{
+    admin::Admin,
+    block_on,
+    endpoints::{Endpoints, members},
+    failure::Failure,
+    output::Output,
+};
 
 /// The group of keys that the nodes have no route for.
 const DEFAULT_GROUP: i32 = 1;
@@ -65,6 +74,10 @@ struct Target {
     /// Keys and values are hexadecimal, in arguments and answers
     #[arg(long)]
     hex: bool,
+    /// Trust no single member of a pbft group: ask those that this configuration of a node lists,
+    /// and believe what enough of them have signed
+    #[arg(long, value_name = "FILE", requires = "group")]
+    verify: Option<PathBuf>,
     #[command(flatten)]
     endpoints: Endpoints,
 }
@@ -83,14 +96,20 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 }
 
 impl Target {
-    /// Speaks with all groups of the nodes.
-    fn client(&self) -> Result<Client, Failure> {
-        Ok(Client::new(ClientOptions {
+    /// Speaks with a group.
+    fn client(&self, group: GroupId) -> Result<KvClient, Failure> {
+        let options = ClientOptions {
             endpoints: self.endpoints.nodes().iter().map(ToString::to_string).collect(),
             timeout: self.endpoints.timeout,
             tls: self.endpoints.tls()?,
             ..ClientOptions::default()
-        }))
+        };
+        Ok(match &self.verify {
+            Some(file) => {
+                KvClient::verifying(VerifyingClient::new(group, members(file, group)?, &options))
+            }
+            None => KvClient::new(Client::new(options).group(group)),
+        })
     }
 
     fn encoding(&self) -> Encoding {
@@ -123,7 +142,6 @@ impl At<'_> {
     where
         Failure: From<E>,
     {
-        let client = self.target.client()?;
         block_on(async {
             let group = match self.target.group {
                 Some(group) => group,
@@ -132,7 +150,7 @@ impl At<'_> {
             let group = GroupId::new(group).ok_or_else(|| {
                 Failure::Usage("--group: a group id is 0 to 2147483647".to_owned())
             })?;
-            Ok(request(KvClient::new(client.group(group))).await?)
+            Ok(request(self.target.client(group)?).await?)
         })
     }
 

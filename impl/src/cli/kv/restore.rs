@@ -42,7 +42,6 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let failed = |error| of_file(&args.file, &error);
     let mut file = BackupReader::open(&args.file).map_err(failed)?;
-    let client = args.target.client()?;
     let restored = block_on(async {
         let mut restored = Vec::<Restored>::new();
         while let Some((group, page)) = file.page().map_err(failed)? {
@@ -52,8 +51,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
                     Some(_) => return Err(several_groups()),
                     None => group,
                 };
-                restored
-                    .push(Restored::begin(KvClient::new(client.group(to)), group, &page).await?);
+                restored.push(Restored::begin(args.target.client(to)?, group, &page).await?);
             }
             if let Some(last) = restored.last_mut() {
                 last.add(page).await?;

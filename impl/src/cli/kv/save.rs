@@ -45,6 +45,12 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    if args.target.verify.is_some() {
+        return Err(Failure::Usage(
+            "a backup is not verified; leave --verify out, and name a node that you trust"
+                .to_owned(),
+        ));
+    }
     let part = {
         let mut name = args.file.clone().into_os_string();
         name.push(".part");

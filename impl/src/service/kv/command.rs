@@ -437,3 +437,11 @@ fn prefix_range(prefix: Bytes) -> (Bytes, Bytes) {
         (prefix.clone(), prefix_end(&prefix))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_prefix_ends_behind_its_last_byte_that_can_be_raised() {
+        assert_eq!([&b"ab"[..], b"a\xff", b"\xff\xff"].map(super::prefix_end), ["ac", "b", "\0"]);
+    }
+}

@@ -496,6 +496,22 @@ mod tests {
         }
     }
 
+    #[test]
+    fn time_matters_while_there_is_a_lease() {
+        let (mut machine, mut state) = (Kv::default(), Memory::default());
+        let requests = [LeaseRequest::Grant { id: 1, ttl: 60 }, LeaseRequest::Revoke { id: 1 }];
+        let waits = requests.map(|request| {
+            let command = Command {
+                id: EntryId::default(),
+                payload: Request::Lease(request).encode(),
+                awaited: false,
+            };
+            machine.apply(&[command], &mut state, &mut Vec::new()).unwrap();
+            machine.waits_for_time()
+        });
+        assert_eq!(waits, [true, false]);
+    }
+
     /// Goal: a member on which nobody waits reads nothing for the answer, and comes to the same
     /// data. Method: the same commands on two members, with reads and previous values in all of
     /// them; the store counts what is read.

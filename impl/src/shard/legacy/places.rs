@@ -248,6 +248,7 @@ fn write_answer(response: &Response, leader: Option<NodeId>) -> Answer {
             Rejection::DeadlineExceeded => Answer::refused(leader, ResultCode::TIMEOUT),
             Rejection::TooLarge { .. }
             | Rejection::AnswerTooLarge { .. }
+            | Rejection::Unnumbered
             | Rejection::Malformed(_) => Answer::refused(leader, ResultCode::BAD_REQUEST),
             Rejection::NoSuchGroup | Rejection::GroupFailed(_) | Rejection::PeerIsLegacy(_) => {
                 Answer::refused(leader, ResultCode::FAILED)

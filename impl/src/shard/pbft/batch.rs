@@ -53,6 +53,7 @@ pub(super) fn bytes_of(entries: &[Entry]) -> usize {
 fn digest_of(commands: &[Entry]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for command in commands {
+        hash.update([command.kind as u8]);
         hash.update((command.payload.len() as u64).to_le_bytes());
         hash.update(&command.payload);
     }
@@ -64,11 +65,11 @@ pub fn bundle(
     seal: &Seal,
     by: NodeId,
     (boot, number): (u64, u64),
-    commands: impl IntoIterator<Item = Bytes>,
+    commands: impl IntoIterator<Item = (EntryKind, Bytes)>,
 ) -> Vec<Entry> {
     let entry = |kind, payload| Entry { term: Term(0), kind, payload };
     let mut entries = vec![entry(EntryKind::Bundle, Bytes::new())];
-    entries.extend(commands.into_iter().map(|command| entry(EntryKind::Command, command)));
+    entries.extend(commands.into_iter().map(|(kind, command)| entry(kind, command)));
     let commands = &entries[1..];
     let signature = seal.sign(&Statement::bundle(boot, number, digest_of(commands)));
     let header = Bundle { by, boot, number, count: commands.len() as u32, signature };
@@ -83,7 +84,7 @@ fn first_bundle(entries: &[Entry]) -> Option<(Bundle, &[Entry], &[Entry])> {
         .then(|| Bundle::from_payload(&first.payload).ok())
         .flatten()?;
     let (commands, rest) = rest.split_at_checked(header.count as usize)?;
-    let is_right = commands.iter().all(|entry| entry.kind == EntryKind::Command);
+    let is_right = commands.iter().all(|entry| entry.kind.is_command());
     is_right.then_some((header, commands, rest))
 }
 

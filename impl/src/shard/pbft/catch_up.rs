@@ -294,6 +294,9 @@ impl Replica {
     /// Another member lacks entries.
     pub(super) fn asked(&mut self, ctx: &mut Context, from: NodeId, question: Fetch) {
         let Fetch { after, wanted, .. } = question;
+        if after >= wanted.unwrap_or(self.chain.committed()).index {
+            return;
+        }
         if let Some(wanted) = wanted {
             let lock = self.record.lock.at;
             let is_lost = wanted == lock && !self.record.lost.packed.is_empty();

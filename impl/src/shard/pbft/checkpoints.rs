@@ -11,14 +11,13 @@ use crate::{
     shard::{context::Context, timers::Millis},
     store::submission,
 };
-use bytes::Bytes;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,
     pbft::{Position, View},
     wire::{
         Lane,
-        body::{self, PbftBody, Vote},
+        body::{self, PbftBody, StateDigest, Vote},
     },
 };
 use sha2::{Digest, Sha256};
@@ -55,7 +54,7 @@ struct Taking {
 pub(super) struct Stable {
     pub(super) at: Position,
     pub(super) view: View,
-    pub(super) state: [u8; 32],
+    pub(super) state: StateDigest,
     pub(super) votes: Vec<Vote>,
 }
 
@@ -75,26 +74,43 @@ pub(super) struct Checkpoints {
     state_bytes: u64,
     /// An operator asked for one.
     pub(super) asked: bool,
+    /// Since when the log is twice as long as it should get, and no checkpoint was ordered.
+    pub(super) overdue: Option<Millis>,
 }
 
 impl Replica {
-    /// Whether a primary should order a checkpoint: the log is long, or somebody lacks a state. What a
-    /// digest costs grows with the state, so the log must have grown as much.
+    /// Whether a primary should order a checkpoint: the log is long, or somebody lacks a state.
     pub(super) fn is_checkpoint_due(&self, ctx: &Context) -> bool {
         let checkpoints = &self.checkpoints;
         let is_busy = !checkpoints.ordered.is_empty() || checkpoints.taking.is_some();
         if is_busy || ctx.now.since(checkpoints.seen) < PAUSE_MS {
             return false;
         }
-        let limits = &ctx.options.limits;
-        let since = checkpoints.stable.as_ref().map_or(Index(0), |stable| stable.at.index);
-        let entries = self.state.log.committed().index.0.saturating_sub(since.0);
-        let is_long = entries >= limits.snapshot_entries
-            || self.size.bytes() >= limits.snapshot_bytes.saturating_mul(2);
-        (is_long && self.size.bytes() >= checkpoints.state_bytes)
+        self.is_log_long(ctx, 1)
             || self.is_checkpoint_wanted()
             || checkpoints.asked
-            || (ctx.space.is_short() && entries > 0)
+            || (ctx.space.is_short() && self.entries_since_stable() > 0)
+    }
+
+    fn entries_since_stable(&self) -> u64 {
+        let since = self.checkpoints.stable.as_ref().map_or(self.first.prev(), |it| it.at.index);
+        self.state.log.committed().index.0.saturating_sub(since.0)
+    }
+
+    /// Whether the log has so many times its limit. What a digest costs grows with the state, so the log
+    /// must have grown as much.
+    fn is_log_long(&self, ctx: &Context, times: u64) -> bool {
+        let (limits, bytes) = (&ctx.options.limits, self.size.bytes() / times);
+        let is_long = self.entries_since_stable() / times >= limits.snapshot_entries
+            || bytes >= limits.snapshot_bytes.saturating_mul(2);
+        is_long && bytes >= self.checkpoints.state_bytes
+    }
+
+    /// A primary that orders no checkpoints would fill all disks. It is asked for one, and then replaced.
+    pub(super) fn look_at_log(&mut self, ctx: &Context) {
+        let is_overdue = self.is_log_long(ctx, 2);
+        self.checkpoints.overdue =
+            self.checkpoints.overdue.or(Some(ctx.now)).filter(|_| is_overdue);
     }
 
     /// Whether somebody waits for a state.
@@ -120,6 +136,7 @@ impl Replica {
         self.checkpoints.ordered.push_back(ordered);
         self.checkpoints.seen = now;
         self.checkpoints.asked = false;
+        self.checkpoints.overdue = None;
     }
 
     /// The state machine was given everything through a checkpoint, and nothing behind it: a view of
@@ -158,13 +175,9 @@ impl Replica {
     }
 
     /// A view is there.
-    pub(super) fn view_opened(&mut self, ctx: &mut Context, number: u64, executed: Bytes) {
-        match &mut self.checkpoints.taking {
-            Some(taking) if taking.number == number => {
-                taking.hash.update(&executed);
-                self.read_view(ctx, number, 0);
-            }
-            _ => self.opened_to_send(number, executed),
+    pub(super) fn view_opened(&self, ctx: &mut Context, number: u64) {
+        if self.checkpoints.taking.as_ref().is_some_and(|taking| taking.number == number) {
+            self.read_view(ctx, number, 0);
         }
     }
 
@@ -182,7 +195,7 @@ impl Replica {
         let Some(Taking { of, hash, bytes, .. }) = self.checkpoints.taking.take() else { return };
         self.close_view(ctx, number);
         self.checkpoints.state_bytes = bytes;
-        let state = hash.finalize().into();
+        let state = StateDigest { bytes, hash: hash.finalize().into() };
         let signature = self.seal.sign(&Statement::checkpoint(of.at, of.view, state));
         let vote = body::Checkpoint { at: of.at, view: of.view, state, signature };
         for other in self.others() {
@@ -208,7 +221,6 @@ impl Replica {
         let statement = Statement::checkpoint(vote.at, vote.view, vote.state);
         if vote.at.index > stable
             && !known
-            && self.params.members().contains(from)
             && self.seal.has_signed(from, &statement, &vote.signature)
         {
             self.count(ctx, from, vote);
@@ -228,19 +240,20 @@ impl Replica {
         if signed.votes.len() >= weak {
             self.offer_state(ctx, &signed);
         }
-        if signed.votes.len() < quorum {
-            return;
+        if signed.votes.len() >= quorum {
+            self.checkpoints.stable = Some(signed);
         }
+        // This member's own vote may be the first or the last.
         let own = self.checkpoints.votes.iter().find(|(by, _)| *by == self.state.id);
-        if own.is_some_and(|(_, own)| own.at == vote.at && own.state != vote.state) {
-            return self.halt(format!(
+        let both = own.zip(self.checkpoints.stable.as_ref());
+        if both.is_some_and(|((_, own), stable)| own.at == stable.at && own.state != stable.state) {
+            self.halt(format!(
                 "the state of this member differs from that of a quorum at entry {}: its state \
-                 machine is not deterministic, or its disk lies; `roadstead repair` replaces its data \
-                 by that of the others",
+                 machine is not deterministic, or its disk lies; the others go on without it \
+                 (docs/protocols.md, When a member lies)",
                 vote.at.index
             ));
         }
-        self.checkpoints.stable = Some(signed);
     }
 
     /// The last entry that may go: a quorum can give the state behind it, and so can this member.

@@ -4,7 +4,7 @@
 use super::{
     Replica,
     batch::bundle,
-    requests::{Own, Waiting},
+    requests::{Answered, Own, Waiting},
 };
 use crate::{
     applier::{QueryId, Work},
@@ -13,11 +13,11 @@ use crate::{
         io::{Operation, ReplyTo, Request},
         large::{LargeWrites, let_in},
         pending::PendingQuery,
-        requests::overloaded,
+        requests::{overloaded, unfit},
         response::{Rejection, Response},
         timers::Millis,
     },
-    store::{entry::Entry, space::Room},
+    store::{EntryKind, entry::Entry, space::Room},
 };
 use bytes::Bytes;
 use roadstead_spec::{EntryId, Index, raft::ReadId, wire::body::Consistency};
@@ -29,14 +29,18 @@ const BUNDLE_COMMANDS_MAX: usize = 1_024;
 
 impl Replica {
     pub(super) fn take_in(&mut self, ctx: &mut Context, request: Request) {
-        if let Some(rejection) = self.refusal(ctx, &request) {
+        let unfit = unfit(ctx, self.judge, self.params.members(), &request);
+        if let Some(rejection) = unfit.or_else(|| self.refusal(ctx, &request)) {
             ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
             ctx.counters.no_space += u64::from(matches!(rejection, Rejection::NoSpace { .. }));
             return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
         }
         ctx.large.note_busy(ctx.now, self.key.local);
         match request {
-            Request { operation: Operation::Write(ref command), .. } => {
+            Request {
+                operation: Operation::Write(ref command) | Operation::Numbered(ref command),
+                ..
+            } => {
                 self.write_bytes += command.len();
                 if LargeWrites::is_large(command.len()) {
                     self.large.push_back(request);
@@ -56,26 +60,18 @@ impl Replica {
     }
 
     fn refusal(&self, ctx: &Context, request: &Request) -> Option<Rejection> {
-        let is_client = matches!(request.reply, ReplyTo::Client { .. });
         match &request.operation {
-            Operation::Write(bytes) | Operation::Query { bytes, .. }
-                if is_client && self.judge.is_for_nodes(bytes) =>
-            {
-                Some(Rejection::Malformed("only nodes may ask this".to_owned()))
-            }
-            Operation::Write(command) if command.len() > ctx.options.limits.max_entry_bytes => {
-                Some(Rejection::too_large(&ctx.options.limits))
-            }
             Operation::Write(_)
+            | Operation::Numbered(_)
             | Operation::Query { consistency: Consistency::Linearizable, .. }
                 if self.patience.is_cut_off() =>
             {
                 Some(Rejection::NotLeader { leader: None })
             }
-            Operation::Write(command) => {
+            Operation::Write(command) | Operation::Numbered(command) => {
                 let is_full = match ctx.space.room() {
                     Room::Enough => false,
-                    Room::Tight => !self.judge.makes_room(command),
+                    Room::Tight => !self.judge.makes_room(request.operation.for_machine()),
                     Room::Full => true,
                 };
                 let waiting = self.arrived.len() + self.large.len() + self.requests.len();
@@ -125,7 +121,11 @@ impl Replica {
     }
 
     /// Takes commands for one bundle: so many bytes, or one command.
-    fn next_commands(&mut self, since: Millis, bytes_max: usize) -> Vec<(Option<Waiting>, Bytes)> {
+    fn next_commands(
+        &mut self,
+        since: Millis,
+        bytes_max: usize,
+    ) -> Vec<(Option<Waiting>, (EntryKind, Bytes))> {
         let mut bytes = 0;
         let fitting = self.arrived.iter().take(BUNDLE_COMMANDS_MAX).take_while(|request| {
             let is_first = bytes == 0;
@@ -133,12 +133,9 @@ impl Replica {
             is_first || bytes <= bytes_max
         });
         let count = fitting.count();
-        let waits = |Request { operation, deadline, reply }: Request| match operation {
-            Operation::Write(command) => {
-                let waiting = Waiting { reply, since, deadline, bytes: command.len() };
-                Some((Some(waiting), command))
-            }
-            Operation::Query { .. } => None,
+        let waits = |Request { operation, deadline, reply }: Request| {
+            let waiting = Waiting { reply, since, deadline, bytes: operation.payload().len() };
+            Some((Some(waiting), operation.into_entry()?))
         };
         self.arrived.drain(..count).filter_map(waits).collect()
     }
@@ -175,12 +172,15 @@ impl Replica {
             ctx.out.applied.push((self.group, through.index));
         }
         let ended = self.requests.applied(through.index, answers);
-        for (index, waiting, answer) in ended.answered {
+        for Answered { index, waiting, command, mut answer } in ended.answered {
             self.over(ctx, waiting.bytes);
             ctx.counters.writes += 1;
             ctx.latencies.writes.record(ctx.lasted(waiting.since));
             let entry = self.tail.range(index, index).into_iter().flatten().next();
             let term = entry.map_or(through.term, |entry| entry.term);
+            if command.kind == EntryKind::Numbered {
+                answer = self.seal.sign_receipt(self.group, &command.payload, answer);
+            }
             let response = Response::Committed { index, term, answer };
             ctx.reply(self.group, waiting.reply, response);
         }

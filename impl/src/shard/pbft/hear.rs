@@ -18,7 +18,7 @@ use roadstead_spec::{
     pbft::{Certificate, Event, Message, Paper, Phase, Rules, Stage, Vote},
     wire::{
         ExtendedHeader, Lane, WireError,
-        body::{PbftBody, Signed, Standing},
+        body::{PbftBody, Proposal, Signed, Standing},
     },
 };
 
@@ -31,12 +31,16 @@ impl Replica {
         frame: &Frame,
     ) -> Result<(), WireError> {
         let (_, body) = PbftBody::decode(header, &frame.body)?;
+        if !self.params.members().contains(from) {
+            ctx.counters.malformed += 1;
+            return Ok(());
+        }
         self.absent_at.remove(&from);
         self.peers.entry(from).or_default().heard = ctx.now;
         let malformed = |why| WireError::Body { of: header.message_type, why };
         match body {
             PbftBody::Signed { signed, entries } => {
-                self.hear(ctx, signed, frame.body.slice_ref(entries));
+                self.hear(ctx, from, signed, frame.body.slice_ref(entries));
             }
             PbftBody::Requests(packed) => {
                 let entries = unpack(&frame.body.slice_ref(packed)).map_err(malformed)?;
@@ -44,6 +48,7 @@ impl Replica {
             }
             PbftBody::Checkpoint(vote) => self.voted(ctx, from, vote),
             PbftBody::State(said) => self.state_frame(ctx, from, said, &frame.body),
+            PbftBody::Proposals(one, other) => self.shown(ctx, one, other.map(|other| *other)),
             PbftBody::Standing(standing) => self.stands(ctx, from, standing),
             PbftBody::Fetch(fetch) => self.asked(ctx, from, fetch),
             PbftBody::Entries(answer) => {
@@ -55,7 +60,7 @@ impl Replica {
     }
 
     /// A message of the core. `packed`: the entries of a proposal.
-    fn hear(&mut self, ctx: &mut Context, signed: Signed, packed: Bytes) {
+    fn hear(&mut self, ctx: &mut Context, from: NodeId, signed: Signed, packed: Bytes) {
         if !self.params.members().contains(signed.by)
             || signed.by == self.state.id
             || !self.matters(ctx, &signed)
@@ -63,18 +68,19 @@ impl Replica {
             return;
         }
         if !is_proved(&self.seal, self.quorums().0, &signed) {
-            return self.forged(ctx, signed.by);
+            return self.forged(ctx, from);
         }
         let mut brought = NOTHING;
         if let Message::PrePrepare { view, prev, end } = signed.message {
-            let Ok(entries) = unpack(&packed) else { return self.forged(ctx, signed.by) };
+            let Ok(entries) = unpack(&packed) else { return self.forged(ctx, from) };
             let branch = self.chain.branch(prev.index, &entries);
             let is_right = branch.is_some_and(|branch| branch.ends.last() == Some(&end))
                 && view >= self.chain.last_view()
                 && is_batch(&self.seal, prev, view, &entries);
             if !is_right {
-                return self.forged(ctx, signed.by);
+                return self.forged(ctx, from);
             }
+            self.remember(Proposal { view, prev, end, signature: signed.signature });
             brought = Brought { after: prev.index, entries };
         }
         self.votes.keep(self.quorums().0, &signed);

@@ -10,8 +10,8 @@ use crate::{
     store::{EntryKind, entry::Entry},
 };
 use roadstead_spec::{
-    NodeId,
-    pbft::{Event, Paper, Rules},
+    Index, NodeId,
+    pbft::{Event, Hard, Paper, Rules},
     wire::body::Bundle,
 };
 use std::collections::{BTreeMap, VecDeque};
@@ -82,9 +82,7 @@ impl Replica {
         };
         let number = (header.boot, header.number);
         let known = [&self.in_log, &self.gathered.newest].map(|newest| newest.get(&header.by));
-        if !self.params.members().contains(header.by)
-            || known.into_iter().flatten().any(|known| *known >= number)
-        {
+        if known.into_iter().flatten().any(|known| *known >= number) {
             return;
         }
         if !self.leads() {
@@ -97,12 +95,21 @@ impl Replica {
         }
     }
 
+    /// Two proposals for one place would be [evidence](super::evidence) against this member. It could
+    /// make them if a crash took the view from its disk, or a state the proposals from its log.
+    fn may_contradict_itself(&self) -> bool {
+        let last = self.state.log.last().index;
+        let is_first = (self.state.hard.view, last) == (Hard::FIRST.view, Index(0));
+        last < self.proposed || (self.outbox.newest_durable() < self.entered_by && !is_first)
+    }
+
     /// Proposes a batch, if there is something to propose and it may. Whether it did.
     pub(super) fn propose(&mut self, ctx: &mut Context) -> bool {
         let orders_checkpoint = self.is_checkpoint_due(ctx);
         if (self.gathered.bundles.is_empty() && !orders_checkpoint)
             || self.state.log.open().len() >= OPEN_MAX
             || !Paper::may_propose(&self.params, &self.state)
+            || self.may_contradict_itself()
             || self.outbox.is_congested()
         {
             return false;
@@ -120,6 +127,7 @@ impl Replica {
             self.halt("the log and its digests do not fit; this is a defect of Roadstead");
             return false;
         };
+        self.proposed = end.index;
         self.step(ctx, Event::Propose { end }, &Brought { after: prev.index, entries });
         true
     }

@@ -16,6 +16,7 @@ use crate::{
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,
+    trace::PbftFact,
     wire::{ExtendedHeader, WireError},
 };
 
@@ -85,12 +86,16 @@ impl Member for Replica {
 
     fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
         match outcome {
-            Outcome::Applied { through, answers, .. } => self.applied(ctx, through, answers),
-            Outcome::Proposes { commands, .. } if self.leads() => self.propose_own(ctx, commands),
-            Outcome::Installed { applied, .. } => self.apply.done(ctx, applied),
-            Outcome::SnapshotOpened { transfer, executed, .. } => {
-                self.view_opened(ctx, transfer.number, executed)
+            Outcome::Applied { through, answers, content } => {
+                self.note(ctx, || PbftFact::Applied(content));
+                self.applied(ctx, through, answers);
             }
+            Outcome::Proposes { commands, .. } if self.leads() => self.propose_own(ctx, commands),
+            Outcome::Installed { applied, .. } => {
+                self.note(ctx, || PbftFact::Installed(applied));
+                self.apply.done(ctx, applied);
+            }
+            Outcome::SnapshotOpened { transfer, .. } => self.view_opened(ctx, transfer.number),
             Outcome::SnapshotChunk { transfer, chunk } => {
                 self.view_read(ctx, transfer.number, chunk)
             }
@@ -207,6 +212,7 @@ impl Member for Replica {
             persist: self.outbox.pending() as u64,
             apply: commit.0.saturating_sub(self.apply.applied.index.0),
         };
+        status.equivocations = self.equivocations();
         status.unavailable = self.unavailable(ctx);
     }
 

@@ -14,6 +14,7 @@ mod catch_up;
 pub mod chain;
 mod checkpoints;
 mod clients;
+mod evidence;
 mod hear;
 mod lead;
 mod member;
@@ -46,10 +47,11 @@ use record::Record;
 use requests::Requests;
 use roadstead_spec::{
     EntryId, GroupId, Index, NodeId, Term,
-    outbox::Outbox,
+    outbox::{Outbox, Ticket},
     pbft::{self, Certificate, Hard, Limits, Log, Message, Params, Position, State},
     raft::{Effect, HardState},
-    wire::body::{Signed, Standing},
+    trace::PbftFact,
+    wire::body::{Proposal, Signed, Standing},
 };
 use seal::Seal;
 use state::States;
@@ -100,6 +102,11 @@ pub(crate) struct Replica {
     said: Vec<Signed>,
     /// Entries of the last proposal, packed.
     proposal: (Position, Bytes),
+    /// The write with which the view was entered, and the end of what was proposed in it.
+    entered_by: Ticket,
+    proposed: Index,
+    /// The last ones that were taken from a primary.
+    proposals: VecDeque<Proposal>,
     /// Proposals through here went by the lane for bulk data.
     bulk_through: Index,
     /// The newest bundle of each member that the log has.
@@ -191,6 +198,9 @@ impl Replica {
             told: VecDeque::new(),
             said: Vec::new(),
             proposal: Default::default(),
+            entered_by: Ticket::NONE.next(),
+            proposed: Index(0),
+            proposals: VecDeque::new(),
             bulk_through: Index(0),
             in_log,
             requests: Requests::default(),
@@ -206,10 +216,20 @@ impl Replica {
             broken: None,
             absent_at: BTreeSet::new(),
         };
+        replica.note(ctx, || PbftFact::Recovered {
+            params: Box::new(replica.params.clone()),
+            state: Box::new(replica.state.clone()),
+            applied,
+        });
         // What was committed before the restart need not be agreed on again.
         replica.accept(ctx, vec![Effect::Apply { through: committed.index }], &step::NOTHING);
-        replica.leave_again();
+        replica.leave_again(ctx);
         Ok(replica)
+    }
+
+    /// Records what happened, if the run is recorded.
+    fn note(&self, ctx: &mut Context, fact: impl FnOnce() -> PbftFact) {
+        ctx.records.pbft(self.group, self.key.incarnation, fact);
     }
 
     /// Who leads the view.
@@ -240,7 +260,7 @@ impl Replica {
     fn standing(&self) -> Standing {
         let Hard { view, entered, .. } = self.state.hard;
         let (committed, last) = (self.state.log.committed().index, self.state.log.last().index);
-        let wants_checkpoint = self.is_state_wanted();
+        let wants_checkpoint = self.is_state_wanted() || self.checkpoints.overdue.is_some();
         Standing { view, entered, committed, last, first: self.first, wants_checkpoint }
     }
 

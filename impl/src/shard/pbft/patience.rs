@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 const DOUBLINGS_MAX: u64 = 6;
 /// Election timeouts that a request may take at first.
 const TIMEOUTS: u64 = 2;
+/// And a checkpoint, which waits for the digest of the one before.
+const CHECKPOINT_TIMEOUTS: u64 = 60;
 
 /// What a member waits for.
 #[derive(Debug, Default)]
@@ -94,6 +96,7 @@ impl Replica {
         let lacks_state = self.lacks_state(ctx);
         self.tick_states(ctx, lacks_state);
         self.take_at_rest(ctx);
+        self.look_at_log(ctx);
         let in_log = &self.in_log;
         self.patience.watched.retain(|by, (number, _)| in_log.get(by).is_none_or(|it| it < number));
         let timeout = ctx.options.timers.election_timeout.as_millis() as u64;
@@ -155,6 +158,9 @@ impl Replica {
         }
         let heard = self.peers.get(&self.primary()).map_or(*turned, |peer| peer.heard);
         let silent = Some(since(heard)).filter(|heard| ctx.now.since(*heard) >= timeout << lost);
-        silent.or(waits)
+        let overdue = self.checkpoints.overdue.map(since);
+        silent
+            .or(waits)
+            .or(overdue.filter(|due| ctx.now.since(*due) >= CHECKPOINT_TIMEOUTS * timeout))
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use roadstead_spec::{
     Index,
     pbft::{Certificate, Position},
-    wire::body::Vote,
+    wire::body::{Proposal, Vote},
 };
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,9 @@ pub(super) struct Record {
     /// Locked entries that this member's log has lost since: a later view may begin with them, and
     /// perhaps nobody else has them.
     pub(super) lost: Lost,
+    /// At most one contradiction of each member. Stored behind the rest, where older records end.
+    #[serde(skip)]
+    pub(super) evidence: Vec<[Proposal; 2]>,
 }
 
 /// Consecutive entries that the log does not have any more.
@@ -44,12 +47,16 @@ impl Record {
     /// As it is stored.
     pub(super) fn to_bytes(&self) -> Bytes {
         // Numbers and bytes always encode.
-        postcard::to_stdvec(self).unwrap_or_default().into()
+        postcard::to_stdvec(&(self, &self.evidence)).unwrap_or_default().into()
     }
 
     /// Reads what was stored.
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
-        postcard::from_bytes(bytes).map_err(|error| {
+        let read = postcard::take_from_bytes(bytes).and_then(|(record, rest)| match rest {
+            [] => Ok(record),
+            _ => Ok(Self { evidence: postcard::from_bytes(rest)?, ..record }),
+        });
+        read.map_err(|error| {
             format!(
                 "the record of what this member locked does not decode ({error}); use the version \
                  of roadstead that wrote the data folder"

@@ -10,7 +10,7 @@ use crate::{
         io::{Operation, ReplyTo, Request},
         timers::Millis,
     },
-    store::entry::Entry,
+    store::{EntryKind, entry::Entry},
 };
 use bytes::Bytes;
 use roadstead_spec::Index;
@@ -29,8 +29,9 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    fn again(self, command: Bytes) -> Request {
-        Request { operation: Operation::Write(command), deadline: self.deadline, reply: self.reply }
+    fn again(self, command: Entry) -> Request {
+        let operation = Operation::write(command.kind == EntryKind::Numbered, command.payload);
+        Request { operation, deadline: self.deadline, reply: self.reply }
     }
 }
 
@@ -48,8 +49,8 @@ pub(super) struct Own {
 }
 
 impl Own {
-    fn commands(self) -> impl Iterator<Item = (Option<Waiting>, Bytes)> {
-        self.waiting.into_iter().zip(self.entries.into_iter().skip(1).map(|entry| entry.payload))
+    fn commands(self) -> impl Iterator<Item = (Option<Waiting>, Entry)> {
+        self.waiting.into_iter().zip(self.entries.into_iter().skip(1))
     }
 }
 
@@ -60,10 +61,18 @@ pub(super) struct Requests {
     open: BTreeMap<u64, Own>,
 }
 
+/// A command that was executed.
+pub(super) struct Answered {
+    pub(super) index: Index,
+    pub(super) waiting: Waiting,
+    pub(super) command: Entry,
+    pub(super) answer: Bytes,
+}
+
 /// How a bundle ended.
 pub(super) struct Ended {
     /// Commands that were executed, in the order of the answers.
-    pub(super) answered: Vec<(Index, Waiting, Bytes)>,
+    pub(super) answered: Vec<Answered>,
     /// Commands that were passed over; they were not executed and never will be.
     pub(super) passed_over: Vec<Request>,
     /// Bundles that have reached the state machine, with the place of each.
@@ -145,7 +154,7 @@ impl Requests {
                 while answers.next_if(|(of, _)| *of < index).is_some() {}
                 match (waiting, answers.next_if(|(of, _)| *of == index)) {
                     (Some(waiting), Some((_, answer))) => {
-                        ended.answered.push((index, waiting, answer))
+                        ended.answered.push(Answered { index, waiting, command, answer })
                     }
                     (waiting, _) => ended.passed_over.extend(waiting.map(|it| it.again(command))),
                 }

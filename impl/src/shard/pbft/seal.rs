@@ -7,11 +7,12 @@
 //!
 //! Numbers are little-endian. What a kind does not need is zero.
 
-use crate::{keys::Keyring, store::GroupRecord};
+use crate::{keys::Keyring, signing, store::GroupRecord};
+use bytes::Bytes;
 use roadstead_spec::{
-    NodeId,
+    GroupId, NodeId,
     pbft::{Certificate, Change, Message, Position, View},
-    wire::body::{Signature, Vote},
+    wire::body::{Signature, StateDigest, Vote},
 };
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
@@ -51,7 +52,9 @@ impl Statement {
     pub fn of(message: &Message) -> Self {
         let view = message.view().0;
         match message {
-            Message::PrePrepare { end, .. } => Self::new(Kind::Propose, view, *end),
+            Message::PrePrepare { prev, end, .. } => {
+                Self { other: prev.digest.0, ..Self::new(Kind::Propose, view, *end) }
+            }
             Message::Prepare { at, .. } => Self::new(Kind::Prepare, view, *at),
             Message::Commit { at, .. } => Self::new(Kind::Commit, view, *at),
             Message::Complaint { .. } => Self::new(Kind::Complaint, view, Position::default()),
@@ -83,8 +86,9 @@ impl Statement {
     }
 
     /// "My state is this, where the log ends so", with an entry that `view` made.
-    pub fn checkpoint(at: Position, view: View, state: [u8; 32]) -> Self {
-        Self { other: state, ..Self::new(Kind::Checkpoint, view.0, at) }
+    pub fn checkpoint(at: Position, view: View, state: StateDigest) -> Self {
+        let both = Sha256::new_with_prefix(state.bytes.to_le_bytes()).chain_update(state.hash);
+        Self { other: both.finalize().into(), ..Self::new(Kind::Checkpoint, view.0, at) }
     }
 
     /// Commands of a node's clients: their digest, with the bundle's boot and number.
@@ -99,6 +103,8 @@ impl Statement {
 pub struct Seal {
     keys: Arc<Keyring>,
     node: NodeId,
+    /// Other nodes have keys, too, and theirs count for nothing here.
+    members: Vec<NodeId>,
     /// Names the group, its members and their keys: members that were told different things do not
     /// believe each other.
     genesis: [u8; 32],
@@ -124,10 +130,15 @@ impl Seal {
             hash.update(member.0.to_le_bytes());
             hash.update(key.as_bytes());
         }
-        Ok(Self { keys: Arc::clone(keys), node, genesis: hash.finalize().into() })
+        Ok(Self {
+            keys: Arc::clone(keys),
+            node,
+            members: record.members.clone(),
+            genesis: hash.finalize().into(),
+        })
     }
 
-    fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
+    pub(super) fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
         let Statement { kind, view, index, digest, other } = statement;
         let parts: [&[u8]; 8] = [
             DOMAIN,
@@ -149,9 +160,14 @@ impl Seal {
         self.keys.own.sign(&self.bytes(self.node, statement))
     }
 
-    /// Whether `by` signed this.
+    /// See [`signing::sign_receipt`].
+    pub(super) fn sign_receipt(&self, group: GroupId, request: &[u8], receipt: Bytes) -> Bytes {
+        signing::sign_receipt(&self.keys.own, group, request, receipt)
+    }
+
+    /// Whether `by` is a member, and signed this.
     pub fn has_signed(&self, by: NodeId, statement: &Statement, signature: &Signature) -> bool {
-        let key = self.keys.nodes.get(&by);
+        let key = self.keys.nodes.get(&by).filter(|_| self.members.contains(&by));
         key.is_some_and(|key| key.has_signed(&self.bytes(by, statement), signature))
     }
 

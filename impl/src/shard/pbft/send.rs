@@ -13,6 +13,7 @@ use bytes::Bytes;
 use roadstead_spec::{
     NodeId,
     pbft::{Change, Message, Paper, Phase, Rules},
+    trace::PbftFact,
     wire::{
         Lane,
         body::{PbftBody, Route, Signed, Vote},
@@ -31,7 +32,7 @@ impl Replica {
     ) {
         let signed = match self.said.last() {
             Some(last) if last.message == message => last.clone(),
-            _ => self.sign(message),
+            _ => self.sign(ctx, message),
         };
         if let Message::PrePrepare { end, .. } = signed.message
             && self.proposal.0 != end
@@ -48,16 +49,17 @@ impl Replica {
 
     /// After a start between two views: not everybody may have heard that this member left the earlier
     /// one, and it has signed nothing since.
-    pub(super) fn leave_again(&mut self) {
+    pub(super) fn leave_again(&mut self, ctx: &mut Context) {
         if !self.state.hard.entered {
             let (view, lock) = (self.state.hard.view, Paper::reports(&self.state));
-            let signed = self.sign(Message::ViewChange { view, lock });
+            let signed = self.sign(ctx, Message::ViewChange { view, lock });
             self.told.push_back(signed);
         }
     }
 
     /// Signs a message, and remembers it in the place of the last one of its kind.
-    fn sign(&mut self, message: Message) -> Signed {
+    fn sign(&mut self, ctx: &mut Context, message: Message) -> Signed {
+        self.note(ctx, || PbftFact::Signed(message.clone()));
         let signature = self.seal.sign(&super::seal::Statement::of(&message));
         let (lock, changes) = match &message {
             Message::ViewChange { .. } => (self.record.votes.clone(), Vec::new()),

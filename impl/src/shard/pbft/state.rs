@@ -7,7 +7,7 @@
 
 use super::{
     Replica,
-    checkpoints::{Ordered, Stable},
+    checkpoints::{Ordered, PIECE_BYTES, Stable},
     seal::Statement,
     step::NOTHING,
 };
@@ -21,7 +21,7 @@ use roadstead_spec::{
     pbft::{Event, Position, View},
     wire::{
         Lane,
-        body::{PbftBody, StateTransfer, Vote},
+        body::{PbftBody, StateDigest, StateTransfer},
     },
 };
 use sha2::{Digest, Sha256};
@@ -35,7 +35,6 @@ struct Sending {
     /// The view of it, once there is one, when that was taken, and with whose votes it was offered.
     view: Option<(u64, Ordered)>,
     taken: Millis,
-    executed: Option<Bytes>,
     offered: Option<Stable>,
 }
 
@@ -51,12 +50,27 @@ struct Receiving {
     transfer: TransferId,
     at: Position,
     view: View,
-    state: [u8; 32],
+    state: StateDigest,
     hash: Sha256,
+    bytes: u64,
     next: u64,
     /// When something came last.
     moved: Millis,
     staged: Option<StateEpoch>,
+}
+
+impl Receiving {
+    /// Takes the next piece; whether all so far may be the signed state.
+    fn take(&mut self, chunk: &Chunk) -> bool {
+        self.hash.update(&chunk.items);
+        self.bytes += chunk.items.len() as u64;
+        self.next += 1;
+        // Any two pieces in a row have more than fits into one.
+        let is_dense = self.bytes >= self.next / 2 * PIECE_BYTES as u64;
+        is_dense
+            && self.bytes <= self.state.bytes
+            && (!chunk.done || self.hash.clone().finalize()[..] == self.state.hash)
+    }
 }
 
 /// States on their way.
@@ -67,10 +81,14 @@ pub(super) struct States {
     /// When this member last asked for a state, or again for a piece; and how often for a state.
     asked: Millis,
     turn: usize,
+    /// Whose offer is awaited: a liar must not get ahead of the others again and again.
+    asked_of: Option<NodeId>,
 }
 
 /// Election timeouts without a word after which a transfer is over.
 const PATIENCE: u64 = 10;
+/// How often one member is asked for its state before the next is.
+const QUESTIONS: usize = 8;
 
 impl Replica {
     /// Whether another member waits for this one's state.
@@ -114,7 +132,8 @@ impl Replica {
                 others.retain(|other| ctx.links.contains(other));
                 self.states.asked = ctx.now;
                 self.states.turn += 1;
-                if let Some(to) = others.get(self.states.turn / 8 % others.len().max(1)) {
+                if let Some(to) = others.get(self.states.turn / QUESTIONS % others.len().max(1)) {
+                    self.states.asked_of = Some(*to);
                     self.send(ctx, *to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
                 }
             }
@@ -144,8 +163,7 @@ impl Replica {
                     Some(_) => {} // one at a time; it asks again
                     None => {
                         let (to, heard, taken) = (from, ctx.now, ctx.now);
-                        let (view, executed, offered) = (None, None, None);
-                        *sending = Some(Sending { to, heard, view, taken, executed, offered });
+                        *sending = Some(Sending { to, heard, view: None, taken, offered: None });
                     }
                 }
             }
@@ -160,10 +178,9 @@ impl Replica {
                     self.read_view(ctx, number, sequence);
                 }
             }
-            StateTransfer::Offer { number, at, view, state, votes, executed } => {
+            StateTransfer::Offer { number, at, view, state, votes } => {
                 let stable = Stable { at, view, state, votes };
-                let executed = body.slice_ref(executed);
-                self.offered(ctx, TransferId { sender: from, number }, stable, executed);
+                self.offered(ctx, TransferId { sender: from, number }, stable);
             }
             StateTransfer::Piece { number, sequence, done, items } => {
                 let transfer = TransferId { sender: from, number };
@@ -184,16 +201,7 @@ impl Replica {
             let number = self.open_view(ctx);
             if let Some(sending) = &mut self.states.sending {
                 (sending.view, sending.taken) = (Some((number, of)), ctx.now);
-                sending.executed = None;
             }
-        }
-    }
-
-    pub(super) fn opened_to_send(&mut self, number: u64, executed: Bytes) {
-        if let Some(sending) = &mut self.states.sending
-            && sending.has_view(number)
-        {
-            sending.executed = Some(executed);
         }
     }
 
@@ -207,15 +215,13 @@ impl Replica {
     /// Somebody that does not lie has signed this state: it may be offered.
     pub(super) fn offer_state(&mut self, ctx: &mut Context, signed: &Stable) {
         let Some(sending) = &mut self.states.sending else { return };
-        let (Some((number, of)), Some(executed)) = (sending.view, &sending.executed) else {
+        let Some((number, of)) = sending.view else {
             return;
         };
         if of.at == signed.at && sending.offered.is_none() {
             sending.offered = Some(signed.clone());
-            let (to, executed, Stable { at, view, state, votes }) =
-                (sending.to, executed.clone(), signed.clone());
-            let offer =
-                StateTransfer::Offer { number, at, view, state, votes, executed: &executed };
+            let (to, Stable { at, view, state, votes }) = (sending.to, signed.clone());
+            let offer = StateTransfer::Offer { number, at, view, state, votes };
             self.send(ctx, to, Lane::Control, &PbftBody::State(offer));
         }
     }
@@ -228,30 +234,23 @@ impl Replica {
         self.send(ctx, sending.to, Lane::Bulk, &PbftBody::State(piece));
     }
 
-    fn offered(
-        &mut self,
-        ctx: &mut Context,
-        transfer: TransferId,
-        stable: Stable,
-        executed: Bytes,
-    ) {
+    fn offered(&mut self, ctx: &mut Context, transfer: TransferId, stable: Stable) {
         let Stable { at, view, state, votes } = stable;
         let is_new = at.index > self.state.log.committed().index;
-        if self.states.receiving.is_some() || !is_new || ctx.space.is_short() {
+        if self.states.asked_of != Some(transfer.sender) || !is_new || ctx.space.is_short() {
             return;
         }
-        let members: Vec<Vote> =
-            votes.into_iter().filter(|vote| self.params.members().contains(vote.by)).collect();
-        if self.seal.count(&Statement::checkpoint(at, view, state), &members) < self.quorums().1 {
+        if self.seal.count(&Statement::checkpoint(at, view, state), &votes) < self.quorums().1 {
             return;
         }
-        let mut hash = Sha256::new();
-        hash.update(&executed);
         let entry = EntryId { term: view, index: at.index };
-        ctx.out.job(self.key, Work::StageBegin { transfer, at: entry, executed });
-        let (next, moved, staged) = (0, ctx.now, None);
+        ctx.out.job(self.key, Work::StageBegin { transfer, at: entry });
+        // Should this come to nothing, the next member is asked.
+        self.states.turn = (self.states.turn + 1).next_multiple_of(QUESTIONS);
+        self.states.asked_of = None;
+        let (hash, next, moved, staged) = (Sha256::new(), 0, ctx.now, None);
         self.states.receiving =
-            Some(Receiving { transfer, at, view, state, hash, next, moved, staged });
+            Some(Receiving { transfer, at, view, state, hash, bytes: 0, next, moved, staged });
         tracing::info!(group = %self.group, from = %transfer.sender, at = %at.index, "receiving the state of a checkpoint");
     }
 
@@ -277,11 +276,8 @@ impl Replica {
         }) else {
             return;
         };
-        receiving.hash.update(&chunk.items);
-        receiving.next += 1;
         receiving.moved = ctx.now;
-        let digest = receiving.hash.clone();
-        if chunk.done && <[u8; 32]>::from(digest.finalize()) != receiving.state {
+        if !receiving.take(&chunk) {
             self.states.receiving = None;
             ctx.out.job(self.key, Work::StageAbort { transfer });
             tracing::warn!(group = %self.group, member = %transfer.sender, "the state that the member sent is not the one that a quorum signed: it lies, or its disk does; another one is asked");

@@ -17,6 +17,7 @@ use roadstead_spec::{
     outbox::{Action, Ticket, Write},
     pbft::{self, Certificate, Event, Message, Paper, Rules},
     raft::{Append, Effect, HardState, Invariant, Mark, Origin, Run},
+    trace::{Digest, PbftFact},
     wire::body::Bundle,
 };
 
@@ -39,7 +40,12 @@ impl Replica {
     pub(super) fn step(&mut self, ctx: &mut Context, event: Event, brought: &Brought) {
         let before = self.state.hard;
         let mut out = Vec::new();
+        let recorded = ctx.records.is_whole().then(|| event.clone());
         pbft::step(&self.params, &mut self.state, event, &mut out);
+        if let Some(event) = recorded {
+            let after = Digest::of_state(&self.state);
+            self.note(ctx, || PbftFact::Stepped { event, effects: out.clone(), after });
+        }
         let mut effects = Vec::new();
         out.into_iter().for_each(|effect| self.translate(effect, &mut effects));
         self.accept(ctx, effects, brought);
@@ -100,6 +106,7 @@ impl Replica {
 
     /// The disk has everything through `ticket`.
     pub(super) fn written(&mut self, ctx: &mut Context, ticket: Ticket) {
+        self.note(ctx, || PbftFact::Durable(ticket));
         let mut actions = Vec::new();
         self.outbox.durable(ticket, &mut actions);
         self.waits_for_disk = (self.outbox.pending() > 0).then_some(ctx.now);
@@ -212,6 +219,7 @@ impl Replica {
     /// Cuts the log. Locked entries stay readable: a later view may begin with them, and perhaps
     /// nobody else has them.
     fn truncate(&mut self, ctx: &mut Context, from: Index) {
+        self.show_cut(ctx, from);
         let lock = self.record.lock.at;
         if from <= lock.index && self.chain.holds(lock) {
             let entries = self.tail.range(from, lock.index).into_iter().flatten();
@@ -282,6 +290,7 @@ impl Replica {
             ctx.counters.elections += u64::from(is.view != before.view);
             tracing::info!(group = %self.group, view = %is.view, entered = is.entered, primary = %self.primary(), "view changed");
             if is.entered {
+                (self.entered_by, self.proposed) = (self.outbox.issued(), Index(0));
                 self.send_unplaced(ctx);
             }
         }

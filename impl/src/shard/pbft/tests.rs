@@ -10,7 +10,7 @@ use super::{
 use crate::{
     keys::{Keyring, SecretKey},
     shard::{io::ReplyTo, timers::Millis},
-    store::{GroupRecord, Local, Protocol, entry::Entry},
+    store::{EntryKind, GroupRecord, Local, Protocol, entry::Entry},
 };
 use bytes::Bytes;
 use roadstead_spec::{
@@ -26,9 +26,9 @@ fn secret(node: u32) -> SecretKey {
     SecretKey::from_bytes([node as u8; 32])
 }
 
-/// The seal of one of four members.
+/// The seal of one of four members, or of a fifth node.
 fn seal(node: u32, cluster: u128) -> Seal {
-    let nodes = (1..=4).map(|id| (NodeId(id), secret(id).public())).collect();
+    let nodes = (1..=5).map(|id| (NodeId(id), secret(id).public())).collect();
     let keys = Arc::new(Keyring { cluster, own: secret(node), nodes });
     let record = GroupRecord {
         local: Local(1),
@@ -103,6 +103,7 @@ fn a_lock_needs_a_quorum_that_signed_it() {
     assert!(change([vec![bad], votes(&[1, 2, 3], lock)].concat()));
     assert!(!change(votes(&[1, 2], lock)));
     assert!(!change(votes(&[1, 2, 2], lock)));
+    assert!(!change(votes(&[1, 2, 5], lock)), "a node that is no member");
     assert!(!change([votes(&[1, 2], lock), vec![bad]].concat()));
     let other = Certificate { view: Term(1), at: at(5, 2) };
     assert!(!change(votes(&[1, 2, 3], other)));
@@ -134,8 +135,8 @@ fn a_new_view_shows_what_its_members_signed() {
     assert!(!shown(swapped, votes(&[1, 2, 4], lock)));
 }
 
-fn commands(count: usize) -> Vec<Bytes> {
-    (0..count).map(|number| Bytes::from(format!("command {number}"))).collect()
+fn commands(count: usize) -> Vec<(EntryKind, Bytes)> {
+    (0..count).map(|number| (EntryKind::Command, format!("command {number}").into())).collect()
 }
 
 /// Goal: a primary can neither invent commands nor change, drop or repeat them within a bundle.
@@ -159,6 +160,9 @@ fn a_batch_holds_what_its_nodes_signed() {
         changed[place].payload = [&entry.payload[..], b"x"].concat().into();
         assert!(!is_good(&changed), "entry {place} changed");
     }
+    let mut numbered = good.clone();
+    numbered[2].kind = EntryKind::Numbered;
+    assert!(!is_good(&numbered), "of another kind");
     let stolen = Bundle { by: NodeId(3), ..header };
     let mut forged = good.clone();
     forged[1].payload = stolen.to_payload().into();
@@ -209,8 +213,7 @@ fn a_command_is_answered_or_comes_back() {
     assert!(requests.applied(Index(6), vec![]).reached.is_empty(), "the first one is not whole");
     let answers = vec![(Index(6), Bytes::from("a")), (Index(7), Bytes::from("b"))];
     let ended = requests.applied(Index(9), answers);
-    let answered: Vec<_> =
-        ended.answered.iter().map(|(index, _, answer)| (*index, &answer[..])).collect();
+    let answered: Vec<_> = ended.answered.iter().map(|it| (it.index, &it.answer[..])).collect();
     assert_eq!(answered, [(Index(6), &b"a"[..]), (Index(7), &b"b"[..])]);
     assert_eq!(ended.reached, [(1, Index(5)), (2, Index(8))]);
     let [passed_over] = &ended.passed_over[..] else { panic!("one was passed over") };

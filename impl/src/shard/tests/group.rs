@@ -6,6 +6,7 @@ use super::{
     handover::up,
     host::Host,
     machine::count_of,
+    opening,
     sent::{Sent, name},
 };
 use crate::{
@@ -17,7 +18,10 @@ use crate::{
 use bytes::Bytes;
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::{Lane, Version, body::Consistency},
+    wire::{
+        Header, Lane, Version,
+        body::{Consistency, PbftBody, Route},
+    },
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +52,9 @@ macro_rules! on {
 }
 pub(super) use on;
 
+/// Gets who says what, and says something in its place.
+type Change = Box<dyn Fn(NodeId, PbftBody<'_>, &mut dyn FnMut(PbftBody<'_>))>;
+
 pub(super) struct Group {
     kind: Kind,
     pub(super) now: Millis,
@@ -64,6 +71,7 @@ pub(super) struct Group {
     pub(super) answers: Vec<Option<Response>>,
     away: BTreeSet<NodeId>,
     is_lost: Box<dyn FnMut(&Sent) -> bool>,
+    change: Option<Change>,
 }
 
 impl Group {
@@ -86,6 +94,7 @@ impl Group {
             answers: Vec::new(),
             away: nodes.iter().copied().collect(),
             is_lost: Box::new(|_| false),
+            change: None,
         };
         group.pass(20);
         nodes.iter().for_each(|node| group.connect(*node));
@@ -121,6 +130,30 @@ impl Group {
     /// From now on these frames are lost, and no others.
     pub(super) fn lose(&mut self, is_lost: impl FnMut(&Sent) -> bool + 'static) {
         self.is_lost = Box::new(is_lost);
+    }
+
+    /// From now on the frames of a PBFT group go through this.
+    pub(super) fn change(
+        &mut self,
+        change: impl Fn(NodeId, PbftBody<'_>, &mut dyn FnMut(PbftBody<'_>)) + 'static,
+    ) {
+        self.change = Some(Box::new(change));
+    }
+
+    /// Delivers a frame that no shard has sent.
+    pub(super) fn say(&mut self, peer: NodeId, to: &[NodeId], body: &PbftBody<'_>) {
+        for to in to {
+            self.host(*to).inbox.push(Input::PeerFrames { peer, frames: encoded(peer, *to, body) });
+        }
+        self.pass(30);
+    }
+
+    pub(super) fn restart(&mut self, node: NodeId) {
+        let now = self.now;
+        self.disconnect(node);
+        self.host(node).restart(now);
+        self.pass(20);
+        self.connect(node);
     }
 
     pub(super) fn sent(&self, name: &str) -> Vec<&Sent> {
@@ -166,7 +199,7 @@ impl Group {
         self.ask(node, Operation::Query { bytes: Bytes::new(), consistency })
     }
 
-    fn ask(&mut self, node: NodeId, operation: Operation) -> usize {
+    pub(super) fn ask(&mut self, node: NodeId, operation: Operation) -> usize {
         let (place, deadline) = (self.answers.len(), self.now.plus(DEADLINE_MS));
         let request = Request { operation, deadline, reply: ReplyTo::Local(place as u64) };
         self.host(node).inbox.push(Input::Local { group: GROUP, request });
@@ -288,8 +321,21 @@ impl Group {
             self.sent.push(sent);
             !is_lost
         });
-        frames
+        let Some(change) = &self.change else { return frames };
+        let mut changed = Vec::new();
+        for Frame { header, body, .. } in frames {
+            let Header::Extended(header) = header else { panic!("no pbft group") };
+            let (_, body) = PbftBody::decode(&header, &body).unwrap();
+            change(from, body, &mut |body| changed.extend(encoded(from, to, &body)));
+        }
+        changed
     }
+}
+
+fn encoded(from: NodeId, to: NodeId, body: &PbftBody<'_>) -> Vec<Frame> {
+    let (incarnation, mut bytes) = (opening(1).record.incarnation, Vec::new());
+    body.encode(&Route { from, to, group: GROUP, incarnation }, &mut bytes).unwrap();
+    frames(Version::Extended, bytes)
 }
 
 fn dialled(by: NodeId, to: NodeId) -> ConnId {

@@ -2,7 +2,10 @@
 
 use super::{Cluster, Input, Member, Millis, NODES};
 use crate::shard::NotPassedOn;
-use roadstead_spec::{GroupId, NodeId, wire::FEATURE_TRANSFER};
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::{FEATURE_NUMBERS, FEATURE_TRANSFER},
+};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -61,7 +64,7 @@ impl Cluster {
 }
 
 pub(super) fn up(peer: NodeId) -> [Input; 2] {
-    [Input::Introduced { peer, features: FEATURE_TRANSFER }, Input::PeerUp(peer)]
+    [Input::Introduced { peer, features: FEATURE_TRANSFER | FEATURE_NUMBERS }, Input::PeerUp(peer)]
 }
 
 /// Goal: the end of a node costs its groups no election timeout. Method: the busiest of three nodes

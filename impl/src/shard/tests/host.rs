@@ -10,14 +10,21 @@ use crate::{
     applier::{Applier, Job},
     config::Limits,
     keys::{Keyring, SecretKey},
-    shard::{Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions},
-    store::{Backlog, Protocol, Submission, entry::Entry, memory::MemoryEngine, submission::Write},
+    shard::{Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions, pbft::seal::Seal},
+    store::{
+        Backlog, GroupRecord, Kept, Protocol, Submission, entry::Entry, memory::MemoryEngine,
+        submission::Write,
+    },
 };
-use roadstead_spec::{Index, NodeId};
+use roadstead_spec::{
+    Index, NodeId,
+    raft::{HardState, Run},
+};
 use std::{collections::BTreeMap, mem::take, sync::Arc, time::Duration};
 
 pub(super) struct Host {
     pub(super) shard: Shard,
+    pub(super) seal: Seal,
     pub(super) inbox: Vec<Input>,
     pub(super) applier: Applier,
     pub(super) log: BTreeMap<Index, Entry>,
@@ -27,6 +34,10 @@ pub(super) struct Host {
     pub(super) lifecycle: Vec<Lifecycle>,
     /// What was asked of the applier and of the log reader, as `Debug` prints it.
     asked: Vec<String>,
+    record: GroupRecord,
+    /// What the disk has beside the log.
+    hard: HardState,
+    kept: Kept,
     submissions: Vec<Submission>,
     jobs: Vec<Job>,
 }
@@ -35,15 +46,19 @@ impl Host {
     pub(super) fn new(kind: Kind, node: NodeId, members: &[NodeId], limits: Limits) -> Self {
         let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
         let nodes = members.iter().map(|node| (*node, key(*node).public())).collect();
-        let keys = Some(Arc::new(Keyring { cluster: 1, own: key(node), nodes }));
-        let mut shard = Shard::new(ShardOptions { limits, keys, ..options(node) }, node.0.into());
-        let mut open = opening(1);
-        (open.record.group, open.record.members) = (GROUP, members.to_vec());
-        open.record.protocol = if kind == Kind::Pbft { Protocol::Pbft } else { Protocol::Raft };
-        open.machine = Ok(Box::new(Diary::default()));
-        shard.open(Millis(0), open).unwrap();
-        Self {
-            shard,
+        let keys = Arc::new(Keyring { cluster: 1, own: key(node), nodes });
+        let protocol = if kind == Kind::Pbft { Protocol::Pbft } else { Protocol::Raft };
+        let record =
+            GroupRecord { group: GROUP, members: members.to_vec(), protocol, ..opening(1).record };
+        let mut host = Self {
+            seal: Seal::new(&keys, node, &record).unwrap(),
+            shard: Shard::new(
+                ShardOptions { limits, keys: Some(keys), ..options(node) },
+                node.0.into(),
+            ),
+            record,
+            hard: HardState::default(),
+            kept: Kept::default(),
             inbox: Vec::new(),
             applier: Applier::new(Arc::new(MemoryEngine::new())),
             log: BTreeMap::new(),
@@ -54,7 +69,31 @@ impl Host {
             asked: Vec::new(),
             submissions: Vec::new(),
             jobs: Vec::new(),
-        }
+        };
+        host.open(Millis(0));
+        host
+    }
+
+    /// A new shard on the same disk, whose log must never have been compacted.
+    pub(super) fn restart(&mut self, now: Millis) {
+        let options = self.shard.ctx.options.clone();
+        self.shard = Shard::new(ShardOptions { boot: options.boot + 1, ..options }, 0);
+        (self.inbox, self.submissions, self.jobs) = Default::default();
+        self.open(now);
+    }
+
+    fn open(&mut self, now: Millis) {
+        let mut open = opening(1);
+        open.record = self.record.clone();
+        open.machine = Ok(Box::new(Diary::default()));
+        let disk = open.recovered.as_mut().unwrap();
+        (disk.hard, disk.last) = (self.hard, Index(self.log.len() as u64));
+        disk.runs =
+            self.log.iter().map(|(first, it)| Run { term: it.term, first: *first }).collect();
+        disk.runs.dedup_by_key(|run| run.term);
+        let entries = self.log.values().skip(self.kept.since.0 as usize).cloned().collect();
+        disk.kept = Kept { entries, ..self.kept.clone() };
+        self.shard.open(now, open).unwrap();
     }
 
     /// How often a job or a read of the log with this name was asked for.
@@ -86,7 +125,8 @@ impl Host {
     fn write(&mut self, submission: Submission) {
         self.inbox.push(Input::Durable(vec![submission.completion()]));
         match submission.write {
-            Write::Persist { truncate_from, append, .. } => {
+            Write::Persist { hard, truncate_from, append } => {
+                self.hard = hard.unwrap_or(self.hard);
                 if let Some(from) = truncate_from {
                     self.log.split_off(&from);
                 }
@@ -98,7 +138,10 @@ impl Host {
                 self.log.retain(|index, _| keep_suffix && *index > at.index)
             }
             Write::Compact { through } => self.log.retain(|index, _| *index > through),
-            Write::Keep { .. } | Write::Registry(_) => {}
+            Write::Keep { record, since } => {
+                (self.kept.record, self.kept.since) = (Some(record), since)
+            }
+            Write::Registry(_) => {}
         }
     }
 

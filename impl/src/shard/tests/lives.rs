@@ -171,7 +171,13 @@ fn frames_that_belong_to_no_group_are_counted_and_change_nothing() {
     for (id, life) in [(9, 1), (0, 2), (0, 1), (0, 1)] {
         let route =
             Route { from, to, group: GroupId::new(id).unwrap(), incarnation: Incarnation(life) };
-        let forward = Forward { origin_boot: 1, request: 1, timeout_ms: 1_000, command: b"a" };
+        let forward = Forward {
+            origin_boot: 1,
+            request: 1,
+            timeout_ms: 1_000,
+            command: b"a",
+            numbered: false,
+        };
         forward.encode(&route, &mut bytes).unwrap();
     }
     let mut frames = frames(Version::Extended, bytes);

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
 /// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may not.
+/// `differ` is not deterministic.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,
@@ -31,6 +32,7 @@ impl StateMachine for Diary {
                 b"panic" => panic!("as it was told"),
                 b"wind" => self.rings_in = Some(WOUND),
                 b"ring" => self.rings_in = None,
+                b"differ" if command.awaited => state.put("here".into(), Bytes::new()),
                 _ => {}
             }
             let count = count_of(&state.get(b"count")?.unwrap_or_default()) + 1;

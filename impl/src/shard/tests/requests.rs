@@ -277,3 +277,29 @@ fn clients_may_not_ask_what_is_for_nodes(kind: Kind) {
     let write = group.write(group.leader, "ring");
     assert_eq!(group.count(write, 60), 2, "the node itself may");
 }
+
+/// Goal: a number hides nothing from the checks of a command, and reaches no member that cannot read it.
+#[test]
+fn a_numbered_command_is_checked_as_any_other() {
+    use roadstead_spec::{
+        Index,
+        sessions::{Client, Stamp},
+    };
+    let mut group = Group::with(Kind::Raft, Limits { max_entry_bytes: 1_024, ..Limits::default() });
+    let write = |group: &mut Group, bytes| {
+        let stamp = Stamp { client: Client::Drawn(1), slot: 0, number: 1, floor: Index(0) };
+        let numbered =
+            body::Numbered { stamp, signature: None, command: &vec![7; bytes] }.to_bytes();
+        let write = group.ask(group.follower, crate::shard::Operation::Numbered(numbered.into()));
+        group.answer(write, 80)
+    };
+    assert_eq!(
+        write(&mut group, 1_024).answer().unwrap(),
+        write(&mut group, 1_024).answer().unwrap()
+    );
+    assert_eq!(write(&mut group, 1_025), Response::Rejected(Rejection::TooLarge { limit: 1_024 }));
+    let old = Input::Introduced { peer: group.third, features: 0 };
+    group.host(group.leader).inbox.push(old);
+    assert_eq!(write(&mut group, 1), Response::Rejected(Rejection::Unnumbered));
+    group.rests_with(1);
+}

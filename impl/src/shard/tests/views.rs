@@ -1,7 +1,10 @@
 //! When the members of a PBFT group repeat themselves, and when they replace their primary.
 
 use super::group::{Group, Kind::Pbft, between};
-use crate::shard::{Rejection, Response};
+use crate::{
+    config::Limits,
+    shard::{Rejection, Response},
+};
 use roadstead_spec::{NodeId, wire::body::Consistency};
 
 fn view(group: &Group) -> u64 {
@@ -189,4 +192,62 @@ fn a_member_that_left_a_view_alone_is_followed() {
     group.lose(|_| false);
     group.within(300, |group| group.status(lone).leader == Some(2));
     group.rests_with(0);
+}
+
+#[test]
+fn a_lost_view_change_is_said_again_also_after_a_restart() {
+    for restarts in [false, true] {
+        let mut group = Group::new(Pbft);
+        group.lose(|sent| sent.name == "ViewChange");
+        group.disconnect(group.leader);
+        group.within(1_200, |group| view(group) == 2);
+        group.pass(100);
+        if restarts {
+            group.restart(group.third);
+        }
+        group.lose(|_| false);
+        group.within(700, |group| group.leads() == Some(group.follower));
+    }
+}
+
+#[test]
+fn a_member_leads_again_when_all_others_have() {
+    let mut group = Group::new(Pbft);
+    for old in (1..=4).map(NodeId) {
+        group.disconnect(old);
+        let write = group.write(NodeId(old.0 % 4 + 1), "a");
+        group.count(write, 1_300);
+        group.connect(old);
+        group.level(1_000);
+        group.pass(300);
+    }
+    assert_eq!((view(&group), group.leads()), (5, Some(group.leader)));
+}
+
+#[test]
+fn votes_that_come_before_their_batch_count() {
+    let mut group = Group::new(Pbft);
+    let late = group.third;
+    group.lose(move |sent| sent.name == "Commit" || (sent.name == "PrePrepare" && sent.to == late));
+    group.write(group.leader, "a");
+    group.within(80, |group| group.sent("Commit").iter().any(|sent| sent.from == late));
+}
+
+#[test]
+fn a_member_enters_a_view_that_began_before_the_state_that_it_gets() {
+    let limits = Limits { snapshot_entries: 20, snapshot_keep_entries: 0, ..Limits::default() };
+    let mut group = Group::with(Pbft, limits);
+    let away = group.leader;
+    group.disconnect(away);
+    group.within(1_200, |group| group.leads().is_some());
+    group.leader = group.follower;
+    group.fill(10, 10);
+    group.within(5_000, |group| group.status(group.third).first > 10);
+    group.lose(|sent| sent.name == "NewView");
+    group.connect(away);
+    group.level(6_000);
+    group.lose(|_| false);
+    group.within(300, |group| group.status(away).leader == Some(2));
+    group.fill(1, 10);
+    group.rests_with(11);
 }

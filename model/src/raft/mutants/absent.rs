@@ -29,12 +29,15 @@ pub const ABSENT: &[(&str, &str)] = &[
          crash tests",
     ),
     ("F21", "entries are their ids, so they cannot part from their terms here: DUTY-4"),
-    ("C25, F24, F25", "client sessions; what a state machine answers"),
+    ("C25, F24, F25", "what a state machine answers; the client table has a model of its own"),
     ("C30, M01 to M18 but M15, N2, N7, Q01 to Q07", "membership changes and quiescence"),
     ("M19", "a negative control of joint configurations: membership changes"),
     ("R10, R12", "leases, handover between groups"),
     ("S12, S13, F10, F32, F33", "files and keys: the model of the store"),
     ("F30", "slow, not wrong: the control `B-0-one-step-back` keeps it green"),
-    ("P1 to P22", "PBFT: another protocol, with mutants of its own"),
+    (
+        "P5, P8 to P12, P15, P16, P18, P20 to P22, X8 to X23",
+        "the runtime around PBFT's core: [a test kills each](mutants-of-pbft.md)",
+    ),
     ("O09, O10, O12, O14, O15", "options, client redirects and build settings of another system"),
 ];

@@ -32,6 +32,25 @@ pub enum Operation<'a> {
         /// How fresh the answer is.
         consistency: Consistency,
     },
+    /// Replicate a [`super::Numbered`] command. The answer's bytes are a [`super::Receipt`].
+    Numbered(#[serde(borrow, serialize_with = "as_bytes")] &'a [u8]),
+    /// Name a committed index, as the answer to a query does: a floor for numbered commands.
+    Floor,
+}
+
+impl<'a> Operation<'a> {
+    /// What it carries.
+    pub const fn bytes(&self) -> &'a [u8] {
+        match *self {
+            Self::Write(bytes) | Self::Numbered(bytes) | Self::Query { bytes, .. } => bytes,
+            Self::Floor => &[],
+        }
+    }
+
+    /// Whether it goes into the log.
+    pub const fn is_write(&self) -> bool {
+        matches!(self, Self::Write(_) | Self::Numbered(_))
+    }
 }
 
 /// How fresh the answer to a query is.
@@ -117,6 +136,8 @@ pub enum Rejection<'a> {
         /// Its bytes.
         size: u64,
     },
+    /// A member does not know numbered commands: send the command without its number.
+    Unnumbered,
 }
 
 /// Where the leader lives.

@@ -7,15 +7,17 @@
 
 mod client;
 mod node;
+mod numbered;
 mod pbft;
 mod raft;
 mod snapshot;
 
 pub use client::{ClientRequest, ClientResponse, Consistency, LeaderHint, Operation, Rejection};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
+pub use numbered::{FEATURE_NUMBERS, Numbered, Receipt};
 pub use pbft::{
-    Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Signature, Signed, Standing,
-    StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,
+    Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Proposal, Signature, Signed,
+    Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,
 };
 pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,

@@ -25,6 +25,9 @@ pub struct Forward<'a> {
     /// The command.
     #[serde(borrow, serialize_with = "as_bytes")]
     pub command: &'a [u8],
+    /// Whether it is a [`super::Numbered`] one. Then a byte 1 follows, which an older release refuses.
+    #[serde(skip)]
+    pub numbered: bool,
 }
 
 /// Answer to a [`Forward`]: what the client is reported.
@@ -42,12 +45,12 @@ pub struct ForwardResponse<'a> {
 impl<'a> Forward<'a> {
     /// Appends a whole frame.
     pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
-        encode_group(
-            route.header(MessageType::Forward, 0, self.request, false),
-            route.incarnation,
-            self,
-            out,
-        )
+        let header = route.header(MessageType::Forward, 0, self.request, false);
+        if self.numbered {
+            encode_group(header, route.incarnation, &(self, true), out)
+        } else {
+            encode_group(header, route.incarnation, self, out)
+        }
     }
 
     /// Reads a body.
@@ -55,7 +58,10 @@ impl<'a> Forward<'a> {
         header: &ExtendedHeader,
         body: &'a [u8],
     ) -> Result<(Incarnation, Self), WireError> {
-        let (incarnation, forward): (_, Self) = decode_group(header, MessageType::Forward, body)?;
+        let (incarnation, forward) = match decode_group(header, MessageType::Forward, body) {
+            Ok((incarnation, (forward, true))) => (incarnation, Self { numbered: true, ..forward }),
+            _ => decode_group(header, MessageType::Forward, body)?,
+        };
         in_frame(header, || agree("index", header.index, forward.request))?;
         Ok((incarnation, forward))
     }

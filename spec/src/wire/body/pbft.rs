@@ -15,7 +15,7 @@ use crate::wire::error::{BodyError, WireError};
 use crate::wire::header::ExtendedHeader;
 use crate::wire::message_type::MessageType;
 use crate::{Incarnation, Index, NodeId, Term};
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, ops::Range};
 use serde::{Deserialize, Serialize};
 
@@ -69,8 +69,37 @@ pub struct Standing {
     pub last: Index,
     /// First entry that its log still has.
     pub first: Index,
-    /// Somebody waits for its state: the primary should order a checkpoint.
+    /// Somebody waits for its state, or its log is too long: the primary should order a checkpoint.
     pub wants_checkpoint: bool,
+}
+
+/// A PRE-PREPARE without its entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposal {
+    /// The primary's view.
+    pub view: View,
+    /// The log before the batch.
+    pub prev: Position,
+    /// The log with it.
+    pub end: Position,
+    /// The primary's signature.
+    pub signature: Signature,
+}
+
+impl Proposal {
+    /// What was signed.
+    pub const fn message(&self) -> Message {
+        Message::PrePrepare { view: self.view, prev: self.prev, end: self.end }
+    }
+}
+
+/// Names a state as it travels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StateDigest {
+    /// Its size: a receiver takes no more.
+    pub bytes: u64,
+    /// SHA-256 of all its pieces.
+    pub hash: [u8; 32],
 }
 
 /// What a member's state is at a checkpoint. Paper §4.3.
@@ -81,7 +110,7 @@ pub struct Checkpoint {
     /// The view that made it.
     pub view: View,
     /// Digest of the state there.
-    pub state: [u8; 32],
+    pub state: StateDigest,
     /// The sender's signature for both.
     pub signature: Signature,
 }
@@ -102,12 +131,9 @@ pub enum StateTransfer<'a> {
         /// The view that made the last entry of that log.
         view: View,
         /// Digest of the state.
-        state: [u8; 32],
+        state: StateDigest,
         /// Who signed it: a quorum.
         votes: Vec<Vote>,
-        /// Which bundles were executed; part of the state.
-        #[serde(borrow, serialize_with = "as_bytes")]
-        executed: &'a [u8],
     },
     /// "Give me this piece."
     Ask {
@@ -180,6 +206,8 @@ pub enum PbftBody<'a> {
     Checkpoint(Checkpoint),
     /// A state on its way.
     State(#[serde(borrow)] StateTransfer<'a>),
+    /// A proposal that the sender took and gave up, or two that contradict each other.
+    Proposals(Proposal, Option<Box<Proposal>>),
 }
 
 impl<'a> PbftBody<'a> {
@@ -189,9 +217,7 @@ impl<'a> PbftBody<'a> {
             Self::Signed { signed, .. } => (signed.message.view(), Index(0)),
             Self::Standing(standing) => (standing.view, standing.committed),
             Self::Checkpoint(checkpoint) => (Term(0), checkpoint.at.index),
-            Self::Requests(_) | Self::Fetch(_) | Self::Entries(_) | Self::State(_) => {
-                (Term(0), Index(0))
-            }
+            _ => (Term(0), Index(0)),
         };
         let header = route.header(MessageType::Pbft, view.0, index.0, false);
         encode_group(header, route.incarnation, self, out)

@@ -44,9 +44,16 @@ pub enum EntryKind {
     Bundle = 3,
     /// PBFT: every member takes the digest of its state here.
     Checkpoint = 4,
+    /// A command that is executed once: [`super::Numbered`].
+    Numbered = 5,
 }
 
 impl EntryKind {
+    /// Whether it brings a command, with or without a number.
+    pub const fn is_command(self) -> bool {
+        matches!(self, Self::Command | Self::Numbered)
+    }
+
     /// The kind of this number, or `None` for one that this version does not know.
     pub const fn from_u8(number: u8) -> Option<Self> {
         match number {
@@ -55,6 +62,7 @@ impl EntryKind {
             2 => Some(Self::Batch),
             3 => Some(Self::Bundle),
             4 => Some(Self::Checkpoint),
+            5 => Some(Self::Numbered),
             _ => None,
         }
     }
@@ -246,7 +254,10 @@ fn count_payloads(payloads: &[u8], limits: &Limits) -> Result<u64, BodyError> {
     let mut count = 0;
     while reader.left() > 0 {
         let (kind, payload) = take_payload(&mut reader)?;
-        if !matches!(EntryKind::from_u8(kind), Some(EntryKind::Noop | EntryKind::Command)) {
+        if !matches!(
+            EntryKind::from_u8(kind),
+            Some(EntryKind::Noop | EntryKind::Command | EntryKind::Numbered)
+        ) {
             return Err(BodyError::Kind(kind));
         }
         entry_size(payload.len() as u64, limits)?;

@@ -1,10 +1,13 @@
 //! Requests through the native client.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use crate::{
     GroupId,
-    client::{Client, ClientOptions, Consistency, KvClient, KvFailure, Rejected, Unknown},
+    cli::{endpoints::members, failure::Failure},
+    client::{
+        Client, ClientOptions, Consistency, KvClient, KvFailure, Rejected, Unknown, VerifyingClient,
+    },
     config::HostPort,
     service::kv::{PutRequest, RangeRequest},
     tls::ClientTls,
@@ -19,8 +22,9 @@ use super::{
 #[derive(Debug)]
 pub(in super::super) struct NativeSessions {
     clients: Vec<Client>,
-    group: i32,
-    groups: u32,
+    groups: Vec<GroupId>,
+    /// In the place of the clients, one for each group.
+    verifying: Vec<VerifyingClient>,
 }
 
 impl NativeSessions {
@@ -30,14 +34,17 @@ impl NativeSessions {
         workload: &Workload,
         timeout: Duration,
         tls: Option<&ClientTls>,
-    ) -> Self {
-        let client = || {
-            let endpoints = endpoints.iter().map(ToString::to_string).collect();
-            let tls = tls.cloned();
-            Client::new(ClientOptions { endpoints, timeout, tls, ..ClientOptions::default() })
-        };
-        let clients = (0..workload.connections).map(|_| client()).collect();
-        Self { clients, group: workload.group.unwrap_or(1), groups: workload.groups }
+        verify: Option<&Path>,
+    ) -> Result<Self, Failure> {
+        let endpoints = endpoints.iter().map(ToString::to_string);
+        let options = ClientOptions { timeout, tls: tls.cloned(), ..ClientOptions::of(endpoints) };
+        let clients = (0..workload.connections).map(|_| Client::new(options.clone())).collect();
+        let ids = (workload.group.unwrap_or(1)..=i32::MAX).take(workload.groups as usize);
+        let groups: Vec<_> = ids.filter_map(GroupId::new).collect();
+        let verifying = verify.into_iter().cycle().zip(&groups).map(|(file, group)| {
+            members(file, *group).map(|members| VerifyingClient::new(*group, members, &options))
+        });
+        Ok(Self { clients, verifying: verifying.collect::<Result<_, _>>()?, groups })
     }
 }
 
@@ -46,9 +53,11 @@ impl Sessions for NativeSessions {
 
     fn session(&self, number: u64) -> KvClient {
         let client = &self.clients[(number % self.clients.len() as u64) as usize];
-        // The workload was checked: the last group's id is one.
-        let group = self.group.saturating_add((number % u64::from(self.groups)) as i32);
-        KvClient::new(client.group(GroupId::new(group).unwrap_or(GroupId::DEFAULT)))
+        let place = (number % self.groups.len() as u64) as usize;
+        match self.verifying.get(place) {
+            Some(group) => KvClient::verifying(group.clone()),
+            None => KvClient::new(client.group(self.groups[place])),
+        }
     }
 }
 
@@ -88,6 +97,8 @@ fn kind(failure: &KvFailure) -> &'static str {
         KvFailure::Unknown(why) => match why {
             Unknown::Node(_) => "unknown_node_does_not_know",
             Unknown::ConnectionLost(_) => "unknown_connection_lost",
+            Unknown::AnswerLost(_) => "unknown_answer_lost",
+            Unknown::Unverified(_) => "unknown_unverified",
             Unknown::TimedOut => "unknown_timed_out",
             Unknown::Malformed(_) => "unknown_malformed_answer",
         },

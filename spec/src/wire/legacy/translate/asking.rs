@@ -337,9 +337,9 @@ fn put_entries<'a>(
             EntryKind::Command => ValueType::App,
             // NuRaft stores and replicates it, and gives it to no state machine.
             EntryKind::Noop => ValueType::Custom,
-            EntryKind::Batch | EntryKind::Bundle | EntryKind::Checkpoint => {
+            EntryKind::Batch | EntryKind::Bundle | EntryKind::Checkpoint | EntryKind::Numbered => {
                 return Err(Untranslatable::Contradiction(
-                    "an entry of a pbft group in a raft group",
+                    "an entry of a kind that the legacy header does not carry",
                 ));
             }
         };

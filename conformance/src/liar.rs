@@ -6,16 +6,16 @@
 //! Small changes of real messages find more than made-up ones: Winter et al., "Randomized Testing of
 //! Byzantine Fault Tolerant Algorithms" (OOPSLA 2023).
 
-use super::{life, plan::Plan};
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use roadstead::{
+    keys::Keyring,
     shard::pbft::{
         batch::{batch, bundle, pack, unpack},
         chain::then,
         seal::{Seal, Statement},
     },
-    store::{GroupRecord, Local},
+    store::{EntryKind, GroupRecord, Local, Protocol},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
@@ -26,14 +26,14 @@ use roadstead_spec::{
         next_frame,
     },
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Old frames that are remembered, to be sent again.
 const REMEMBERED: usize = 200;
 
 /// See the [module](self).
-pub(super) struct Liar {
-    pub(super) node: NodeId,
+pub(crate) struct Liar {
+    pub(crate) node: NodeId,
     rng: StdRng,
     seals: BTreeMap<GroupId, Seal>,
     /// Whole frames, by receiver.
@@ -41,32 +41,31 @@ pub(super) struct Liar {
 }
 
 impl Liar {
-    pub(super) fn new(plan: &Plan, node: NodeId) -> Self {
-        let keys = life::keys(plan, node);
+    /// In kv groups of the first generation, of which all nodes are members.
+    pub(crate) fn new(node: NodeId, keys: &Arc<Keyring>, groups: &[GroupId], seed: u64) -> Self {
         let seal = |group: &GroupId| {
-            let new = life::new_group(*group, plan);
             let record = GroupRecord {
                 local: Local(1),
-                group: new.group,
-                generation: new.generation,
-                incarnation: new.incarnation,
-                service: new.service,
-                protocol: new.protocol,
-                members: new.members,
-                timers: new.timers,
+                group: *group,
+                generation: 1,
+                incarnation: Incarnation::default(),
+                service: "kv".to_owned(),
+                protocol: Protocol::Pbft,
+                members: keys.nodes.keys().copied().collect(),
+                timers: Vec::new(),
             };
-            Some((*group, Seal::new(&keys, node, &record).ok()?))
+            Some((*group, Seal::new(keys, node, &record).ok()?))
         };
         Self {
             node,
-            rng: StdRng::seed_from_u64(plan.seed ^ 0x11a2),
-            seals: plan.groups.iter().filter_map(seal).collect(),
+            rng: StdRng::seed_from_u64(seed ^ 0x11a2),
+            seals: groups.iter().filter_map(seal).collect(),
             said: Vec::new(),
         }
     }
 
     /// Changes what goes to one member.
-    pub(super) fn twist(&mut self, to: NodeId, frames: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn twist(&mut self, to: NodeId, frames: Vec<u8>) -> Vec<u8> {
         let (mut out, mut rest) = (Vec::new(), Bytes::from(frames));
         while let Ok(Some(span)) = next_frame(Version::Extended, &rest, &wire::Limits::default()) {
             let (frame, body) = (rest.slice(..span.len()), rest.slice(span.body.clone()));
@@ -152,9 +151,12 @@ impl Liar {
             }
             PbftBody::Checkpoint(checkpoint) => {
                 let mut checkpoint = *checkpoint;
-                checkpoint.state = other;
-                checkpoint.signature =
-                    seal.sign(&Statement::checkpoint(checkpoint.at, checkpoint.view, other));
+                checkpoint.state.hash = other;
+                checkpoint.signature = seal.sign(&Statement::checkpoint(
+                    checkpoint.at,
+                    checkpoint.view,
+                    checkpoint.state,
+                ));
                 PbftBody::Checkpoint(checkpoint).encode(route, out)
             }
             PbftBody::State(StateTransfer::Piece { number, sequence, done, items }) => {
@@ -163,7 +165,7 @@ impl Liar {
                 PbftBody::State(StateTransfer::Piece { number, sequence, done, items })
                     .encode(route, out)
             }
-            PbftBody::Requests(_) | PbftBody::Fetch(_) | PbftBody::State(_) => return None,
+            _ => return None,
         }
         .ok()
     }
@@ -200,7 +202,8 @@ fn another_message(
             let mut entries = unpack(&Bytes::copy_from_slice(entries)).ok()?;
             if rng.random() {
                 let number = (rng.random_range(1..9), rng.random());
-                let own = bundle(seal, node, number, [Bytes::from_static(b"a lie")]);
+                let lies = [EntryKind::Command, EntryKind::Numbered].map(|it| (it, "a lie".into()));
+                let own = bundle(seal, node, number, lies);
                 entries = batch(prev, view, own);
             } else {
                 entries.pop();

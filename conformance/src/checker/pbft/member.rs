@@ -1,0 +1,165 @@
+//! One boot of one member: its core executed again, and what its disk holds meanwhile.
+
+use crate::verdict::{Broken, Rule, ensure};
+use roadstead_spec::{
+    Index,
+    pbft::{self, ChainDigest, Effect, Event, Hard, Message, Params, Position, State},
+    trace::{Digest, PbftFact},
+};
+use std::collections::{BTreeMap, VecDeque};
+
+/// With more messages, those of writes that are long durable are forgotten.
+const SAID_MAX: usize = 1 << 14;
+
+/// A disk behind some write.
+#[derive(Clone, Copy, Debug)]
+struct Disk {
+    hard: Hard,
+    last: Index,
+    /// Of the log; a write that only cuts it does not say.
+    digest: Option<ChainDigest>,
+}
+
+#[derive(Debug)]
+pub(super) struct Member {
+    params: Params,
+    state: State,
+    /// The newest durable write, and the disk behind it.
+    durable: (u64, Disk),
+    /// The disk behind each later write.
+    pending: VecDeque<Disk>,
+    /// What the core wants signed, and the last write before that.
+    said: BTreeMap<Message, u64>,
+    applied: Index,
+}
+
+impl Member {
+    pub(super) fn new(params: &Params, state: &State, applied: Index) -> Self {
+        let (hard, last) = (state.hard, state.log.last());
+        // Between two views it says again that it has left.
+        let again = (!hard.entered)
+            .then_some((Message::ViewChange { view: hard.view, lock: hard.lock }, 0));
+        Self {
+            params: params.clone(),
+            state: state.clone(),
+            durable: (0, Disk { hard, last: last.index, digest: Some(last.digest) }),
+            pending: VecDeque::new(),
+            said: again.into_iter().collect(),
+            applied,
+        }
+    }
+
+    pub(super) fn committed(&self) -> Position {
+        self.state.log.committed()
+    }
+
+    /// Whether the next boot may find this. The lock is written by itself, ahead of the rest.
+    pub(super) fn may_leave(&self, found: &State) -> Result<(), Broken> {
+        let (hard, last) = (found.hard, found.log.last());
+        let fits = |disk: &Disk| {
+            (disk.hard.view, disk.hard.entered, disk.last) == (hard.view, hard.entered, last.index)
+                && disk.digest.is_none_or(|digest| digest == last.digest)
+        };
+        let disks = [&self.durable.1].into_iter().chain(&self.pending);
+        let is_possible =
+            disks.skip_while(|disk| !fits(disk)).any(|disk| disk.hard.lock == hard.lock);
+        ensure(Rule::Duty2, is_possible, || {
+            format!(
+                "the boot before left {:?}; this one found {hard:?} and {last:?}",
+                self.durable.1
+            )
+        })
+    }
+
+    pub(super) fn hear(&mut self, fact: PbftFact) -> Result<(), Broken> {
+        match fact {
+            PbftFact::Recovered { .. } => Ok(()),
+            PbftFact::Stepped { event, effects, after } => self.stepped(&event, &effects, after),
+            PbftFact::Durable(through) => {
+                ensure(
+                    Rule::Duty2,
+                    self.durable.0 < through.0 && through.0 <= self.issued(),
+                    || format!("write {through} is said to be durable, and is not under way"),
+                )?;
+                let written =
+                    self.pending.drain(..(through.0 - self.durable.0) as usize).next_back();
+                self.durable = (through.0, written.unwrap_or(self.durable.1));
+                Ok(())
+            }
+            PbftFact::Signed(message) => self.signed(&message),
+            PbftFact::Applied(content) => {
+                ensure(Rule::Duty5, content.first == self.applied.next(), || {
+                    format!(
+                        "entries from {} on were applied behind {}",
+                        content.first, self.applied
+                    )
+                })?;
+                self.apply(self.applied.plus(content.entries.len() as u64))
+            }
+            PbftFact::Installed(at) => self.apply(at.index),
+        }
+    }
+
+    fn issued(&self) -> u64 {
+        self.durable.0 + self.pending.len() as u64
+    }
+
+    fn stepped(&mut self, event: &Event, recorded: &[Effect], after: Digest) -> Result<(), Broken> {
+        let mut effects = Vec::new();
+        pbft::step(&self.params, &mut self.state, event.clone(), &mut effects);
+        ensure(Rule::Step, effects == recorded && Digest::of_state(&self.state) == after, || {
+            format!(
+                "{event:?} gives {effects:?} and {:?}; the node recorded something else",
+                self.state
+            )
+        })?;
+        for effect in effects {
+            let disk = self.pending.back().copied().unwrap_or(self.durable.1);
+            let ending = |end: Position| Disk { last: end.index, digest: Some(end.digest), ..disk };
+            match effect {
+                Effect::Persist { hard, truncate_from, append } => {
+                    let cut =
+                        truncate_from.map(|from| Disk { last: from.prev(), digest: None, ..disk });
+                    let log = append.map(|append| ending(append.end)).or(cut).unwrap_or(disk);
+                    self.pending.push_back(Disk { hard: hard.unwrap_or(disk.hard), ..log });
+                }
+                Effect::Restore { at } => self.pending.push_back(ending(at)),
+                Effect::Broadcast { message, .. } => {
+                    let issued = self.issued();
+                    self.said.entry(message).or_insert(issued);
+                }
+                Effect::Halt { invariant } => {
+                    return Err(Broken { rule: Rule::Invariant, why: format!("{invariant:?}") });
+                }
+                Effect::Fetch { .. } | Effect::Apply { .. } | Effect::Refuse { .. } => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The kind of a message decides what it waits for, whatever gate the core has named.
+    fn signed(&mut self, message: &Message) -> Result<(), Broken> {
+        let after = self.said.get(message).copied();
+        if self.said.len() > SAID_MAX {
+            self.said.retain(|_, after| *after + SAID_MAX as u64 / 4 > self.durable.0);
+        }
+        let may = match message {
+            Message::Complaint { .. } => true,
+            Message::PrePrepare { .. } => after.is_some(),
+            _ => after.is_some_and(|after| after <= self.durable.0),
+        };
+        ensure(Rule::Duty1, may, || {
+            format!(
+                "{message:?} is signed, and the core has not said it, or its write is not durable"
+            )
+        })
+    }
+
+    fn apply(&mut self, through: Index) -> Result<(), Broken> {
+        self.applied = through;
+        let (committed, durable) = (self.committed().index, self.durable.1.last);
+        ensure(Rule::Duty5, through <= committed.min(durable), || {
+            format!("{through} is applied; {committed} is committed, and {durable} durable")
+        })
+    }
+}

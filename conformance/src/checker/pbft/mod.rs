@@ -1,0 +1,90 @@
+//! One PBFT group on all nodes that left records. A node that lies must leave none here.
+
+mod member;
+#[cfg(test)]
+mod tests;
+
+use super::{contents::Contents, history::History};
+use crate::verdict::{Broken, Rule, ensure};
+use member::Member;
+use roadstead_spec::{
+    Index, NodeId,
+    pbft::{ChainDigest, Event, Message},
+    trace::PbftFact,
+};
+use std::{
+    collections::{BTreeMap, HashSet},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+};
+
+/// Committed positions that are remembered.
+const REMEMBERED_MAX: usize = 1 << 16;
+
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    members: BTreeMap<NodeId, Member>,
+    /// All that was signed, eight bytes each: anybody may bring it at any time.
+    signed: HashSet<u64>,
+    committed: BTreeMap<Index, ChainDigest>,
+    applied: (History, Contents),
+}
+
+/// Who must have signed what, before the core hears of it (DUTY-7).
+pub(super) fn heard(fact: &PbftFact) -> Vec<(NodeId, Message)> {
+    let PbftFact::Stepped { event: Event::Receive { from, message }, .. } = fact else {
+        return Vec::new();
+    };
+    let mut heard = vec![(*from, message.clone())];
+    if let Message::NewView { view, changes } = message {
+        heard.extend(
+            changes.iter().map(|it| (it.by, Message::ViewChange { view: *view, lock: it.lock })),
+        );
+    }
+    heard
+}
+
+fn name(by: NodeId, message: &Message) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((by, message))
+}
+
+impl Group {
+    pub(super) fn has_signed(&self, by: NodeId, message: &Message) -> bool {
+        self.signed.contains(&name(by, message))
+    }
+
+    /// Whether the node has come up before.
+    pub(super) fn knows(&self, node: NodeId) -> bool {
+        self.members.contains_key(&node)
+    }
+
+    pub(super) fn hear(&mut self, node: NodeId, fact: PbftFact) -> Result<(), Broken> {
+        match &fact {
+            PbftFact::Recovered { params, state, applied } => {
+                let before = self.members.insert(node, Member::new(params, state, applied.index));
+                before.map_or(Ok(()), |before| before.may_leave(state))?;
+            }
+            PbftFact::Signed(message) => drop(self.signed.insert(name(node, message))),
+            PbftFact::Applied(content) => {
+                self.applied.0.applied(content)?;
+                self.applied.1.see(content)?;
+            }
+            PbftFact::Installed(at) => self.applied.0.installed(*at)?,
+            PbftFact::Stepped { .. } | PbftFact::Durable(_) => {}
+        }
+        let why = || "a group acts that has not recovered".to_owned();
+        let member =
+            self.members.get_mut(&node).ok_or_else(|| Broken { rule: Rule::Stream, why: why() })?;
+        member.hear(fact)?;
+        let at = member.committed();
+        let first = *self.committed.entry(at.index).or_insert(at.digest);
+        if self.committed.len() > REMEMBERED_MAX {
+            self.committed.pop_first();
+        }
+        ensure(Rule::Invariant, first == at.digest, || {
+            format!(
+                "I-B4 is violated: the log through {} is committed as {first:?} and as {:?}",
+                at.index, at.digest
+            )
+        })
+    }
+}

@@ -1,0 +1,80 @@
+//! One node runs twice, with one key, and each other node is connected with one of the two at a time.
+//! So unchanged code proposes two things, votes twice and forgets its locks.
+//!
+//! Bano et al., "Twins: BFT Systems Made Robust" (OPODIS 2021). The twin is one more machine, with an
+//! id of its own that no node ever sees.
+
+use super::{
+    cluster::Cluster,
+    plan::{Fault, FaultKind, MILLI, Plan, SECOND},
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_spec::NodeId;
+
+const ROUNDS: usize = 4;
+
+impl Plan {
+    /// A short pbft run in which a node has a twin: mostly the first primary, else the second. Each
+    /// round splits the others anew. Few other faults remain, and none hits the twins.
+    pub fn twins(seed: u64) -> Self {
+        let (plan, mut rng) = (Self::pbft(seed), StdRng::seed_from_u64(seed ^ 0x7717));
+        let liar = NodeId(if seed % 3 == 2 { 2 } else { 1 });
+        let (mut faults, mut at) = (Vec::new(), rng.random_range(0..=3 * SECOND / 2));
+        for _ in 0..ROUNDS {
+            let lasts = rng.random_range(200 * MILLI..=3 * SECOND / 2);
+            let moved = plan.members().into_iter().filter(|node| *node != liar && rng.random());
+            faults.extend(moved.map(|node| Fault { at, lasts, node, kind: FaultKind::HearsTwin }));
+            at += lasts;
+        }
+        let remains = |fault: &&Fault| {
+            fault.at < at && fault.node != liar && fault.kind != FaultKind::BitFlip
+        };
+        faults.extend(plan.faults.iter().filter(remains).take(2));
+        faults.sort_by_key(|fault| fault.at);
+        let (twin, groups) = (Some(NodeId(plan.nodes + 1)), plan.groups[..1].to_vec());
+        Self { liar: Some(liar), twin, groups, faults, faults_until: at, ..plan }
+    }
+
+    /// The members, and the twin.
+    pub(super) fn machines(&self) -> Vec<NodeId> {
+        self.members().into_iter().chain(self.twin).collect()
+    }
+
+    /// The node that runs on a machine.
+    pub(super) fn node_on(&self, machine: NodeId) -> NodeId {
+        self.liar.filter(|_| self.twin == Some(machine)).unwrap_or(machine)
+    }
+
+    /// Whether this machine is one of the f.
+    pub(super) fn lies(&self, machine: NodeId) -> bool {
+        self.liar == Some(self.node_on(machine))
+    }
+}
+
+impl Cluster {
+    /// Where a machine gets to when it dials a node, if anywhere.
+    pub(super) fn reached(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
+        let Plan { twin, liar, .. } = self.plan;
+        let heard_by = |node| if self.hears_twin.contains(&node) { twin } else { liar };
+        match (self.plan.lies(from), self.plan.lies(to)) {
+            (false, false) => Some(to),
+            (false, true) => heard_by(from),
+            (true, false) => (heard_by(to) == Some(from)).then_some(to),
+            (true, true) => None,
+        }
+    }
+
+    /// A node changes from one of the two to the other.
+    pub(super) fn switch_twins(&mut self, node: NodeId) {
+        if !self.hears_twin.remove(&node) {
+            self.hears_twin.insert(node);
+        }
+        let Some(life) = self.node(node).life.as_ref().map(|life| life.number) else { return };
+        for (conn, side) in self.network.of(node, life) {
+            let other = self.network.conns.get_mut(&conn).map(|it| it.end(side.other()).node);
+            if other.is_some_and(|other| self.plan.lies(other)) {
+                self.close(conn, side);
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! A command that is executed once ([`crate::sessions`]), and its answer. Between client and applier
+//! both travel as opaque bytes.
+
+use super::{Signature, as_bytes, get, put};
+use crate::{EntryId, sessions::Stamp, wire::error::BodyError};
+use alloc::vec::Vec;
+use serde::{Deserialize, Serialize};
+
+/// Feature bit of a hello: this node knows [`Numbered`] commands.
+pub const FEATURE_NUMBERS: u64 = 16;
+/// Room for what stands beside a command or an answer.
+const HEAD_BYTES_MAX: usize = 128;
+
+/// The payload of an entry of kind [`super::EntryKind::Numbered`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Numbered<'a> {
+    /// Names it.
+    pub stamp: Stamp,
+    /// For stamp and command, if the stamp names a key.
+    pub signature: Option<Signature>,
+    /// For the state machine.
+    #[serde(borrow, serialize_with = "as_bytes")]
+    pub command: &'a [u8],
+}
+
+/// What became of a [`Numbered`] command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Receipt<'a> {
+    /// It was executed in this entry, now or before, with this answer.
+    Answer(EntryId, #[serde(borrow, serialize_with = "as_bytes")] &'a [u8]),
+    /// The same, but only the SHA-256 of the answer is left.
+    Digest(EntryId, [u8; 32]),
+    /// This attempt was not executed. Nobody knows whether an earlier one was.
+    Expired,
+}
+
+impl<'a> Numbered<'a> {
+    /// As it travels.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        encode(self, self.command.len())
+    }
+
+    /// Reads what [`Self::to_bytes`] made.
+    ///
+    /// # Errors
+    /// When the bytes are something else.
+    pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, BodyError> {
+        get(bytes)
+    }
+}
+
+impl<'a> Receipt<'a> {
+    /// As it travels.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        encode(self, if let Self::Answer(_, answer) = self { answer.len() } else { 0 })
+    }
+
+    /// Reads what [`Self::to_bytes`] made.
+    ///
+    /// # Errors
+    /// When the bytes are something else.
+    pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, BodyError> {
+        get(bytes)
+    }
+}
+
+fn encode(value: &impl Serialize, bytes: usize) -> Vec<u8> {
+    let mut out = Vec::with_capacity(bytes + HEAD_BYTES_MAX);
+    // Numbers and bytes always encode.
+    let _ = put(value, &mut out);
+    out
+}
