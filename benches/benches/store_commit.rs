@@ -96,7 +96,7 @@ fn create(store: &mut Store, id: i32) -> GroupRecord {
         service: "kv".to_owned(),
         protocol: Protocol::Raft,
         members: vec![NodeId(1)],
-        timers: Vec::new(),
+        genesis: String::new(),
     };
     let (record, change) = store.registry.plan_create(new).expect("a new group");
     let submission = Submission {

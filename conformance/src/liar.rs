@@ -52,7 +52,7 @@ impl Liar {
                 service: "kv".to_owned(),
                 protocol: Protocol::Pbft,
                 members: keys.nodes.keys().copied().collect(),
-                timers: Vec::new(),
+                genesis: String::new(),
             };
             Some((*group, Seal::new(keys, node, &record).ok()?))
         };

@@ -65,7 +65,7 @@ impl Disk {
             service: "kv".to_owned(),
             protocol: Protocol::Raft,
             members: vec![NodeId(1)],
-            timers: Vec::new(),
+            genesis: String::new(),
         };
         let (record, change) = store.registry.plan_create(group).expect("a new group");
         let entry = |term, text: &'static [u8]| Entry {

@@ -1,14 +1,11 @@
 //! Bytes as hexadecimal digits, two each.
 
 use bytes::Bytes;
-use std::fmt::Write;
 
 /// Lower-case digits.
 pub(crate) fn encode(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 /// The bytes of an even number of digits; `None` if the text is anything else.

@@ -88,11 +88,7 @@ impl SecretKey {
     /// # Errors
     /// When the system gives no random numbers.
     pub fn generate() -> Result<Self, KeyError> {
-        let mut bytes = [0; 32];
-        SysRng
-            .try_fill_bytes(&mut bytes)
-            .map_err(|error| KeyError::Random(io::Error::other(error)))?;
-        Ok(Self::from_bytes(bytes))
+        random().map(Self::from_bytes)
     }
 
     /// The key with these bytes; they must not be guessed.
@@ -114,15 +110,7 @@ impl SecretKey {
     /// # Errors
     /// When the file is there already, or cannot be written.
     pub fn save(&self, file: &Path) -> Result<(), KeyError> {
-        let failed = |source: io::Error| match source.kind() {
-            io::ErrorKind::AlreadyExists => KeyError::Exists(file.to_owned()),
-            _ => KeyError::Unwritable { file: file.to_owned(), source },
-        };
-        let mut options = fs::OpenOptions::new();
-        let mut open =
-            options.write(true).create_new(true).mode(0o600).open(file).map_err(failed)?;
-        let text = format!("{SECRET}{}\n", hex::encode(self.0.as_bytes()));
-        open.write_all(text.as_bytes()).and_then(|()| open.sync_all()).map_err(failed)
+        write_secret(file, &format!("{SECRET}{}", hex::encode(self.0.as_bytes())))
     }
 
     /// Reads a key from its file.
@@ -130,13 +118,7 @@ impl SecretKey {
     /// # Errors
     /// When others than the owner may read the file, or when it is no key.
     pub fn load(file: &Path) -> Result<Self, KeyError> {
-        let unreadable = |source| KeyError::Unreadable { file: file.to_owned(), source };
-        let text = fs::read_to_string(file).map_err(unreadable)?;
-        let mode = fs::metadata(file).map_err(unreadable)?.permissions().mode();
-        if mode & OTHERS != 0 {
-            return Err(KeyError::Open { file: file.to_owned(), mode: mode & 0o777 });
-        }
-        let bytes = text.trim().strip_prefix(SECRET).and_then(hex::decode);
+        let bytes = read_secret(file)?.trim().strip_prefix(SECRET).and_then(hex::decode);
         let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(&bytes[..]).ok());
         let bytes = bytes.ok_or_else(|| KeyError::Malformed(file.to_owned()))?;
         Ok(Self::from_bytes(bytes))
@@ -158,6 +140,35 @@ impl fmt::Debug for SecretKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SecretKey(..)")
     }
+}
+
+/// Bytes that nobody can guess.
+pub(crate) fn random() -> Result<[u8; 32], KeyError> {
+    let mut bytes = [0; 32];
+    SysRng.try_fill_bytes(&mut bytes).map_err(|error| KeyError::Random(io::Error::other(error)))?;
+    Ok(bytes)
+}
+
+/// Writes a line into a new file that only its owner may read.
+pub(crate) fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
+    let failed = |source: io::Error| match source.kind() {
+        io::ErrorKind::AlreadyExists => KeyError::Exists(file.to_owned()),
+        _ => KeyError::Unwritable { file: file.to_owned(), source },
+    };
+    let mut options = fs::OpenOptions::new();
+    let mut open = options.write(true).create_new(true).mode(0o600).open(file).map_err(failed)?;
+    writeln!(open, "{line}").and_then(|()| open.sync_all()).map_err(failed)
+}
+
+/// Reads such a file.
+pub(crate) fn read_secret(file: &Path) -> Result<String, KeyError> {
+    let unreadable = |source| KeyError::Unreadable { file: file.to_owned(), source };
+    let text = fs::read_to_string(file).map_err(unreadable)?;
+    let mode = fs::metadata(file).map_err(unreadable)?.permissions().mode();
+    if mode & OTHERS != 0 {
+        return Err(KeyError::Open { file: file.to_owned(), mode: mode & 0o777 });
+    }
+    Ok(text)
 }
 
 /// A node's key, and those of all nodes.
@@ -208,6 +219,9 @@ pub enum KeyError {
     /// It holds something else.
     #[error("{}: holds no secret key; `roadstead keys new` makes one", .0.display())]
     Malformed(PathBuf),
+    /// It holds no secret of an account of the service `contract`.
+    #[error("{}: holds no secret of an account; `roadstead contract keys FILE --new` makes one", .0.display())]
+    NoWallet(PathBuf),
     /// The system gives no random numbers.
     #[error("the system gives no random numbers for a key: {0}")]
     Random(io::Error),

@@ -14,12 +14,14 @@
 //!   the store itself grow evenly.
 //! * *Quick*: the machines of all groups share one thread, and a command holds up the others for as
 //!   long as it takes. So bound what one command may do. Queries that take long have a thread of
-//!   their own, if [`StateMachine::takes_long`] says so.
+//!   their own, if [`StateMachine::takes_long`] says so; and so has all that a machine does which
+//!   [`StateMachine::is_slow`].
 //!
 //! [`crate::applier::testing::StateMachineHarness`] runs a machine in a unit test.
 
 use bytes::Bytes;
-use roadstead_spec::EntryId;
+use roadstead_spec::{EntryId, Incarnation};
+use sha2::{Digest, Sha256};
 use std::{ops::ControlFlow, ops::Range, time::Duration};
 
 use crate::store::engine::EngineError;
@@ -82,9 +84,50 @@ pub trait StateWrite: StateRead {
 /// it must only look at them.
 pub type Tells = fn(&[u8]) -> bool;
 
+/// Says in one line what a command does; `None` if it is malformed.
+pub type Describes = fn(&[u8]) -> Option<String>;
+
+/// What all members of a group were told at its birth.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Genesis<'a> {
+    /// Differs between clusters, groups and generations.
+    pub incarnation: Incarnation,
+    /// The file that `genesis` of the group's configuration names; empty if it names none.
+    pub text: &'a str,
+}
+
+impl Genesis<'_> {
+    /// SHA-256 of both. What is signed together with it is valid in no other group.
+    pub fn id(&self) -> [u8; 32] {
+        let hash = Sha256::new_with_prefix(self.incarnation.0.to_be_bytes());
+        hash.chain_update(self.text).finalize().into()
+    }
+
+    /// For machines that read no text.
+    ///
+    /// # Errors
+    /// When there is one: its writer believes that it has an effect.
+    pub fn expect_empty(&self) -> Result<(), String> {
+        if self.text.is_empty() {
+            Ok(())
+        } else {
+            Err("this service takes none; leave it out".to_owned())
+        }
+    }
+}
+
 /// A deterministic state machine: the same commands in the same order give the same data and the
 /// same answers on every member.
 pub trait StateMachine: Send + 'static {
+    /// Called before [`StateMachine::open`], perhaps more than once, and always with the same. By
+    /// default a machine takes no genesis.
+    ///
+    /// # Errors
+    /// What is wrong with the text, and what to write. The group is not created then.
+    fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
+        genesis.expect_empty()
+    }
+
     /// Rebuilds what the machine keeps in memory; called once at start and again after a snapshot
     /// has replaced the data.
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
@@ -143,5 +186,17 @@ pub trait StateMachine: Send + 'static {
     fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
         let _ = (query, state);
         false
+    }
+
+    /// Whether commands take much longer than it takes to store them: they check signatures, or run
+    /// programs. Commands and queries then run on other threads, at a lower priority. Asked once.
+    fn is_slow(&self) -> bool {
+        false
+    }
+
+    /// Puts commands into words for `roadstead log show`, if the machine is one of the node's
+    /// [`Services`](crate::node::Services). By default their bytes are shown.
+    fn describes(&self) -> Describes {
+        |_| None
     }
 }

@@ -343,7 +343,7 @@ fn create(store: &mut Store, group: GroupId) -> GroupRecord {
         service: "count".to_owned(),
         protocol: Protocol::Raft,
         members: NODES.to_vec(),
-        timers: Vec::new(),
+        genesis: String::new(),
     };
     let (record, change) = store.registry.plan_create(new).expect("a new group");
     register(store, change);

@@ -49,6 +49,7 @@ async fn come_and_go(addresses: Vec<SocketAddr>, generation: Arc<AtomicU64>) {
             service,
             members: members.clone(),
             consensus_protocol: protocol,
+            genesis: String::new(),
             is_new: false,
         };
         for address in &addresses {

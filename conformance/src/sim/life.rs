@@ -316,7 +316,7 @@ pub(super) fn new_group(group: GroupId, plan: &Plan) -> NewGroup {
             config::Protocol::Pbft => Protocol::Pbft,
         },
         members,
-        timers: Vec::new(),
+        genesis: String::new(),
     }
 }
 

@@ -57,6 +57,7 @@ impl From<GroupError> for ApiError {
             GroupError::Registry { .. }
             | GroupError::Differs { .. }
             | GroupError::Service { .. }
+            | GroupError::Genesis { .. }
             | GroupError::Members { .. }
             | GroupError::PeerIsLegacy { .. } => ErrorCode::BadRequest,
         };

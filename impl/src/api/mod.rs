@@ -17,6 +17,8 @@ mod process;
 mod routes;
 #[cfg(feature = "http")]
 mod server;
+#[cfg(feature = "http")]
+mod services;
 pub mod types;
 
 #[cfg(feature = "http")]

@@ -7,7 +7,7 @@ use super::{
     process::Process,
     types::{
         ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
-        NextLeader, NodeStatus, SnapshotTaken,
+        NextLeader, NodeStatus, SnapshotTaken, StateDigest,
     },
 };
 use crate::{
@@ -47,6 +47,7 @@ pub(super) fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}", get(group).delete(remove_group))
         .route("/v1/groups/{id}/log", get(log))
         .route("/v1/groups/{id}/snapshot", post(snapshot))
+        .route("/v1/groups/{id}/digest", post(digest))
         .route("/v1/groups/{id}/lead", post(lead))
         .route("/metrics", get(exposition))
         .fallback(|| async {
@@ -130,6 +131,7 @@ async fn add_group(
         service: spec.service.as_deref(),
         protocol: spec.consensus_protocol.as_deref(),
         members: &spec.members,
+        genesis: &spec.genesis,
     };
     let config = draft
         .check()
@@ -191,6 +193,17 @@ async fn snapshot(
     Ok(Json(SnapshotTaken { id: id.get(), index: through.0 }))
 }
 
+/// It changes nothing, but it reads a whole state: not everybody may ask for that.
+async fn digest(
+    State(admin): State<Admin>,
+    Extension(remote): Extension<Remote>,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+) -> Answer<StateDigest> {
+    admin.access.check(remote, &headers)?;
+    Ok(Json(admin.handle.digest(group_id(&id)?).await?))
+}
+
 /// Answers when the other node leads.
 async fn lead(
     State(admin): State<Admin>,
@@ -218,7 +231,7 @@ async fn exposition(State(admin): State<Admin>) -> Result<impl IntoResponse, Api
     ))
 }
 
-fn group_id(text: &str) -> Result<GroupId, ApiError> {
+pub(super) fn group_id(text: &str) -> Result<GroupId, ApiError> {
     text.parse().ok().and_then(GroupId::new).ok_or_else(|| {
         ApiError::new(ErrorCode::BadRequest, format!("{text:?} is no group id"))
             .with_hint("a group id is a whole number, 0 to 2147483647")

@@ -1,32 +1,25 @@
 //! HTTP connections of the shared port: HTTP/1.1 and HTTP/2 with prior knowledge, the latter also
 //! with gRPC.
 
+#[cfg(feature = "etcd")]
+use super::{access::lacking, etcd};
 use super::{
-    access::{Access, Remote},
+    access::{Access, Remote, protected},
     routes::{self, Admin},
+    services::{self, Visitor},
 };
-#[cfg(feature = "etcd")]
-use super::{
-    access::{lacking, protected},
-    etcd,
-};
-#[cfg(feature = "etcd")]
-use crate::tls::Protection;
 use crate::{
+    budget::Budget,
     node::{Handle, NodeOptions},
     port::{HttpConnection, HttpHandler},
-    tls::{ClientName, Demands},
+    tls::{ClientName, Demands, Protection},
 };
-#[cfg(feature = "etcd")]
 use axum::{
-    Extension,
+    Extension, Router,
     extract::State,
+    http::{Request, Response},
     middleware::{self, Next},
     response::IntoResponse,
-};
-use axum::{
-    Router,
-    http::{Request, Response},
 };
 use hyper::{body::Incoming, service::Service};
 use hyper_util::{
@@ -59,12 +52,10 @@ pub(crate) fn serve(handle: &Handle, options: &mut NodeOptions) -> HttpHandler {
         (options.limits.http_body_bytes, options.timers.read_timeout);
     let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
     let access = Arc::new(Access::new(options.admin_token.take(), demands));
-    let front = Front::new(
-        handle,
-        options,
-        demands,
-        routes::router(Admin { handle: handle.clone(), access }, body_bytes_max),
-    );
+    let admin = routes::router(Admin { handle: handle.clone(), access }, body_bytes_max);
+    let for_clients = middleware::from_fn_with_state(demands.clients, admitted);
+    let services = services::router(handle, options).layer(for_clients);
+    let front = Front::new(handle, options, demands, admin.merge(services));
     let mut builder = auto::Builder::new(LocalExecutor);
     builder
         .http1()
@@ -96,13 +87,14 @@ async fn serve_connection(
     #[cfg(feature = "etcd")]
     let share = front.grpc.share();
     let visited = Visited {
+        visitor: Visitor::new(front.memory.taker(), slot, leaving.clone()),
         front,
         remote: Remote { address: remote, protection: proof.protection },
         client: proof.client,
         #[cfg(feature = "etcd")]
         share,
     };
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), visited));
+    let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), visited));
     let ended = tokio::select! {
         ended = serving.as_mut() => ended,
         // The client finds another node before this one refuses its requests.
@@ -114,13 +106,14 @@ async fn serve_connection(
     if let Err(error) = ended {
         tracing::debug!(%remote, %error, "an HTTP connection ended early");
     }
-    drop(slot);
 }
 
 /// What HTTP requests are given to.
 #[derive(Clone)]
 struct Front {
     admin: TowerToHyperService<Router>,
+    /// Of all requests to [`services`].
+    memory: Budget,
     #[cfg(feature = "etcd")]
     grpc: etcd::Services,
     /// What clients of etcd's interface must have proven.
@@ -132,6 +125,7 @@ struct Front {
 struct Visited {
     front: Front,
     remote: Remote,
+    visitor: Visitor,
     /// The user that its certificate names; among the extensions of each request.
     client: Option<ClientName>,
     /// What it takes of the memory of all calls.
@@ -152,13 +146,14 @@ impl Front {
         Self {
             grpc: etcd::Services::new(&etcd),
             admin: TowerToHyperService::new(admin.merge(etcd::router(etcd).layer(admitted))),
+            memory: services::memory(),
             demanded: demands.clients,
         }
     }
 
     #[cfg(not(feature = "etcd"))]
     fn new(_: &Handle, _: &NodeOptions, _: Demands, admin: Router) -> Self {
-        Self { admin: TowerToHyperService::new(admin) }
+        Self { admin: TowerToHyperService::new(admin), memory: services::memory() }
     }
 }
 
@@ -185,13 +180,13 @@ impl Service<Request<Incoming>> for Visited {
         #[cfg(feature = "etcd")]
         request.extensions_mut().insert(self.share.clone());
         request.extensions_mut().insert(self.remote);
+        request.extensions_mut().insert(self.visitor.clone());
         let answer = self.front.admin.call(request);
         Box::pin(async move { Ok(answer.await?.map(Body::new)) })
     }
 }
 
-/// Clients of etcd's JSON interface must have proven what those of gRPC must.
-#[cfg(feature = "etcd")]
+/// Clients that speak JSON must have proven what all others must.
 async fn admitted(
     State(demanded): State<Protection>,
     Extension(remote): Extension<Remote>,

@@ -302,6 +302,9 @@ pub struct GroupSpec {
     /// `raft`; absent means `pbft`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consensus_protocol: Option<String>,
+    /// The text of its genesis, if its service takes one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub genesis: String,
     /// No member has the group, under any generation: see [`crate::node::GroupOptions::is_new`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_new: bool,
@@ -314,6 +317,15 @@ pub struct GroupChanged {
     pub id: i32,
     /// The incarnation that was added or removed.
     pub incarnation: String,
+}
+
+/// Answer of `POST /v1/groups/ID/digest`. Members that have applied the same have the same.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StateDigest {
+    /// The last entry that the state includes.
+    pub applied: u64,
+    /// Of all its keys and values, hexadecimal.
+    pub sha256: String,
 }
 
 /// Answer of `POST /v1/groups/ID/snapshot`.

@@ -32,7 +32,9 @@ impl Applier {
     /// A group's machine was called, and may have begun or ceased to wait.
     pub(super) fn look_at_clock(&mut self, local: Local) {
         if let Some(group) = self.groups.get(&local).filter(|group| group.waits_for_time()) {
-            self.clock.told.entry(local).or_insert((self.now, group.applied.term));
+            let told = self.clock.told.entry(local).or_insert((self.now, group.applied.term));
+            // It was away when the others were told, and may soon be again.
+            self.clock.next = self.clock.next.min(told.0 + INTERVAL);
         } else {
             self.clock.told.remove(&local);
         }

@@ -10,6 +10,7 @@ use super::{
     failure::Failure,
     job::{Done, GroupKey, JobName, Outcome, StateEpoch},
     machine::Fenced,
+    queries::Query,
     run::{Run, Scratch},
     staging::Staging,
     transaction::{Keys, Overlay, Transaction, View},
@@ -39,6 +40,10 @@ pub(super) struct Group {
     pub(super) life: Life,
     pub(super) staging: Option<Staging>,
     pub(super) executed: Executed,
+    /// What its machine says of itself.
+    pub(super) is_slow: bool,
+    /// Of a slow machine: they go with it to another thread.
+    pub(super) queries: VecDeque<Query>,
     keys: Keys,
     queued: VecDeque<Queued>,
     /// Of all that is queued, see [`cost`].
@@ -85,6 +90,7 @@ impl Group {
         log_base: Index,
         read: &dyn Read,
     ) -> Self {
+        let machine = Fenced::new(machine);
         let mut group = Self {
             key,
             epoch,
@@ -92,7 +98,9 @@ impl Group {
             has_older_epochs: false,
             applied: EntryId::default(),
             reported: EntryId::default(),
-            life: Life::Running(Fenced::new(machine)),
+            is_slow: machine.is_slow(),
+            queries: VecDeque::new(),
+            life: Life::Running(machine),
             staging: None,
             executed: Executed::default(),
             keys: Keys::new(prefix::state_data(key.local, epoch.0)),

@@ -10,6 +10,7 @@ use super::{
     TURN_COST_MAX,
     clock::Clock,
     data,
+    errands::Errands,
     failure::Failure,
     group::{Buffers, Group},
     job::{Done, GroupKey, Job, JobName, Outcome, StateEpoch, Work},
@@ -44,6 +45,7 @@ pub struct Applier {
     /// Groups with queued entries, in the order of their turn.
     pub(super) busy: Vec<Local>,
     pub(super) queries: Queries,
+    pub(super) errands: Errands,
     checkpoints: usize,
     pub(super) clock: Clock,
 }
@@ -72,6 +74,7 @@ impl Applier {
             now: Duration::ZERO,
             busy: Vec::new(),
             queries: Queries::default(),
+            errands: Errands::default(),
             checkpoints: 0,
             clock: Clock::default(),
         }
@@ -125,7 +128,7 @@ impl Applier {
     /// be deleted, a view to be given back, or queries for room.
     pub fn background_due(&self) -> Option<Duration> {
         let applies = (!self.busy.is_empty()).then_some(self.now);
-        let (queries, clock) = (self.queries.due(self.now), self.clock.due());
+        let (queries, clock) = (self.queries_due(), self.clock.due());
         [self.sweeper.due(), self.views.next_expiry(), queries, applies, clock]
             .into_iter()
             .flatten()
@@ -146,7 +149,7 @@ impl Applier {
             }
             Job::Group(key, work) => (key, work),
         };
-        if let Some(waiting) = self.queries.away(key.local) {
+        if let Some(waiting) = self.held(key.local, &work) {
             waiting.push((key, work));
             return Ok(());
         }
@@ -191,6 +194,10 @@ impl Applier {
         let (mut left_out, mut go_on, mut spent) = (Vec::new(), Vec::new(), 0);
         for local in std::mem::take(&mut self.busy) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
+            if self.errands.takes(group) {
+                self.errands.wake(local);
+                continue;
+            }
             let before = group.queued_cost();
             if spent >= TURN_COST_MAX && before > LITTLE_COST {
                 left_out.push(local);
@@ -231,7 +238,7 @@ impl Applier {
         self.commit()
     }
 
-    fn commit(&mut self) -> Result<(), EngineError> {
+    pub(super) fn commit(&mut self) -> Result<(), EngineError> {
         if self.batch.changes.is_empty() {
             return Ok(());
         }
@@ -301,11 +308,12 @@ impl Applier {
         if asked == 0 {
             return;
         }
-        let moved = self.groups.values_mut().filter(|group| group.applied != group.reported);
-        let durable: Vec<_> = moved
-            .map(|group| {
-                group.reported = group.applied;
-                (group.key, group.applied)
+        let here = self.groups.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+        let away = self.errands.away.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+        let durable: Vec<_> = here
+            .chain(away)
+            .filter_map(|(key, applied, reported)| {
+                (std::mem::replace(reported, applied) != applied).then_some((key, applied))
             })
             .collect();
         for _ in 0..asked {

@@ -42,6 +42,10 @@ impl Fenced {
         catch_unwind(AssertUnwindSafe(|| self.0.takes_long(query, view))).unwrap_or(false)
     }
 
+    pub(super) fn is_slow(&self) -> bool {
+        catch_unwind(AssertUnwindSafe(|| self.0.is_slow())).unwrap_or(false)
+    }
+
     pub(super) fn waits_for_time(&self) -> bool {
         catch_unwind(AssertUnwindSafe(|| self.0.waits_for_time())).unwrap_or(false)
     }

@@ -12,7 +12,7 @@
 //! * *Alone*: an error or a panic of a machine stops its group ([`Failure`]) and no other. Only a
 //!   failed commit or sync ends the process.
 //! * *In turn*: no group holds up the others. Large applies are done in slices, leftovers are
-//!   deleted and chunks read in pieces; syncs and queries that take long run beside all of it.
+//!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it.
 //!
 //! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`crate::store::prefix`]). An
 //! epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
@@ -22,6 +22,8 @@ mod answers;
 mod chunk;
 mod clock;
 mod data;
+mod digest;
+mod errands;
 mod executed;
 mod failure;
 mod group;
@@ -42,6 +44,7 @@ mod transaction;
 use std::time::Duration;
 
 pub use chunk::Chunk;
+pub(crate) use digest::digest;
 pub use failure::Failure;
 pub use host::Applier;
 pub use job::{
@@ -56,6 +59,8 @@ pub use thread::{
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.
 pub const TURN_COST_MAX: usize = 1 << 20;
+/// Slow groups that work at once. So many must be greedy before another one waits for them.
+pub const SLOW_THREADS: usize = 4;
 /// Largest `chunk_bytes` of a transfer: a chunk travels in one frame and is read in one go between
 /// two applies.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;

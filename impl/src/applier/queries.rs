@@ -1,22 +1,15 @@
-//! Queries: those that are quickly answered between applies; one that takes long on a thread of its
-//! own.
-//!
-//! Its group goes there with it, machine and all, so that nobody can change what it reads.
-//! Meanwhile the group's jobs wait, and no other group's.
+//! Queries: those that are quickly answered between applies, and the others as [`super::errands`].
 
 use bytes::Bytes;
 use roadstead_spec::Index;
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, time::Duration};
 
 use super::{
     group::Group,
     host::Applier,
-    job::{Done, GroupKey, Job, JobName, Outcome, QueryId, Work},
+    job::{Done, GroupKey, JobName, Outcome, QueryId},
 };
-use crate::store::{
-    engine::{Engine, EngineError, Read},
-    prefix::Local,
-};
+use crate::store::{engine::Read, prefix::Local};
 
 /// Queries without room for their answers are looked at again so soon.
 const WAIT: Duration = Duration::from_millis(1);
@@ -38,42 +31,19 @@ pub(super) struct Queries {
     waiting: VecDeque<Query>,
     /// Those that take long; one after the other.
     long: VecDeque<Query>,
-    /// Whether [`Applier::errand`] is asked for them. Otherwise they are answered like the others.
-    lends: bool,
-    away: Option<Away>,
-    /// To be picked up.
-    errand: Option<Errand>,
     /// Bytes of answers that may still be given; an answer may go beyond it.
     pub(super) answer_room: usize,
 }
 
-/// A group that is on another thread, and the jobs that came for it.
-struct Away {
-    local: Local,
-    jobs: Vec<(GroupKey, Work)>,
-}
-
 impl Default for Queries {
     fn default() -> Self {
-        Self {
-            waiting: VecDeque::new(),
-            long: VecDeque::new(),
-            lends: false,
-            away: None,
-            errand: None,
-            answer_room: usize::MAX,
-        }
+        Self { waiting: VecDeque::new(), long: VecDeque::new(), answer_room: usize::MAX }
     }
 }
 
 impl Queries {
     pub(super) fn push(&mut self, query: Query) {
         self.waiting.push_back(query);
-    }
-
-    /// Where jobs of a group wait that is on another thread.
-    pub(super) fn away(&mut self, local: Local) -> Option<&mut Vec<(GroupKey, Work)>> {
-        self.away.as_mut().filter(|away| away.local == local).map(|away| &mut away.jobs)
     }
 
     /// Takes out a group's queries.
@@ -87,57 +57,14 @@ impl Queries {
         }
         taken
     }
-
-    /// When to look again.
-    pub(super) fn due(&self, now: Duration) -> Option<Duration> {
-        (!self.waiting.is_empty() || (!self.long.is_empty() && self.away.is_none()))
-            .then(|| now + WAIT)
-    }
-}
-
-/// A query that takes long, with its group.
-pub(super) struct Errand {
-    group: Group,
-    query: Query,
-    engine: Arc<dyn Engine>,
-}
-
-/// An [`Errand`] that is done.
-pub(super) struct Returned {
-    group: Group,
-    done: Done,
-}
-
-impl Errand {
-    /// Takes as long as it takes.
-    pub(super) fn run(mut self) -> Returned {
-        let done = answer(&mut self.group, &self.query, &*self.engine);
-        Returned { group: self.group, done }
-    }
 }
 
 impl Applier {
-    /// Long queries are left to whoever calls [`Applier::errand`] after each turn.
-    pub(super) fn lending(mut self) -> Self {
-        self.queries.lends = true;
-        self
-    }
-
-    /// A long query, to be run on another thread and then given to [`Applier::returned`].
-    pub(super) fn errand(&mut self) -> Option<Errand> {
-        self.queries.errand.take()
-    }
-
-    /// The group is back: its jobs go on, and their answers come with the next turn.
-    pub(super) fn returned(&mut self, returned: Returned) -> Result<(), EngineError> {
-        let Returned { group, done } = returned;
-        self.done.push(done);
-        if group.is_busy() {
-            self.busy.push(group.key.local);
-        }
-        self.groups.insert(group.key.local, group);
-        let jobs = self.queries.away.take().map(|away| away.jobs);
-        jobs.into_iter().flatten().try_for_each(|(key, work)| self.start(Job::Group(key, work)))
+    /// When to look again.
+    pub(super) fn queries_due(&self) -> Option<Duration> {
+        let Queries { waiting, long, .. } = &self.queries;
+        let may_lend = !long.is_empty() && self.errands.is_reader_free();
+        (!waiting.is_empty() || may_lend || self.has_slow_waiting()).then(|| self.now + WAIT)
     }
 
     /// Asks the queries whose entries are applied, as far as there is room for answers.
@@ -150,7 +77,13 @@ impl Applier {
             let Some(query) = self.queries.waiting.pop_front() else { break };
             if !self.is_ready(&query) {
                 not_yet.push_back(query);
-            } else if self.queries.lends && self.takes_long(&query) {
+            } else if let Some(group) = self.groups.get_mut(&query.group.local)
+                && group.key == query.group
+                && self.errands.takes(group)
+            {
+                self.errands.wake(group.key.local);
+                group.queries.push_back(query);
+            } else if self.errands.has_threads && self.takes_long(&query) {
                 self.queries.long.push_back(query);
             } else {
                 self.ask(&query);
@@ -158,13 +91,13 @@ impl Applier {
         }
         // Behind the others: so nobody waits for a group that is busy.
         self.queries.waiting.append(&mut not_yet);
-        self.lend();
+        self.lend_reader();
+        self.lend_slow();
     }
 
     fn is_ready(&self, query: &Query) -> bool {
         let local = query.group.local;
-        let is_away = self.queries.away.as_ref().is_some_and(|away| away.local == local);
-        !is_away
+        !self.errands.away.contains_key(&local)
             && self.groups.get(&local).is_none_or(|group| {
                 group.failure().is_some() || group.applied.index >= query.behind
             })
@@ -172,12 +105,12 @@ impl Applier {
 
     fn takes_long(&self, query: &Query) -> bool {
         let group = self.groups.get(&query.group.local).filter(|group| group.key == query.group);
-        group.is_some_and(|group| group.takes_long(&query.query, &*self.engine))
+        group.is_some_and(|group| !group.is_slow && group.takes_long(&query.query, &*self.engine))
     }
 
     /// Sends the next long query on its way, if none is.
-    fn lend(&mut self) {
-        if self.queries.away.is_some() || self.queries.answer_room == 0 {
+    fn lend_reader(&mut self) {
+        if !self.errands.is_reader_free() || self.queries.answer_room == 0 {
             return;
         }
         // Entries go first. And a group that receives a snapshot stays: the end of a sync may
@@ -189,15 +122,7 @@ impl Applier {
         };
         let Some(at) = self.queries.long.iter().position(|query| !stays(query)) else { return };
         let Some(query) = self.queries.long.remove(at) else { return };
-        let local = query.group.local;
-        match self.groups.remove(&local) {
-            Some(group) => {
-                self.queries.away = Some(Away { local, jobs: Vec::new() });
-                self.queries.errand = Some(Errand { group, query, engine: self.engine.clone() });
-            }
-            // Not here any more, which is the answer.
-            None => self.ask(&query),
-        }
+        self.lend(query.group.local, vec![query]);
     }
 
     /// Answers a query here and now.
@@ -213,7 +138,7 @@ impl Applier {
 }
 
 /// Asks a group that runs; its data must be committed.
-fn answer(group: &mut Group, query: &Query, read: &dyn Read) -> Done {
+pub(super) fn answer(group: &mut Group, query: &Query, read: &dyn Read) -> Done {
     let (key, id) = (query.group, query.id);
     if group.applied.index < query.min_applied {
         return Done::Group(key, Outcome::Behind { id, applied: group.applied });

@@ -1,20 +1,22 @@
 //! The applier on a thread of its own, with a second one that syncs, so that applies go on while
-//! the disk works, and a third one for queries that take long.
+//! the disk works, and more for [`super::errands`].
 
 use std::{
     io,
-    sync::mpsc::{
-        Receiver, RecvTimeoutError, SyncSender, TryRecvError, TrySendError, sync_channel,
+    sync::{
+        Arc, Mutex,
+        mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError, TrySendError, sync_channel},
     },
     thread::{Builder, JoinHandle},
     time::{Duration, Instant},
 };
 
 use super::{
+    SLOW_THREADS,
     answers::Answers,
+    errands::{Errand, Returned},
     host::Applier,
     job::{Done, Job},
-    queries::{Errand, Returned},
     sync::{SyncTicket, Synced},
 };
 use crate::store::engine::EngineError;
@@ -79,15 +81,8 @@ impl ApplierThread {
         let syncer = Builder::new()
             .name("state-sync".to_owned())
             .spawn(move || sync_all(&tickets, &from_syncer))?;
-        // One place here, too.
-        let (to_reader, errands) = sync_channel::<Errand>(1);
-        let from_reader = inbox.clone();
-        let reader = Builder::new().name("long-queries".to_owned()).spawn(move || {
-            // An error means that the applier has ended.
-            let _ = errands
-                .iter()
-                .try_for_each(|errand| from_reader.send(Input::Returned(Box::new(errand.run()))));
-        })?;
+        let (to_reader, readers) = errand_threads("long-queries", 1, || (), &inbox)?;
+        let (to_slow, slow) = errand_threads("slow-machines", SLOW_THREADS, give_way, &inbox)?;
         let answers = Answers::new();
         let applier = applier.lending();
         let main = Main {
@@ -95,6 +90,7 @@ impl ApplierThread {
             jobs,
             to_syncer,
             to_reader,
+            to_slow,
             started: Instant::now(),
             answers: answers.clone(),
         };
@@ -103,7 +99,8 @@ impl ApplierThread {
                 on_fatal(error);
             }
         })?;
-        Ok(Self { inbox, answers, threads: vec![host, syncer, reader] })
+        let threads = [host, syncer].into_iter().chain(readers).chain(slow).collect();
+        Ok(Self { inbox, answers, threads })
     }
 
     /// A handle for a shard.
@@ -148,6 +145,33 @@ impl ApplierSender {
     }
 }
 
+/// Threads that share a queue with a place for each. They end when the applier does.
+fn errand_threads(
+    name: &str,
+    count: usize,
+    prepare: fn(),
+    inbox: &SyncSender<Input>,
+) -> io::Result<(SyncSender<Errand>, Vec<JoinHandle<()>>)> {
+    let (sender, errands) = sync_channel::<Errand>(count);
+    let errands = Arc::new(Mutex::new(errands));
+    let spawn = |_| {
+        let (errands, inbox) = (Arc::clone(&errands), inbox.clone());
+        Builder::new().name(name.to_owned()).spawn(move || {
+            prepare();
+            let _ = std::iter::from_fn(|| errands.lock().ok()?.recv().ok())
+                .try_for_each(|errand| inbox.send(Input::Returned(Box::new(errand.run()))));
+        })
+    };
+    Ok((sender, (0..count).map(spawn).collect::<io::Result<_>>()?))
+}
+
+/// Lowers this thread's priority, so that it gets a third of what others get of a busy processor. Only on
+/// Linux threads have priorities of their own. If it fails they share equally.
+fn give_way() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 5);
+}
+
 /// The syncing thread: ends when the applier does.
 fn sync_all(tickets: &Receiver<SyncTicket>, inbox: &SyncSender<Input>) {
     for ticket in tickets {
@@ -163,6 +187,7 @@ struct Main {
     jobs: Receiver<Input>,
     to_syncer: SyncSender<SyncTicket>,
     to_reader: SyncSender<Errand>,
+    to_slow: SyncSender<Errand>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
     answers: Answers,
@@ -185,8 +210,9 @@ impl Main {
                 // The syncer ends after us only.
                 let _ = self.to_syncer.send(ticket);
             }
-            if let Some(errand) = self.applier.errand() {
-                let _ = self.to_reader.send(errand);
+            while let Some(errand) = self.applier.errand() {
+                let threads = if errand.is_slow() { &self.to_slow } else { &self.to_reader };
+                let _ = threads.send(errand);
             }
         }
         Ok(())

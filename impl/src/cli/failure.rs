@@ -28,6 +28,11 @@ impl Failure {
         Self::Failed(ErrorBody { error: error.into(), code: ErrorCode::Internal, hint: None })
     }
 
+    /// What was asked does not fit the group's state.
+    pub(super) fn refused(why: impl ToString) -> Self {
+        Self::Failed(ErrorBody { error: why.to_string(), code: ErrorCode::BadRequest, hint: None })
+    }
+
     /// Nobody who could have answered did.
     pub(super) fn unavailable(error: impl Into<String>, hint: impl Into<String>) -> Self {
         Self::Failed(ErrorBody {

@@ -14,7 +14,7 @@ use crate::{
         ErrorCode, GroupChanged, GroupList, GroupSpec, GroupState, GroupStatus, Led, NextLeader,
         NodeStatus,
     },
-    config::{GroupDraft, HostPort, Invalid, Problem},
+    config::{GroupDraft, HostPort, Invalid, Problem, read_genesis},
 };
 
 use super::{
@@ -28,7 +28,8 @@ use super::{
 const ADD_HELP: &str = "\
 Examples:
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft
-  roadstead group add 9 --members 1,2,3 --consensus-protocol raft --generation 2     (9 was removed before)";
+  roadstead group add 9 --members 1,2,3 --consensus-protocol raft --generation 2     (9 was removed before)
+  roadstead group add 10 --members 1,2,3,4 --service utxo --genesis coins.toml";
 
 const REMOVE_HELP: &str = "\
 The group's data is deleted on every member, not only at the endpoint, and cannot be brought back. A new group under the same id needs a higher --generation.
@@ -67,6 +68,7 @@ enum Command {
     /// Have another member lead a group
     #[command(after_help = LEAD_HELP)]
     Lead(Lead),
+    Digest(super::digest::Args),
 }
 
 #[derive(ClapArgs, Debug)]
@@ -101,6 +103,9 @@ struct Add {
     /// What it replicates
     #[arg(long, default_value = "kv")]
     service: String,
+    /// The file that a contract or utxo group begins with
+    #[arg(long, value_name = "FILE", value_parser = |file: &str| read_genesis(file.as_ref()))]
+    genesis: Option<String>,
     /// A higher one makes a new group under the id of one that was removed
     #[arg(long, default_value_t = 1)]
     generation: u64,
@@ -130,6 +135,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Command::Add(add) => run_add(add, output),
         Command::Remove(remove) => run_remove(remove, output),
         Command::Lead(lead) => run_lead(lead, output),
+        Command::Digest(args) => super::digest::run(args, output),
     }
 }
 
@@ -187,6 +193,7 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         service: Some(args.service.clone()),
         members: args.members.clone(),
         consensus_protocol: args.consensus_protocol.clone(),
+        genesis: args.genesis.clone().unwrap_or_default(),
         is_new: false,
     };
     // The nodes check it, too; but a slip should not cost a request to each of them.
@@ -196,6 +203,7 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         service: spec.service.as_deref(),
         protocol: spec.consensus_protocol.as_deref(),
         members: &spec.members,
+        genesis: &spec.genesis,
     }
     .check()
     .map_err(refuse)?;
@@ -355,7 +363,10 @@ fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Result<(), Fail
 
 /// Where each node of the cluster is reached: the endpoints themselves, and the peers that they
 /// name.
-async fn addresses(admin: &Admin, options: &Endpoints) -> Result<BTreeMap<u32, HostPort>, Failure> {
+pub(super) async fn addresses(
+    admin: &Admin,
+    options: &Endpoints,
+) -> Result<BTreeMap<u32, HostPort>, Failure> {
     let (mut own, mut told, mut reasons) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for endpoint in options.nodes() {
         match admin.get::<NodeStatus>(&endpoint, "/v1/status").await {
@@ -379,7 +390,10 @@ async fn addresses(admin: &Admin, options: &Endpoints) -> Result<BTreeMap<u32, H
 }
 
 /// The members' addresses, or which of them nobody knows.
-fn pick(nodes: &BTreeMap<u32, HostPort>, members: &[u32]) -> Result<Vec<(u32, HostPort)>, Failure> {
+pub(super) fn pick(
+    nodes: &BTreeMap<u32, HostPort>,
+    members: &[u32],
+) -> Result<Vec<(u32, HostPort)>, Failure> {
     let known: Vec<String> = nodes.keys().map(ToString::to_string).collect();
     let pick = |&member: &u32| match nodes.get(&member) {
         Some(address) => Ok((member, address.clone())),
@@ -426,6 +440,7 @@ mod tests {
         let there = group(9, Role::Follower, None, 1, 1);
         let spec = GroupSpec {
             id: 9,
+            genesis: String::new(),
             generation: Some(1),
             service: Some("kv".to_owned()),
             members: vec![3, 1, 2],

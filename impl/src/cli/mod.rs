@@ -10,17 +10,22 @@ mod check;
 mod cluster;
 mod completions;
 mod connector;
+#[cfg(feature = "evm")]
+mod contract;
 mod dev;
+mod digest;
 mod endpoints;
 mod failure;
 mod group;
 mod keys;
 mod kv;
+mod ledger;
 mod log;
 mod logging;
 mod node;
 mod output;
 mod repair;
+mod service;
 mod signals;
 mod status;
 
@@ -59,6 +64,16 @@ enum Command {
     Status(status::Args),
     Group(group::Args),
     Kv(kv::Args),
+    /// Deploy and call contracts of a group
+    #[cfg(feature = "evm")]
+    #[command(subcommand)]
+    Contract(contract::Command),
+    /// Transfer the coins of a group
+    #[command(subcommand)]
+    Utxo(ledger::Utxo),
+    /// Create and transfer assets of a group
+    #[command(subcommand)]
+    Ledger(ledger::Ledger),
     Log(log::Args),
     Check(check::Args),
     Repair(repair::Args),
@@ -78,6 +93,10 @@ pub fn main() -> ExitCode {
         Command::Status(args) => status::run(&args, output),
         Command::Group(args) => group::run(&args, output),
         Command::Kv(args) => kv::run(&args, output),
+        #[cfg(feature = "evm")]
+        Command::Contract(command) => contract::run(&command, output),
+        Command::Utxo(command) => ledger::run(&ledger::Ledger::Both(command), output),
+        Command::Ledger(command) => ledger::run(&command, output),
         Command::Log(args) => log::run(&args, output),
         Command::Check(args) => check::run(&args, output),
         Command::Repair(args) => repair::run(&args, output),

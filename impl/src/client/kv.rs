@@ -1,52 +1,40 @@
 //! The key-value service, typed.
 
-use super::{Consistency, GroupClient, Outcome, Rejected, Unknown, VerifyingClient};
+use super::{CallFailure, Consistency, GroupClient, ServiceClient, VerifyingClient};
 use crate::service::kv::{
-    Answer, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse,
-    ExportRequest, ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse,
+    CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, ExportRequest,
+    ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse, KeyValue,
     KvError, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, Response,
-    SweepResponse, TxnRequest, TxnResponse, decode,
+    SweepResponse, TxnRequest, TxnResponse, history,
 };
 use bytes::Bytes;
-use thiserror::Error;
 
 /// A group whose service is `kv`. The requests are those of etcd v3.
 #[derive(Clone, Debug)]
 pub struct KvClient {
-    via: Via,
+    via: ServiceClient,
 }
 
-#[derive(Clone, Debug)]
-enum Via {
-    OneNode(GroupClient),
-    Verified(VerifyingClient),
+/// Why there is no response. The texts of refusals are etcd's.
+pub type KvFailure = CallFailure<KvError>;
+
+impl From<KvError> for KvFailure {
+    fn from(error: KvError) -> Self {
+        Self::Refused(error)
+    }
 }
 
-/// Why there is no response.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum KvFailure {
-    /// It has not happened.
-    #[error(transparent)]
-    Rejected(#[from] Rejected),
-    /// A change may have happened.
-    #[error(transparent)]
-    Unknown(#[from] Unknown),
-    /// The service refused the request; nothing has changed. The text is etcd's.
-    #[error(transparent)]
-    Refused(#[from] KvError),
-    /// The answer is none of the key-value service's, or one to another request.
-    #[error(
-        "group {0} answered in another language; check that its service is `kv` and that client and \
-         node are of one release"
-    )]
-    NotKv(roadstead_spec::GroupId),
+impl From<ServiceClient> for KvClient {
+    fn from(via: ServiceClient) -> Self {
+        Self { via }
+    }
 }
 
 macro_rules! expect {
     ($self:ident, $response:expr, $variant:ident) => {
         match $response {
             Response::$variant(response) => Ok(response),
-            _ => Err(KvFailure::NotKv($self.group())),
+            _ => Err(KvFailure::OtherService($self.group())),
         }
     };
 }
@@ -54,21 +42,17 @@ macro_rules! expect {
 impl KvClient {
     /// Speaks with this group.
     pub const fn new(group: GroupClient) -> Self {
-        Self { via: Via::OneNode(group) }
+        Self { via: ServiceClient::OneNode(group) }
     }
 
-    /// Believes only what enough members have signed. Reads then go through the log, whatever
-    /// consistency they ask for, and have the limits of commands.
+    /// See [`ServiceClient::Verified`].
     pub const fn verifying(group: VerifyingClient) -> Self {
-        Self { via: Via::Verified(group) }
+        Self { via: ServiceClient::Verified(group) }
     }
 
     /// The group's number.
     pub fn group(&self) -> roadstead_spec::GroupId {
-        match &self.via {
-            Via::OneNode(group) => group.id(),
-            Via::Verified(group) => group.id(),
-        }
+        self.via.group()
     }
 
     /// Sets a key.
@@ -146,18 +130,21 @@ impl KvClient {
         Ok(response.kvs.into_iter().next().map(|item| item.value))
     }
 
+    /// The newest `top` versions of a key, newest first, as far as they are not compacted.
+    pub async fn history(&self, key: Bytes, top: usize) -> Result<Vec<KeyValue>, KvFailure> {
+        history(key, top, |request| async {
+            match self.range(request, Consistency::Linearizable).await {
+                Err(KvFailure::Refused(KvError::Compacted)) => Ok(None),
+                found => Ok(found?.kvs.pop()),
+            }
+        })
+        .await
+    }
+
     /// Any request that changes something.
     async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
         request.check()?;
-        let outcome = match &self.via {
-            Via::OneNode(group) => group.write(request.encode()).await,
-            Via::Verified(group) => group.write(request.encode()).await,
-        };
-        match outcome {
-            Outcome::Committed { answer, .. } => self.read(&answer),
-            Outcome::Rejected { reason } => Err(reason.into()),
-            Outcome::Unknown { why } => Err(why.into()),
-        }
+        self.via.call(request.call(None)).await
     }
 
     async fn ask(
@@ -165,13 +152,6 @@ impl KvClient {
         request: &Request,
         consistency: Consistency,
     ) -> Result<Response, KvFailure> {
-        let Via::OneNode(group) = &self.via else { return self.change(request).await };
-        let answer = group.query(request.encode(), consistency).await?;
-        self.read(&answer.bytes)
-    }
-
-    fn read(&self, answer: &[u8]) -> Result<Response, KvFailure> {
-        let answer: Answer = decode(answer).map_err(|_| KvFailure::NotKv(self.group()))?;
-        Ok(answer?)
+        self.via.call_with(request.call(None), consistency).await
     }
 }

@@ -28,6 +28,7 @@ mod once;
 mod options;
 mod outcome;
 mod request;
+mod service;
 mod sessions;
 mod target;
 mod verifying;
@@ -36,6 +37,7 @@ pub use kv::{KvClient, KvFailure};
 pub use options::ClientOptions;
 pub use outcome::{Answer, Outcome, Rejected, Unknown};
 pub use roadstead_spec::wire::body::Consistency;
+pub use service::{CallFailure, ServiceClient};
 pub use verifying::{BadMembers, Members, VerifyingClient};
 
 use nodes::{Nodes, OfGroup};

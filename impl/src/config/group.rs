@@ -90,6 +90,8 @@ pub struct GroupConfig {
     pub protocol: Protocol,
     /// Who: ascending, each once, `1..=MEMBERS_MAX` of them.
     pub members: Vec<NodeId>,
+    /// The text of its genesis; empty if it has none.
+    pub genesis: String,
 }
 
 /// A group as somebody wrote it: nothing is checked yet.
@@ -105,6 +107,8 @@ pub struct GroupDraft<'d> {
     pub protocol: Option<&'d str>,
     /// `members`, in any order.
     pub members: &'d [u32],
+    /// The text of the file `genesis`. The service judges it.
+    pub genesis: &'d str,
 }
 
 impl GroupDraft<'_> {
@@ -130,7 +134,14 @@ impl GroupDraft<'_> {
         let members = self.check_members()?;
         let protocol = Protocol::choose(self.protocol, members.len())
             .map_err(|problem| Invalid::new("consensus_protocol", problem))?;
-        Ok(GroupConfig { id, generation, service, protocol, members })
+        Ok(GroupConfig {
+            id,
+            generation,
+            service,
+            protocol,
+            members,
+            genesis: self.genesis.to_owned(),
+        })
     }
 
     fn check_members(&self) -> Result<Vec<NodeId>, Invalid> {

@@ -6,6 +6,7 @@
 
 mod error;
 mod etcd;
+mod genesis;
 mod group;
 mod identity;
 mod keys;
@@ -29,10 +30,13 @@ use crate::{
     tls::TlsOptions,
 };
 
+#[cfg(feature = "cli")]
+pub(crate) use self::genesis::read_genesis;
 use self::section::{Section, Source};
 pub use self::{
     error::{ConfigError, Invalid, Problem},
     etcd::{EtcdConfig, Route},
+    genesis::{GENESIS_BYTES_MAX, genesis_sha256},
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, PBFT_MEMBERS_MIN, Protocol},
     identity::{ClusterId, HostPort, NotHostPort, Token},
     parameters::{HEARTBEATS_PER_ELECTION_TIMEOUT, Limits, Parameter, Timers},
@@ -176,7 +180,18 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ),
     ("listen", &["addr"]),
     ("peer", &["id", "addr", "key"]),
-    ("group", &["id", "generation", "service", "members", "consensus_protocol"]),
+    (
+        "group",
+        &[
+            "id",
+            "generation",
+            "service",
+            "genesis",
+            "genesis_sha256",
+            "members",
+            "consensus_protocol",
+        ],
+    ),
     ("etcd", &["default_group", "history_minutes", "progress_seconds"]),
     ("route", &["prefix", "group"]),
     ("timers", &["profile"]),
@@ -226,7 +241,7 @@ impl NodeConfig {
         let folder = file.parent().unwrap_or(Path::new(""));
         let (peers, keys) = read_peers(&top, node)?;
         let keys = keys::read(&top, folder, (cluster, node), keys)?;
-        let groups = read_groups(&top, node, &peers, keys.as_deref())?;
+        let groups = read_groups(&top, folder, node, &peers, keys.as_deref())?;
         let etcd = EtcdConfig::read(&top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
@@ -328,6 +343,7 @@ fn read_peers(
 
 fn read_groups(
     top: &Section<'_>,
+    folder: &Path,
     node: NodeId,
     peers: &BTreeMap<NodeId, HostPort>,
     keys: Option<&Keyring>,
@@ -340,6 +356,7 @@ fn read_groups(
         let members = section.integers("members", 1, NODE_MAX)?;
         let members = section.required("members", format!("[{node}, 2, 3]"), members)?;
         let members: Vec<u32> = members.into_iter().map(|member| node_id(member).0).collect();
+        let genesis = genesis::of_group(&section, folder)?;
         let draft = GroupDraft {
             id: i64::try_from(id).unwrap_or(i64::MAX),
             generation: section.integer("generation", 1, i64::MAX as u64)?,
@@ -350,6 +367,7 @@ fn read_groups(
             )?,
             protocol: section.string("consensus_protocol", Protocol::ALLOWED)?,
             members: &members,
+            genesis: &genesis,
         };
         let group = draft.check().and_then(|group| {
             group.check_on(node, |member| peers.contains_key(&member)).map(|()| group)

@@ -8,24 +8,20 @@ use super::{
     outdated::Heard,
 };
 use crate::{
-    api::types::{
-        Alarm, AlarmKind, EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage,
-        NodeStatus, PeerState, PeerStatus, StorageStatus,
-    },
+    api::types::{Alarm, AlarmKind, NodeStatus, PeerState, PeerStatus, StorageStatus},
     applier::GroupKey,
     config::HeaderPolicy,
-    hex,
     port::LinkState,
-    shard::{Extent, Input, Operation, Rejection, ReplyTo, Request, Response},
+    shard::{Input, Operation, Rejection, ReplyTo, Request, Response},
     state_machine::StateMachine,
     store::{
-        self, GroupRecord, Met, OpenedGroup,
+        GroupRecord, Met, OpenedGroup,
         space::{Room, SpaceWatch},
     },
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
-    wire::{StoreId, Version, body::Numbered},
+    wire::{StoreId, Version},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -82,6 +78,7 @@ impl EventLoop {
             Command::Groups { reply } => drop(reply.send(self.parts.shard.statuses())),
             Command::Status { reply } => drop(reply.send(self.status())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),
+            Command::Digest { group, reply } => self.digest(group, reply),
             Command::DataBytes { reply } => self.data_bytes(reply),
             Command::Reclaim { reply } => self.reclaim(reply),
             Command::Snapshot { group, reply } => self.snapshot(group, reply),
@@ -137,7 +134,8 @@ impl EventLoop {
     }
 
     fn add(&mut self, options: GroupOptions, machine: Option<Box<dyn StateMachine>>, reply: Added) {
-        if machine.is_none() && !self.parts.options.services.has(&options.service) {
+        let machine = machine.or_else(|| self.parts.options.services.make(&options.service));
+        let Some(mut machine) = machine else {
             let known = self.parts.options.services.names();
             let _ = reply.send(Err(GroupError::Service {
                 group: options.group,
@@ -145,7 +143,11 @@ impl EventLoop {
                 known,
             }));
             return;
+        };
+        if let Err(error) = options.check_genesis(self.parts.options.cluster, &mut *machine) {
+            return drop(reply.send(Err(error)));
         }
+        let machine = Some(machine);
         if let Some(unclaimed) = self.unclaimed.remove(&options.group) {
             return self.claim(unclaimed, &options, machine, reply);
         }
@@ -359,44 +361,6 @@ impl EventLoop {
         }
     }
 
-    fn log(
-        &self,
-        group: GroupId,
-        from: Index,
-        to: Index,
-        reply: oneshot::Sender<Result<LogPage, GroupError>>,
-    ) {
-        let Some((key, extent)) = self.parts.shard.log_extent(group) else {
-            return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
-        };
-        let Extent { first, last, commit } = extent;
-        let from = from.max(first);
-        let count = (to.min(last).0 + 1).saturating_sub(from.0).min(LOG_ENTRIES_MAX);
-        let reader = self.parts.reader.clone();
-        // If it is refused its caller hears it from the reply, which is dropped with it.
-        let _ = self.parts.errands.run(move || {
-            let entries = if count == 0 {
-                Ok(Vec::new())
-            } else {
-                reader.read(key.local, from, count as usize, LOG_PAGE_BYTES_MAX)
-            };
-            let page = entries.map(|entries| LogPage {
-                id: group.get(),
-                first: first.0,
-                last: last.0,
-                commit: commit.0,
-                entries: entries
-                    .iter()
-                    .zip(from.0..)
-                    .map(|(entry, index)| log_entry(entry, index))
-                    .collect(),
-            });
-            let _ = reply.send(
-                page.map_err(|error| GroupError::Failed { group, reason: error.to_string() }),
-            );
-        });
-    }
-
     /// All groups together: they share their databases.
     fn data_bytes(&self, reply: oneshot::Sender<u64>) {
         match self.parts.options.data.clone() {
@@ -445,8 +409,6 @@ impl EventLoop {
 
 /// A node that stops passes its groups on for this long at most, and for half of its time.
 const PASSING_ON_MAX: Duration = Duration::from_secs(3);
-/// Payload bytes that one page of the log is read from.
-const LOG_PAGE_BYTES_MAX: usize = 16 << 20;
 
 /// Files come and go while they are counted, so one that cannot be looked at counts nothing.
 fn folder_bytes(folder: &Path) -> u64 {
@@ -456,28 +418,6 @@ fn folder_bytes(folder: &Path) -> u64 {
         Ok(if data.is_dir() { folder_bytes(&entry.path()) } else { data.len() })
     };
     fs::read_dir(folder).into_iter().flatten().map(|entry| size(entry).unwrap_or(0)).sum()
-}
-
-fn log_entry(entry: &store::Entry, index: u64) -> LogEntry {
-    let numbered = Numbered::from_bytes(&entry.payload)
-        .ok()
-        .filter(|_| entry.kind == store::EntryKind::Numbered);
-    let payload = numbered.map_or(&entry.payload[..], |numbered| numbered.command);
-    let shown = payload.get(..LOG_PREVIEW_BYTES).unwrap_or(payload);
-    LogEntry {
-        index,
-        epoch: entry.term.0,
-        kind: match entry.kind {
-            store::EntryKind::Noop => EntryKind::Noop,
-            store::EntryKind::Command | store::EntryKind::Numbered => EntryKind::Command,
-            store::EntryKind::Batch => EntryKind::Batch,
-            store::EntryKind::Bundle => EntryKind::Bundle,
-            store::EntryKind::Checkpoint => EntryKind::Checkpoint,
-        },
-        size: payload.len() as u64,
-        preview: hex::encode(shown),
-        command: None,
-    }
 }
 
 fn peer_status(peer: &crate::port::PeerStatus) -> PeerStatus {

@@ -73,6 +73,9 @@ pub(crate) struct Parts {
     pub(crate) applying: Applying,
     pub(crate) log_reads: LogReads,
     pub(crate) errands: Errands,
+    /// Each reads a whole state, so other errands do not wait for them.
+    pub(crate) digests: Errands,
+    pub(crate) state: std::sync::Arc<dyn crate::store::engine::Engine>,
     /// For errands.
     pub(crate) reader: LogReader,
     pub(crate) port: Port,

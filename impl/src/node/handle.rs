@@ -2,7 +2,7 @@
 
 use super::options::{GroupError, GroupOptions};
 use crate::{
-    api::types::{GroupStatus, LogPage, NodeStatus},
+    api::types::{GroupStatus, LogPage, NodeStatus, StateDigest},
     port::PortStatus,
     shard::{Counters, Latencies, NotPassedOn, Operation, Rejection, Response},
     state_machine::StateMachine,
@@ -53,6 +53,10 @@ pub(crate) enum Command {
         from: Index,
         to: Index,
         reply: oneshot::Sender<Result<LogPage, GroupError>>,
+    },
+    Digest {
+        group: GroupId,
+        reply: oneshot::Sender<Result<StateDigest, GroupError>>,
     },
     DataBytes {
         reply: oneshot::Sender<u64>,
@@ -187,6 +191,14 @@ impl Handle {
         self.ask(|reply| Command::Log { group, from, to, reply })
             .await
             .unwrap_or(Err(GroupError::Busy))
+    }
+
+    /// The digest of a group's state on this member. It reads all of that state.
+    ///
+    /// # Errors
+    /// When the group is not here, or its state cannot be read.
+    pub async fn digest(&self, group: GroupId) -> Result<StateDigest, GroupError> {
+        self.ask(|reply| Command::Digest { group, reply }).await.unwrap_or(Err(GroupError::Busy))
     }
 
     /// Bytes of the data folder's files; 0 for a node in memory, `None` if too much else waits for

@@ -9,6 +9,7 @@ mod dumps;
 mod event_loop;
 mod files;
 mod handle;
+mod inspect;
 mod open;
 mod options;
 mod outdated;

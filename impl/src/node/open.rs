@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{
     applier::{Applier, StateEpoch},
-    config::{HeaderPolicy, Protocol},
+    config::{HeaderPolicy, Protocol, genesis_sha256},
     port::{HttpHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers},
     shard::{Millis, OpenGroup, Shard, ShardOptions},
-    state_machine::StateMachine,
+    state_machine::{Genesis, StateMachine},
     store::{
         self, Change, Expected, GroupRecord, Lives, LogSize, NewGroup, OpenedGroup, Reclaimer,
         Recovered, Registry, Store,
@@ -91,8 +91,11 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
 
     let log_reads = LogReads::start(store.reader.clone(), internal_sender)
         .map_err(|source| StartError::System { what: "the thread that reads the logs", source })?;
-    let errands = Errands::start()
-        .map_err(|source| StartError::System { what: "the thread for errands", source })?;
+    let errands = |name| {
+        Errands::start(name)
+            .map_err(|source| StartError::System { what: "a thread for errands", source })
+    };
+    let (errands, digests) = (errands("errands")?, errands("digests")?);
 
     let seed = seed();
     let port_options =
@@ -107,6 +110,8 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         applying,
         log_reads,
         errands,
+        digests,
+        state: store.state,
         reader: store.reader,
         port,
         options,
@@ -229,6 +234,9 @@ fn plan_groups(options: &NodeOptions, registry: &mut Registry) -> Result<Planned
             compare(group, record)?;
             continue;
         }
+        if let Some(mut machine) = options.services.make(&group.service) {
+            group.check_genesis(options.cluster, &mut *machine)?;
+        }
         let (record, change) = plan_group(options, registry, group)?;
         planned.changes.push(change);
         planned.new.push(record);
@@ -243,6 +251,10 @@ pub(crate) fn plan_group(
     group: &GroupOptions,
 ) -> Result<(GroupRecord, Change), GroupError> {
     check_members(options, group)?;
+    // Whoever adds a group again sees in its status whether all else is the same.
+    if let Some(other) = registry.group(group.group).filter(|it| it.genesis != group.genesis) {
+        compare(group, other)?;
+    }
     if may_meet_an_older_life(group) && options.header == HeaderPolicy::Legacy {
         return Err(GroupError::PeerIsLegacy {
             group: group.group,
@@ -263,7 +275,7 @@ pub(crate) fn plan_group(
             Protocol::Pbft => store::Protocol::Pbft,
         },
         members: sorted(&group.members),
-        timers: Vec::new(),
+        genesis: group.genesis.clone(),
     };
     let planned = registry.plan_create(new);
     let (record, change) =
@@ -338,6 +350,7 @@ pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), 
     let members = |members: &[NodeId]| {
         format!("{:?}", members.iter().map(|member| member.0).collect::<Vec<_>>())
     };
+    let hash = |genesis: &str| format!("{:?}", genesis_sha256(genesis));
     let pairs = [
         ("generation", group.generation.to_string(), record.generation.to_string()),
         ("service", format!("{:?}", group.service), format!("{:?}", record.service)),
@@ -347,6 +360,7 @@ pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), 
             format!("{:?}", record.protocol.name()),
         ),
         ("members", members(&sorted(&group.members)), members(&record.members)),
+        ("genesis_sha256", hash(&group.genesis), hash(&record.genesis)),
     ];
     match pairs.into_iter().find(|(_, found, recorded)| found != recorded) {
         Some((key, found, recorded)) => {
@@ -371,6 +385,8 @@ pub(crate) fn opening(
         };
         error.to_string()
     });
+    let genesis = Genesis { incarnation: record.incarnation, text: &record.genesis };
+    let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
     OpenGroup {
         record,
         recovered: log.map_err(|damage| damage.to_string()),

@@ -2,17 +2,21 @@
 
 use super::files::TooFewFiles;
 use crate::{
-    config::{EtcdConfig, GroupConfig, HeaderPolicy, Limits, NodeConfig, Protocol, Timers},
+    config::{
+        EtcdConfig, GENESIS_BYTES_MAX, GroupConfig, HeaderPolicy, Limits, NodeConfig, Protocol,
+        Timers,
+    },
     keys::Keyring,
     port::BindError,
     service,
     shard::NotPassedOn,
-    state_machine::StateMachine,
+    state_machine::{Genesis, StateMachine},
     store::{OpenError, RegistryError, open::Engines, space::SpaceError},
     tls::{TlsError, TlsOptions},
 };
 use roadstead_spec::{GroupId, Incarnation, NodeId};
 use std::{collections::BTreeMap, fmt, net::SocketAddr, path::PathBuf, sync::Arc};
+use xxhash_rust::xxh3::xxh3_128;
 
 /// Makes a state machine of a service, once per group and start.
 pub type Factory = Box<dyn Fn() -> Box<dyn StateMachine> + Send>;
@@ -49,7 +53,7 @@ impl Services {
 
     /// The names, for error messages.
     pub(crate) fn names(&self) -> String {
-        self.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+        self.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ") + service::LACKING
     }
 }
 
@@ -81,6 +85,8 @@ pub struct GroupOptions {
     pub protocol: Protocol,
     /// The members, this node among them.
     pub members: Vec<NodeId>,
+    /// See [`StateMachine::genesis`]; empty for most services. Members with different ones never talk.
+    pub genesis: String,
     /// No member has the group, under any generation. Otherwise a folder that has forgotten
     /// something may have held it, and then the member takes part only when all others have said
     /// how far it was.
@@ -96,13 +102,30 @@ impl GroupOptions {
             service: service.to_owned(),
             protocol: Protocol::Raft,
             members: members.to_vec(),
+            genesis: String::new(),
             is_new: false,
         }
     }
 
     /// The name of this life of the group: the same on every member that was told the same.
     pub(crate) fn incarnation(&self, cluster: u128) -> Incarnation {
-        Incarnation::of(cluster, self.group, self.generation, &self.members)
+        let genesis = if self.genesis.is_empty() { 0 } else { xxh3_128(self.genesis.as_bytes()) };
+        Incarnation::of(cluster ^ genesis, self.group, self.generation, &self.members)
+    }
+
+    /// Whether a machine of the group's service takes its genesis.
+    pub(crate) fn check_genesis(
+        &self,
+        cluster: u128,
+        machine: &mut dyn StateMachine,
+    ) -> Result<(), GroupError> {
+        let checked = if self.genesis.len() > GENESIS_BYTES_MAX {
+            Err(format!("it has at most {GENESIS_BYTES_MAX} bytes"))
+        } else {
+            machine
+                .genesis(&Genesis { incarnation: self.incarnation(cluster), text: &self.genesis })
+        };
+        checked.map_err(|why| GroupError::Genesis { group: self.group, why })
     }
 }
 
@@ -210,6 +233,7 @@ impl From<GroupConfig> for GroupOptions {
             service: group.service,
             protocol: group.protocol,
             members: group.members,
+            genesis: group.genesis,
             is_new: false, // nobody says so
         }
     }
@@ -356,6 +380,14 @@ pub enum GroupError {
         service: String,
         /// What is there.
         known: String,
+    },
+    /// The service does not take this genesis.
+    #[error("group {group}: genesis: {why}")]
+    Genesis {
+        /// Which group.
+        group: GroupId,
+        /// What is wrong, and what to write.
+        why: String,
     },
     /// The members make no group.
     #[error("group {group}: {reason}")]

@@ -114,8 +114,8 @@ pub(crate) struct Errands(Worker<Errand>);
 type Errand = Box<dyn FnOnce() + Send>;
 
 impl Errands {
-    pub(crate) fn start() -> io::Result<Self> {
-        Worker::spawn("errands", ERRANDS_MAX, |errand: Errand| errand()).map(Self)
+    pub(crate) fn start(name: &str) -> io::Result<Self> {
+        Worker::spawn(name, ERRANDS_MAX, |errand: Errand| errand()).map(Self)
     }
 
     /// Does it soon; false if too many wait already: then it is dropped.
@@ -133,7 +133,7 @@ mod tests {
     /// under way. Method: the first errand hangs.
     #[test]
     fn errands_are_bounded_and_forgotten_at_the_end() {
-        let errands = Errands::start().unwrap();
+        let errands = Errands::start("errands").unwrap();
         let (begun, begins) = channel();
         let (disk, hangs) = channel::<()>();
         assert!(errands.run(move || {

@@ -4,13 +4,33 @@
 
 use crate::state_machine::StateMachine;
 
+mod call;
+#[cfg(feature = "evm")]
+pub mod contract;
+mod initial;
 pub mod kv;
+pub mod ledger;
+
+pub use call::Call;
 
 /// Makes a service's state machine, empty.
 pub type Make = fn() -> Box<dyn StateMachine>;
 
 /// All services, by name.
-pub const SERVICES: &[(&str, Make)] = &[("kv", || Box::<kv::Kv>::default())];
+pub const SERVICES: &[(&str, Make)] = &[
+    ("kv", || Box::<kv::Kv>::default()),
+    #[cfg(feature = "evm")]
+    ("contract", || Box::<contract::Contracts>::default()),
+    ("utxo", || Box::new(ledger::Ledger::utxo())),
+    ("ledger", || Box::<ledger::Ledger>::default()),
+];
+
+/// What this build lacks; it stands behind the names of services in errors.
+pub(crate) const LACKING: &str = if cfg!(feature = "evm") {
+    ""
+} else {
+    " (\"contract\" needs a build with the cargo feature `evm`)"
+};
 
 /// The service of a group that names none.
 pub const DEFAULT: &str = "kv";
@@ -33,7 +53,7 @@ pub(crate) fn known(name: &str) -> Option<&'static str> {
 
 /// What [`known`] knows, for error messages.
 pub(crate) fn allowed() -> String {
-    names().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" or ")
+    names().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" or ") + LACKING
 }
 
 #[cfg(test)]

@@ -171,7 +171,7 @@ fn opening(group: i32) -> OpenGroup {
         service: "kv".to_owned(),
         protocol: Protocol::Raft,
         members: NODES.to_vec(),
-        timers: Vec::new(),
+        genesis: String::new(),
     };
     let recovered = Recovered {
         hard: Default::default(),

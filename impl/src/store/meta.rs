@@ -160,7 +160,6 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
             delete_group(batch, *old);
             put_change(batch, &Change::Create(record.clone()))
         }
-        Change::Update(record) => put(batch, record_key(record.local), record),
         Change::Remove { local, group, incarnation } => {
             put(batch, tombstone_key(*group, *incarnation), &())?;
             delete_group(batch, *local);

@@ -6,7 +6,9 @@ use super::{
     entry::Entry,
     item::{self, Item},
     log_error::LogError,
+    meta::{self, MetaError},
     prefix::{self, Local},
+    registry::GroupRecord,
 };
 use bytes::Bytes;
 use roadstead_spec::Index;
@@ -30,6 +32,11 @@ impl LogReader {
     /// The log database.
     pub(crate) fn engine(&self) -> Arc<dyn Engine> {
         Arc::clone(&self.engine)
+    }
+
+    /// The epoch under which a group's state lies now.
+    pub(crate) fn state_epoch(&self, group: &GroupRecord) -> Result<u64, MetaError> {
+        meta::get_snapshot(&*self.engine, group).map(|snapshot| snapshot.state_epoch)
     }
 
     /// Entries from index `from` on: at most `max_entries`, and as many as fit in `max_bytes` of

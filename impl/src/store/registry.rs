@@ -52,7 +52,7 @@ pub struct NewGroup {
     pub group: GroupId,
     /// Raised on all members to make a new group under an old number.
     pub generation: u64,
-    /// Hash of (cluster, group, generation, founding members).
+    /// Hash of (cluster, group, generation, founding members, genesis).
     pub incarnation: Incarnation,
     /// Which service its state machine is, such as `kv`.
     pub service: String,
@@ -60,8 +60,8 @@ pub struct NewGroup {
     pub protocol: Protocol,
     /// The members, this node among them.
     pub members: Vec<NodeId>,
-    /// Timers, in the encoding of whoever sets them.
-    pub timers: Vec<u8>,
+    /// What its state machine is told at every start; often nothing.
+    pub genesis: String,
 }
 
 /// A group as it is stored.
@@ -81,8 +81,8 @@ pub struct GroupRecord {
     pub protocol: Protocol,
     /// See [`NewGroup::members`].
     pub members: Vec<NodeId>,
-    /// See [`NewGroup::timers`].
-    pub timers: Vec<u8>,
+    /// See [`NewGroup::genesis`].
+    pub genesis: String,
 }
 
 /// A planned change of the registry. Made by [`Registry`] only; the storage machine carries it out.
@@ -93,8 +93,6 @@ pub enum Change {
     /// The same for a group that no member had before: there is nothing that this folder could have
     /// forgotten of it.
     Begin(GroupRecord),
-    /// Other timers.
-    Update(GroupRecord),
     /// The group goes, with its term, vote and log; its incarnation never comes back. Its state
     /// data is swept afterwards.
     Remove {
@@ -270,7 +268,7 @@ impl Registry {
             return Err(RegistryError::Removed { group: new.group, incarnation: new.incarnation });
         }
         let local = self.next_local()?;
-        let NewGroup { group, generation, incarnation, service, protocol, members, timers } = new;
+        let NewGroup { group, generation, incarnation, service, protocol, members, genesis } = new;
         let record = GroupRecord {
             local,
             group,
@@ -279,7 +277,7 @@ impl Registry {
             service,
             protocol,
             members,
-            timers,
+            genesis,
         };
         self.groups.insert(group, record.clone());
         Ok((record.clone(), Change::Create(record)))
@@ -312,17 +310,6 @@ impl Registry {
         self.prefixes.claim_group(local, FIRST_EPOCH)?;
         self.last_local = local.0;
         Ok(local)
-    }
-
-    /// Sets a group's timers.
-    pub fn plan_update(
-        &mut self,
-        group: GroupId,
-        timers: Vec<u8>,
-    ) -> Result<Change, RegistryError> {
-        let record = self.groups.get_mut(&group).ok_or(RegistryError::Unknown(group))?;
-        record.timers = timers;
-        Ok(Change::Update(record.clone()))
     }
 
     /// Compares what a peer introduces itself as with what is remembered; `Some` change if it is
@@ -379,10 +366,7 @@ impl Change {
     /// The group that it concerns, [`Local::NODE`] for a peer and the node itself.
     pub fn local(&self) -> Local {
         match self {
-            Self::Create(record)
-            | Self::Begin(record)
-            | Self::Update(record)
-            | Self::Reset { record, .. } => record.local,
+            Self::Create(record) | Self::Begin(record) | Self::Reset { record, .. } => record.local,
             Self::Remove { local, .. } => *local,
             Self::Peer { .. } | Self::Forgot(_) => Local::NODE,
         }

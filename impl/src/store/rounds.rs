@@ -215,7 +215,7 @@ impl Rounds {
                     meta::put_hard(batch, *local, hard)?;
                 }
             }
-            Change::Update(_) | Change::Peer { .. } => {}
+            Change::Peer { .. } => {}
         }
         Ok(())
     }

@@ -152,3 +152,68 @@ fn a_long_query_holds_up_its_own_group_only() {
     assert!(matches!(next(), (1, Outcome::Closed)));
     thread.stop();
 }
+
+/// Each call of `apply` takes until it is told to end. It stores the last command.
+struct Heavy(Slow);
+
+impl StateMachine for Heavy {
+    fn apply(
+        &mut self,
+        commands: &[Command],
+        state: &mut dyn StateWrite,
+        answers: &mut Vec<Bytes>,
+    ) -> Result<(), StateMachineError> {
+        self.0.query(b"", state)?;
+        commands.iter().for_each(|command| state.put("last".into(), command.payload.clone()));
+        self.0.apply(commands, state, answers)
+    }
+
+    fn query(&self, _: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        Ok(state.get(b"last")?.unwrap_or_default())
+    }
+
+    fn is_slow(&self) -> bool {
+        true
+    }
+}
+
+/// Goal: neither other groups nor checkpoints wait for a slow machine, and its own jobs keep their order.
+/// Method: as above; closing a group applies what is queued, so that is asked for, too.
+#[test]
+fn a_slow_machine_holds_up_its_own_group_only() {
+    let ((to_done, done), (began, begins), (end, ends)) = (channel(), channel(), channel());
+    let on_done = move |turn: Vec<Done>| turn.into_iter().for_each(|done| drop(to_done.send(done)));
+    let applier = Applier::new(Arc::new(MemoryEngine::new()));
+    let thread = ApplierThread::spawn(applier, on_done, |error| panic!("{error}")).unwrap();
+    let machine = Box::new(Heavy(Slow { began, end: Mutex::new(ends) }));
+    let send = |job| thread.sender().try_send(vec![job]).unwrap();
+    let ask = |local, work| send(Job::Group(group(local), work));
+    let next = || done.recv_timeout(PATIENCE).unwrap();
+    let is_applied =
+        |local| matches!(next(), Done::Group(key, Outcome::Applied { .. }) if key == group(local));
+    ask(1, Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) });
+    ask(2, open(FIRST_EPOCH));
+    drop((next(), next()));
+
+    ask(1, apply(1, &["first"]));
+    begins.recv_timeout(PATIENCE).unwrap();
+    [apply(2, &["second"]), query("", 2), Work::Close].into_iter().for_each(|work| ask(1, work));
+    ask(2, apply(1, &["add n"]));
+    assert!(is_applied(2));
+    end.send(()).unwrap();
+    assert!(is_applied(1));
+
+    begins.recv_timeout(PATIENCE).unwrap();
+    send(Job::Checkpoint);
+    let Done::Checkpoint { durable } = next() else { panic!("no checkpoint") };
+    assert!(
+        durable.len() == 2 && durable.iter().all(|(_, at)| at.index == Index(1)),
+        "{durable:?}"
+    );
+    end.send(()).unwrap();
+    assert!(is_applied(1));
+    assert!(
+        matches!(next(), Done::Group(_, Outcome::Answered { answer, .. }) if answer == "second")
+    );
+    assert!(matches!(next(), Done::Group(_, Outcome::Closed)));
+}

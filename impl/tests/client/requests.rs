@@ -595,9 +595,9 @@ fn another_service_is_not_taken_for_a_key_value_store() {
     run(async {
         let node = scripted(1, |_| Act::Answer(Said::Done));
         let kv = KvClient::new(client(&[node.address]));
-        assert_eq!(kv.get("key").await, Err(KvFailure::NotKv(GroupId::DEFAULT)));
+        assert_eq!(kv.get("key").await, Err(KvFailure::OtherService(GroupId::DEFAULT)));
         let put = roadstead::service::kv::PutRequest::new("key", "value");
-        assert_eq!(kv.put(put).await, Err(KvFailure::NotKv(GroupId::DEFAULT)));
+        assert_eq!(kv.put(put).await, Err(KvFailure::OtherService(GroupId::DEFAULT)));
     });
 }
 

@@ -172,15 +172,6 @@ impl Cluster {
         Self { nodes, groups: groups.to_vec(), _folder: folder }
     }
 
-    /// What all groups replicate, from the next start on.
-    pub(crate) fn set_service(&self, service: &str) {
-        for node in &self.nodes {
-            let text = fs::read_to_string(node.config()).unwrap();
-            let named = format!("[[group]]\nservice = \"{service}\"");
-            fs::write(node.config(), text.replace("[[group]]", &named)).unwrap();
-        }
-    }
-
     /// Starts all nodes with the default timers, for tests that allow no election: under
     /// load a debug build may stall for longer than the fast ones allow.
     pub(crate) fn start_steady(mut self) -> Self {

@@ -34,7 +34,6 @@ mod partition;
 mod pause;
 mod pbft;
 mod rolling;
-mod services;
 mod slow;
 mod small_disk;
 mod snapshot;

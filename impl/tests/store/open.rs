@@ -140,13 +140,12 @@ fn groups_and_peers(storage: &Storage) {
             submit(&record, 2, append(1, vec![entry(3, "x")])),
         ])
         .unwrap();
-    let timers = store.registry.plan_update(record.group, vec![9]).unwrap();
     let peer = store.registry.plan_peer(NodeId(2), met(0xabc, 1)).unwrap().unwrap();
-    store.storage.turn(&mut vec![registry(timers), registry(peer)]).unwrap();
+    store.storage.turn(&mut vec![registry(peer)]).unwrap();
     drop(store);
 
     let mut store = storage.open().unwrap();
-    assert_eq!(store.registry.group(record.group).unwrap().timers, [9]);
+    assert_eq!(store.registry.group(record.group).unwrap().genesis, "abc");
     assert_eq!(store.registry.groups().count(), 2);
     assert_eq!(store.registry.plan_peer(NodeId(2), met(0xabc, 1)), Ok(None));
     let other = store.registry.plan_peer(NodeId(2), met(0xdef, 1)).unwrap_err();

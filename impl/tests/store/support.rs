@@ -66,7 +66,7 @@ pub(crate) fn new_group(id: i32, generation: u64) -> NewGroup {
         service: "kv".to_owned(),
         protocol: Protocol::Raft,
         members: vec![NodeId(1), NodeId(2), NodeId(3)],
-        timers: vec![1, 2, 3],
+        genesis: "abc".to_owned(),
     }
 }
 

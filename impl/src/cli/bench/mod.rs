@@ -53,6 +53,7 @@ Examples:
   roadstead bench --clients 1,64,256 --seconds 20
   roadstead bench --clients 256 --groups 64
   roadstead bench --clients 64 --read-share 0.9 --consistency serializable
+  roadstead bench --service contract
   roadstead bench --rate 1000,2000,4000 --save open.json
   roadstead bench --target etcd://127.0.0.1:2379 --clients 1,64,256 --connections 1,8,16
   roadstead bench --compare etcd=etcd://127.0.0.1:2379 roadstead=etcd://127.0.0.1:7400 --rounds 5 --quiet-wait 120

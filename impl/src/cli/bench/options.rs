@@ -38,6 +38,12 @@ pub(super) struct Options {
     /// How many groups, from --group on; the clients are spread over them [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(super) groups: Option<u32>,
+    /// The groups' service; all but kv are asked for signed transfers [default: kv]
+    #[arg(long, value_parser = super::super::dev::service)]
+    pub(super) service: Option<&'static str>,
+    /// The service utxo: file with the secret of an owner who gives each client one coin, for good
+    #[arg(long, value_name = "FILE")]
+    pub(super) from: Option<std::path::PathBuf>,
     /// Share of the requests that read, 0 to 1 [default: 0]
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub(super) read_share: Option<f64>,

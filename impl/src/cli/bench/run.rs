@@ -22,7 +22,7 @@ use super::{
     processes, progress,
     record::{Recorder, Times},
     report::{BUSY_MAX, Cost, FORMAT, LOAD_MAX, MachineReport, Measured, Run, TargetReport},
-    session::{NativeSessions, Sessions},
+    session::{NativeSessions, Sessions, Signers, Spender},
     target::{Protocol, Target},
     watch::{self, Watch},
     workload::Workload,
@@ -51,6 +51,7 @@ pub(super) struct Subject {
     endpoints: Vec<HostPort>,
     tls: Option<ClientTls>,
     verify: Option<PathBuf>,
+    from: Option<PathBuf>,
     pids: Option<Vec<u32>>,
     /// What it is to be asked, one after the other.
     pub(super) workloads: Vec<Workload>,
@@ -78,8 +79,12 @@ impl Subject {
             let text = "tls=true needs the authority of the nodes' certificates: --cacert FILE";
             return Err(Failure::Usage(format!("{name}: {text}")));
         }
-        if options.verify.is_some() && target.protocol != Protocol::Native {
-            return Err(Failure::Usage(format!("{name}: --verify needs a native:// target")));
+        if (options.verify.is_some() || options.service.is_some())
+            && target.protocol != Protocol::Native
+        {
+            return Err(Failure::Usage(format!(
+                "{name}: --verify and --service need a native:// target"
+            )));
         }
         Ok(Self {
             name: name.to_owned(),
@@ -88,6 +93,7 @@ impl Subject {
             tls,
             workloads: Workload::all(&options, target.protocol)?,
             verify: options.verify,
+            from: options.from,
             pids: options.pids,
         })
     }
@@ -130,7 +136,7 @@ impl Subject {
                 let sessions =
                     NativeSessions::new(&self.endpoints, workload, timeout, tls, verify)?;
                 announce(&run)?;
-                (run, execute(&sessions, workload, &watch, settings).await?)
+                (run, self.natively(&sessions, workload, &watch, settings).await?)
             }
             #[cfg(feature = "etcd")]
             Protocol::Etcd => {
@@ -153,6 +159,29 @@ impl Subject {
         };
         machine.load_average_after = machine::load_average();
         Ok(Run { machine, result, cost, ..run })
+    }
+
+    async fn natively(
+        &self,
+        sessions: &NativeSessions,
+        workload: &Workload,
+        watch: &Watch,
+        settings: &Settings,
+    ) -> Result<(Measured, Cost), Failure> {
+        match workload.service.as_deref() {
+            None => execute(sessions, workload, watch, settings).await,
+            #[cfg(feature = "evm")]
+            Some("contract") => {
+                let holders =
+                    Signers::open(sessions, workload, super::session::Holder::open).await?;
+                execute(&holders, workload, watch, settings).await
+            }
+            Some(_) => {
+                let open = |client| Spender::open(client, self.from.as_deref());
+                execute(&Signers::open(sessions, workload, open).await?, workload, watch, settings)
+                    .await
+            }
+        }
     }
 }
 

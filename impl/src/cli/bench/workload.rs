@@ -25,6 +25,9 @@ pub(super) struct Workload {
     pub(super) group: Option<i32>,
     /// Groups from there on.
     pub(super) groups: u32,
+    /// Their service, unless it is `kv`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) service: Option<String>,
     /// Share of reads.
     pub(super) read_share: f64,
     /// What reads promise.
@@ -126,6 +129,7 @@ impl Workload {
             endpoint_mode,
             group,
             groups,
+            service: options.service.filter(|it| *it != crate::service::DEFAULT).map(str::to_owned),
             read_share: options.read_share.unwrap_or(0.0),
             consistency: options.consistency.unwrap_or(ReadConsistency::Linearizable),
             key_bytes,
@@ -162,14 +166,17 @@ impl Workload {
                 format!("groups {group} to {}", i64::from(group) + i64::from(self.groups) - 1)
             }
         };
+        let sizes = match self.service {
+            Some(_) => String::new(),
+            None => format!(
+                "{} B keys ({} of them), {} B values, ",
+                self.key_bytes, self.keys, self.value_bytes
+            ),
+        };
         format!(
-            "{}, {pace}, {}, {group}, {} B keys ({} of them), {} B values, {} s after {} s of \
-             warm-up",
+            "{}, {pace}, {}, {group}, {sizes}{} s after {} s of warm-up",
             self.operation(),
             plural(self.connections, "connection"),
-            self.key_bytes,
-            self.keys,
-            self.value_bytes,
             self.seconds,
             self.warm_up_seconds
         )
@@ -182,6 +189,7 @@ impl Workload {
             ReadConsistency::Serializable => "serializable",
         };
         match self.read_share {
+            _ if let Some(service) = &self.service => format!("{service} transfers"),
             0.0 => "puts".to_owned(),
             1.0 => format!("{consistency} gets"),
             share => format!("{:.0} % {consistency} gets, rest puts", share * 100.0),

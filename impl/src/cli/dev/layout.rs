@@ -17,7 +17,7 @@ use crate::{
 
 use super::{
     super::{certs::LOCAL_HOSTS, failure::Failure},
-    Args,
+    Args, users,
 };
 
 const NODES: u32 = 3;
@@ -42,6 +42,8 @@ pub(super) struct Layout {
     pub(super) nodes: Vec<Place>,
     /// Ids of the groups, ascending.
     pub(super) groups: Vec<i32>,
+    /// What they replicate.
+    pub(super) service: String,
     /// The cluster that the nodes belong to.
     pub(super) cluster: ClusterId,
     /// The folder with their certificates, if they speak TLS.
@@ -137,6 +139,7 @@ impl Layout {
             places: &places,
             groups: &groups,
             service: &service,
+            genesis: users::prepare(&args.dir, &service, groups.keys().copied())?,
             keys,
             tls: tls.is_some(),
         };
@@ -148,6 +151,7 @@ impl Layout {
             dir: args.dir.clone(),
             nodes: places,
             groups: groups.into_keys().collect(),
+            service,
             cluster,
             tls,
         })
@@ -160,6 +164,8 @@ struct Content<'a> {
     /// Generations by id.
     groups: &'a BTreeMap<i32, u64>,
     service: &'a str,
+    /// More lines, by group.
+    genesis: BTreeMap<i32, String>,
     /// Public keys by node; `None`: the groups are Raft's.
     keys: Option<BTreeMap<u32, PublicKey>>,
     tls: bool,
@@ -207,7 +213,7 @@ fn certificates(dir: &Path, nodes: u32) -> Result<PathBuf, Failure> {
     Ok(folder)
 }
 
-fn failed(what: &Path, error: &io::Error) -> Failure {
+pub(super) fn failed(what: &Path, error: &io::Error) -> Failure {
     Failure::failed(format!("{}: {error}", what.display()))
 }
 
@@ -289,6 +295,7 @@ fn clear(dir: &Path, found: &[NodeConfig]) -> Result<(), Failure> {
         let place = Place::new(dir, id, PORT);
         fs::remove_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
     }
+    found.iter().for_each(|node| users::clear(dir, &node.groups));
     let certificates = dir.join(TLS);
     if found.iter().any(|node| node.tls.is_some()) && certificates.exists() {
         fs::remove_dir_all(&certificates).map_err(|error| failed(&certificates, &error))?;
@@ -316,7 +323,7 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
 }
 
 fn config_text(place: &Place, content: &Content<'_>) -> String {
-    let Content { places, groups, service, keys, tls } = content;
+    let Content { places, groups, service, genesis, keys, tls } = content;
     let secret = if keys.is_some() { format!("key = \"{KEY}\"\n") } else { String::new() };
     let protocol = if keys.is_some() { Protocol::Pbft } else { Protocol::Raft };
     let mut text = format!(
@@ -337,6 +344,7 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
             "\n[[group]]\nid = {id}\ngeneration = {generation}\nservice = \"{service}\"\nmembers = \
              [{members}]\nconsensus_protocol = \"{protocol}\"\n"
         );
+        text.extend(genesis.get(id).cloned());
     }
     if *tls {
         let id = place.id;

@@ -9,6 +9,7 @@ mod layout;
 mod process;
 mod screen;
 mod supervisor;
+mod users;
 mod watch;
 
 use std::{io::IsTerminal, path::PathBuf};
@@ -27,6 +28,7 @@ Examples:
   roadstead dev --nodes 5 --groups 64 --dir /tmp/five --port 7500
   roadstead dev --fresh
   roadstead dev --protocol pbft --dir /tmp/pbft     four nodes whose groups survive one that lies
+  roadstead dev --service utxo --dir /tmp/coins     with the keys of two users who have coins
   roadstead dev --tls --dir /tmp/secure --port 7600
   kill -9 $(cat roadstead-dev/n1/pid)          from another terminal: see a new leader take over";
 
@@ -70,7 +72,7 @@ fn protocol(word: &str) -> Result<Protocol, String> {
     Protocol::parse(word).ok_or_else(|| format!("write {}", Protocol::ALLOWED))
 }
 
-fn service(word: &str) -> Result<&'static str, String> {
+pub(super) fn service(word: &str) -> Result<&'static str, String> {
     service::known(word).ok_or_else(|| format!("write {}", service::allowed()))
 }
 

@@ -34,6 +34,7 @@ pub(super) struct Screen {
     /// The folder with the certificates, if the nodes speak TLS.
     tls: Option<PathBuf>,
     groups: usize,
+    to_try: [&'static str; 2],
     /// Lines of the table that is on the terminal now.
     drawn: u16,
 }
@@ -49,6 +50,7 @@ impl Screen {
             dir: layout.dir.clone(),
             tls: layout.tls.clone(),
             groups: layout.groups.len(),
+            to_try: super::users::to_try(&layout.service),
             drawn: 0,
         }
     }
@@ -98,7 +100,8 @@ impl Screen {
                 file("client-key.pem")
             ))?;
         }
-        for command in ["status", "kv put hello world --group 1", "kv get hello --group 1"] {
+        for command in ["status"].into_iter().chain(self.to_try) {
+            let command = command.replace("DIR", &quoted(&self.dir));
             out.line(&format!("  {} {command}{endpoints}", self.program))?;
         }
         let first = self.places.first().map(Place::pid).unwrap_or_default();

@@ -13,6 +13,7 @@ mod text;
 mod txn;
 mod txn_json;
 mod txn_text;
+mod versions;
 
 use std::{
     path::PathBuf,
@@ -25,19 +26,13 @@ use tokio::task::JoinSet;
 
 use crate::{
     GroupId,
-    api::types::{ErrorBody, ErrorCode, Routed},
-    client::{Client, ClientOptions, KvClient, KvFailure, Rejected, VerifyingClient},
+    api::types::{ErrorCode, Routed},
+    client::KvClient,
     hex,
 };
 
 use self::text::Encoding;
-use super::{
-    admin::Admin,
-    block_on,
-    endpoints::{Endpoints, members},
-    failure::Failure,
-    output::Output,
-};
+use super::{admin::Admin, block_on, endpoints::Endpoints, failure::Failure, output::Output};
 
 /// The group of keys that the nodes have no route for.
 const DEFAULT_GROUP: i32 = 1;
@@ -59,6 +54,8 @@ enum Command {
     Range(range::Args),
     Del(del::Args),
     Txn(txn::Args),
+    Cas(versions::Cas),
+    History(versions::History),
     Compact(compact::Args),
     Save(save::Args),
     Restore(restore::Args),
@@ -89,6 +86,8 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Command::Range(args) => range::run(args, output),
         Command::Del(args) => del::run(args, output),
         Command::Txn(args) => txn::run(args, output),
+        Command::Cas(args) => versions::cas(args, output),
+        Command::History(args) => versions::history(args, output),
         Command::Compact(args) => compact::run(args, output),
         Command::Save(args) => save::run(args, output),
         Command::Restore(args) => restore::run(args, output),
@@ -98,18 +97,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 impl Target {
     /// Speaks with a group.
     fn client(&self, group: GroupId) -> Result<KvClient, Failure> {
-        let options = ClientOptions {
-            endpoints: self.endpoints.nodes().iter().map(ToString::to_string).collect(),
-            timeout: self.endpoints.timeout,
-            tls: self.endpoints.tls()?,
-            ..ClientOptions::default()
-        };
-        Ok(match &self.verify {
-            Some(file) => {
-                KvClient::verifying(VerifyingClient::new(group, members(file, group)?, &options))
-            }
-            None => KvClient::new(Client::new(options).group(group)),
-        })
+        super::service::client(&self.endpoints, group, self.verify.as_deref()).map(KvClient::from)
     }
 
     fn encoding(&self) -> Encoding {
@@ -193,30 +181,5 @@ impl At<'_> {
             }
         }
         Err(reasons)
-    }
-}
-
-impl From<KvFailure> for Failure {
-    /// The failure's text says what to do; the code tells programs whether to try again.
-    fn from(failure: KvFailure) -> Self {
-        let code = match &failure {
-            KvFailure::Unknown(_) => ErrorCode::OutcomeUnknown,
-            KvFailure::Rejected(
-                Rejected::TimedOut { .. }
-                | Rejected::DeadlineExceeded { .. }
-                | Rejected::PeerIsLegacy { .. },
-            ) => ErrorCode::Unavailable,
-            KvFailure::Rejected(Rejected::NoSuchGroup { .. }) => ErrorCode::NoSuchGroup,
-            KvFailure::Rejected(Rejected::NoSpace { .. }) => ErrorCode::NoSpace,
-            KvFailure::Rejected(
-                Rejected::TooLarge { .. }
-                | Rejected::AnswerTooLarge { .. }
-                | Rejected::Malformed { .. }
-                | Rejected::NoEndpoints,
-            )
-            | KvFailure::Refused(_)
-            | KvFailure::NotKv(_) => ErrorCode::BadRequest,
-        };
-        Self::Failed(ErrorBody { error: failure.to_string(), code, hint: None })
     }
 }

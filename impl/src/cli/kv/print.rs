@@ -97,7 +97,7 @@ fn kv_json(kv: &KeyValue, encoding: Encoding) -> Value {
     Value::Object(object)
 }
 
-fn kvs_json(kvs: &[KeyValue], encoding: Encoding) -> Vec<Value> {
+pub(super) fn kvs_json(kvs: &[KeyValue], encoding: Encoding) -> Vec<Value> {
     kvs.iter().map(|kv| kv_json(kv, encoding)).collect()
 }
 

@@ -11,7 +11,7 @@ use super::{
 
 /// First byte of every command, query and answer. A later format gets the next number and this one
 /// stays readable: commands lie in logs.
-const FORMAT: u8 = 1;
+pub(super) const FORMAT: u8 = 1;
 /// First byte of a command or query that says who asks: the same, behind an [`Asker`].
 const FORMAT_ASKED: u8 = 2;
 

@@ -18,7 +18,9 @@ use super::{
     codec,
     copy::{ExportRequest, IMPORT_BYTES_MAX, ImportRequest},
     leases::LeaseRequest,
+    response::{KvError, Response},
 };
+use crate::service::Call;
 
 /// Most compares, success operations or failure operations in one transaction; a nested transaction
 /// has what its parent left. Source: etcd `--max-txn-ops`, default 128.
@@ -119,6 +121,12 @@ impl Request {
     /// The same, made on behalf of somebody: who that is counts while authentication is on.
     pub fn encode_for(&self, asker: &Asker) -> Bytes {
         codec::encode_asked(asker, self)
+    }
+
+    /// Either of the two, with the type of the answer.
+    pub fn call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
+        let bytes = asker.map_or_else(|| self.encode(), |asker| self.encode_for(asker));
+        Call::new(codec::FORMAT, bytes, !self.is_read_only())
     }
 }
 

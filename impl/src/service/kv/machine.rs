@@ -22,7 +22,7 @@ use super::{
     write::Writer,
 };
 use crate::state_machine::{
-    Command, StateMachine, StateMachineError, StateRead, StateWrite, Tells,
+    Command, Describes, StateMachine, StateMachineError, StateRead, StateWrite, Tells,
 };
 
 /// Revision of a store to which nothing was ever written. Source: etcd.
@@ -79,6 +79,10 @@ impl StateMachine for Kv {
 
     fn is_for_nodes(&self) -> Tells {
         codec::is_for_nodes
+    }
+
+    fn describes(&self) -> Describes {
+        super::describe::describe
     }
 
     fn apply(

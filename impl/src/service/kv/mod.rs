@@ -19,6 +19,7 @@ mod command;
 mod compaction;
 mod copy;
 mod cost;
+mod describe;
 mod index;
 mod item;
 mod key;
@@ -26,6 +27,7 @@ mod leases;
 mod machine;
 mod response;
 mod txn;
+mod versions;
 mod view;
 mod write;
 
@@ -51,3 +53,4 @@ pub use response::{
     KeyValue, KvError, PutResponse, RangeResponse, Response, ResponseOp, SweepResponse,
     TxnResponse,
 };
+pub use versions::{Conflict, history};

@@ -38,7 +38,7 @@ fn seal(node: u32, cluster: u128) -> Seal {
         service: "kv".to_owned(),
         protocol: Protocol::Pbft,
         members: (1..=4).map(NodeId).collect(),
-        timers: Vec::new(),
+        genesis: String::new(),
     };
     Seal::new(&keys, NodeId(node), &record).unwrap()
 }

@@ -5,6 +5,9 @@ mod etcd;
 #[cfg(feature = "etcd")]
 mod leader;
 mod native;
+mod signed;
+#[cfg(feature = "evm")]
+mod token;
 
 use std::{collections::BTreeMap, future::Future};
 
@@ -15,6 +18,9 @@ use super::options::ReadConsistency;
 #[cfg(feature = "etcd")]
 pub(super) use etcd::EtcdSessions;
 pub(super) use native::NativeSessions;
+pub(super) use signed::{Signers, Spender};
+#[cfg(feature = "evm")]
+pub(super) use token::Holder;
 
 /// What a client asks.
 #[derive(Clone, Debug, PartialEq, Eq)]

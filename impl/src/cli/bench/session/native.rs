@@ -6,7 +6,8 @@ use crate::{
     GroupId,
     cli::{endpoints::members, failure::Failure},
     client::{
-        Client, ClientOptions, Consistency, KvClient, KvFailure, Rejected, Unknown, VerifyingClient,
+        CallFailure, Client, ClientOptions, Consistency, KvClient, Rejected, ServiceClient,
+        Unknown, VerifyingClient,
     },
     config::HostPort,
     service::kv::{PutRequest, RangeRequest},
@@ -46,18 +47,23 @@ impl NativeSessions {
         });
         Ok(Self { clients, verifying: verifying.collect::<Result<_, _>>()?, groups })
     }
+
+    /// The client of this number, for any service.
+    pub(super) fn client(&self, number: u64) -> ServiceClient {
+        let client = &self.clients[(number % self.clients.len() as u64) as usize];
+        let place = (number % self.groups.len() as u64) as usize;
+        match self.verifying.get(place) {
+            Some(group) => ServiceClient::Verified(group.clone()),
+            None => ServiceClient::OneNode(client.group(self.groups[place])),
+        }
+    }
 }
 
 impl Sessions for NativeSessions {
     type Session = KvClient;
 
     fn session(&self, number: u64) -> KvClient {
-        let client = &self.clients[(number % self.clients.len() as u64) as usize];
-        let place = (number % self.groups.len() as u64) as usize;
-        match self.verifying.get(place) {
-            Some(group) => KvClient::verifying(group.clone()),
-            None => KvClient::new(client.group(self.groups[place])),
-        }
+        self.client(number).into()
     }
 }
 
@@ -73,17 +79,20 @@ impl Ask for KvClient {
                 self.range(RangeRequest::key(key), consistency).await.map(|_| ())
             }
         }
-        .map_err(|failure| Failed {
-            kind: kind(&failure),
-            unknown: matches!(failure, KvFailure::Unknown(_)),
-            text: failure.to_string(),
-        })
+        .map_err(Failed::from)
     }
 }
 
-fn kind(failure: &KvFailure) -> &'static str {
+impl<E: std::error::Error> From<CallFailure<E>> for Failed {
+    fn from(failure: CallFailure<E>) -> Self {
+        let unknown = matches!(failure, CallFailure::Unknown(_));
+        Self { kind: kind(&failure), unknown, text: failure.to_string() }
+    }
+}
+
+fn kind<E>(failure: &CallFailure<E>) -> &'static str {
     match failure {
-        KvFailure::Rejected(reason) => match reason {
+        CallFailure::Rejected(reason) => match reason {
             Rejected::TimedOut { .. } => "timed_out",
             Rejected::NoSuchGroup { .. } => "no_such_group",
             Rejected::TooLarge { .. } => "too_large",
@@ -94,7 +103,7 @@ fn kind(failure: &KvFailure) -> &'static str {
             Rejected::NoSpace { .. } => "no_space",
             Rejected::PeerIsLegacy { .. } => "peer_is_legacy",
         },
-        KvFailure::Unknown(why) => match why {
+        CallFailure::Unknown(why) => match why {
             Unknown::Node(_) => "unknown_node_does_not_know",
             Unknown::ConnectionLost(_) => "unknown_connection_lost",
             Unknown::AnswerLost(_) => "unknown_answer_lost",
@@ -102,7 +111,7 @@ fn kind(failure: &KvFailure) -> &'static str {
             Unknown::TimedOut => "unknown_timed_out",
             Unknown::Malformed(_) => "unknown_malformed_answer",
         },
-        KvFailure::Refused(_) => "refused",
-        KvFailure::NotKv(_) => "not_kv",
+        CallFailure::Refused(_) => "refused",
+        CallFailure::OtherService(_) => "other_service",
     }
 }

@@ -1,0 +1,110 @@
+//! What a query may cost. async-graphql's own limits come too late: its parser calls itself for each
+//! bracket, and its checks expand all fragments before they count.
+
+use super::{
+    super::group::{ANSWERED, Group},
+    error,
+};
+use async_graphql::{
+    Request, Response, ServerResult, Value,
+    extensions::{Extension, ExtensionContext, ExtensionFactory, NextResolve, ResolveInfo},
+    parser::types::{ExecutableDocument, Selection, SelectionSet},
+};
+use std::sync::Arc;
+
+pub(super) const QUERY_BYTES_MAX: usize = 16 << 10;
+/// Opening brackets of a query, wherever they stand.
+const BRACKETS_MAX: usize = 256;
+/// Fields and fragments, with each fragment counted wherever it is used. GraphiQL's question for the
+/// schema has about 600.
+const SELECTIONS_MAX: usize = 900;
+/// What a field of an answer takes, without its name and its text.
+const FIELD_BYTES: usize = 512;
+
+/// Checks a request of so many bytes before it runs, and gives it its group.
+pub(super) fn admit(
+    mut request: Request,
+    bytes: usize,
+    group: &Arc<Group>,
+) -> ServerResult<Request> {
+    let query = &request.query;
+    if query.len() > QUERY_BYTES_MAX || query.matches(['{', '[', '(']).count() > BRACKETS_MAX {
+        return Err(error(format!(
+            "a query has at most {QUERY_BYTES_MAX} bytes and {BRACKETS_MAX} opening brackets; pass data as variables"
+        )));
+    }
+    let document = request.parsed_query()?;
+    let operations = document.operations.iter().map(|(_, it)| &it.node.selection_set.node);
+    let fragments = document.fragments.values().map(|it| &it.node.selection_set.node);
+    let copies = copies(document, operations.chain(fragments).collect())?;
+    // None is larger than the request.
+    group.spend(copies.saturating_mul(bytes)).map_err(error)?;
+    Ok(request.data(Arc::clone(group)))
+}
+
+/// How often these selections copy an argument or a variable, unless they are too many.
+fn copies<'d>(
+    document: &'d ExecutableDocument,
+    mut open: Vec<&'d SelectionSet>,
+) -> ServerResult<usize> {
+    let (mut selections, mut copies) = (0, 0);
+    while let Some(set) = open.pop() {
+        selections += set.items.len();
+        if selections > SELECTIONS_MAX {
+            return Err(error(format!("a query has at most {SELECTIONS_MAX} fields; split it")));
+        }
+        for selection in set.items.iter().map(|it| &it.node) {
+            let (inner, arguments) = match selection {
+                Selection::Field(it) => (Some(&it.node.selection_set), &it.node.arguments[..]),
+                Selection::InlineFragment(it) => (Some(&it.node.selection_set), &[][..]),
+                Selection::FragmentSpread(it) => {
+                    let fragment = document.fragments.get(&it.node.fragment_name.node);
+                    (fragment.map(|it| &it.node.selection_set), &[][..])
+                }
+            };
+            open.extend(inner.map(|it| &it.node));
+            let of_directives = selection.directives().iter().flat_map(|it| &it.node.arguments);
+            for (_, value) in arguments.iter().chain(of_directives) {
+                copies += 1 + value.node.to_string().matches('$').count();
+            }
+        }
+    }
+    Ok(copies)
+}
+
+/// An answer that became too large is one error, and not one for each field that was left out.
+pub(super) fn whole(answer: Response, group: &Group) -> Response {
+    group.spend(0).map_or_else(|why| Response::from_errors(vec![error(why)]), |()| answer)
+}
+
+/// Counts each field as it is resolved: aliases and lists multiply what a group has answered.
+pub(super) struct CountsFields;
+
+impl ExtensionFactory for CountsFields {
+    fn create(&self) -> Arc<dyn Extension> {
+        Arc::new(Self)
+    }
+}
+
+#[async_graphql::async_trait::async_trait]
+impl Extension for CountsFields {
+    async fn resolve(
+        &self,
+        context: &ExtensionContext<'_>,
+        info: ResolveInfo<'_>,
+        next: NextResolve<'_>,
+    ) -> ServerResult<Option<Value>> {
+        let group = context.data::<Arc<Group>>().map_err(|missing| error(missing.message))?;
+        group.spend(FIELD_BYTES + info.alias.map_or(0, str::len)).map_err(error)?;
+        let value = next.run(context, info).await?;
+        let bytes = match &value {
+            Some(Value::String(text)) => text.len() * ANSWERED,
+            // `__typename` is answered without a call of this.
+            Some(Value::Object(fields)) => {
+                fields.keys().map(|name| FIELD_BYTES / 4 + name.len()).sum()
+            }
+            _ => 0,
+        };
+        group.spend(bytes).map(|()| value).map_err(error)
+    }
+}

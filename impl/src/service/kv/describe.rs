@@ -1,0 +1,35 @@
+//! Commands in words, for an operator who reads the log. Values and passwords are left out.
+
+use super::{Request, codec};
+
+/// Bytes of a key that are shown.
+const SHOWN: usize = 48;
+
+pub(super) fn describe(command: &[u8]) -> Option<String> {
+    Some(match codec::decode_request(command).ok()?.1 {
+        Request::Put(put) => format!("put {}, {} bytes", shown(put.key), put.value.len()),
+        Request::DeleteRange(it) if it.range_end.is_empty() => format!("delete {}", shown(it.key)),
+        Request::DeleteRange(it) => {
+            format!("delete from {} to {}", shown(it.key), shown(it.range_end))
+        }
+        Request::Txn(txn) => {
+            let (compares, then, otherwise) =
+                (txn.compare.len(), txn.success.len(), txn.failure.len());
+            format!("txn: {compares} compares, then {then} operations, else {otherwise}")
+        }
+        Request::Compact(compact) => format!("compact at revision {}", compact.revision),
+        Request::Sweep => "sweep".to_owned(),
+        Request::Lease(_) => "leases".to_owned(),
+        Request::Auth(_) => "users and roles".to_owned(),
+        Request::Import(_) => "import".to_owned(),
+        Request::Alarm(_) => "alarms".to_owned(),
+        Request::Range(_) | Request::HashKv(_) | Request::Changes(_) | Request::Export(_) => {
+            "read".to_owned()
+        }
+    })
+}
+
+fn shown(key: &[u8]) -> String {
+    let (head, rest) = key.split_at(key.len().min(SHOWN));
+    format!("{}{}", head.escape_ascii(), if rest.is_empty() { "" } else { "…" })
+}
