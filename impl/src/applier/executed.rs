@@ -21,7 +21,7 @@ use roadstead_spec::{
 };
 use sha2::{Digest, Sha256};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::ControlFlow,
 };
 
@@ -33,7 +33,13 @@ pub(super) struct Executed {
     clients: Table,
     /// Records that are newer than what is stored.
     changed: BTreeSet<Record>,
+    /// The newest answers to verifying clients that the table keeps only a digest of. Otherwise only the
+    /// member whose copy was executed could give them, and that may be the liar. Not replicated.
+    large: VecDeque<(EntryId, Bytes)>,
 }
+
+/// Bytes of [`Executed::large`].
+const LARGE_BYTES_MAX: usize = 2 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Record {
@@ -71,7 +77,7 @@ impl Executed {
         })
         .map_err(|error| Failure::Unreadable(error.to_string()))?;
         taken.map_err(|error| Failure::Unreadable(error.to_string()))?;
-        Ok(Self { bundles, clients: Table::new(horizon, sessions), changed: BTreeSet::new() })
+        Ok(Self { bundles, clients: Table::new(horizon, sessions), ..Self::default() })
     }
 
     /// As it travels with a snapshot, unless it is empty. Equal tables give equal bytes.
@@ -87,7 +93,7 @@ impl Executed {
         let clients = Table::new(horizon, sessions);
         let sessions = clients.sessions().keys().copied().map(Record::Session);
         let changed = sessions.chain([Record::Bundles, Record::Horizon]).collect();
-        Some(Self { bundles, clients, changed })
+        Some(Self { bundles, clients, changed, large: VecDeque::new() })
     }
 
     /// Whether this bundle's commands are executed now; they are not a second time.
@@ -123,14 +129,31 @@ impl Executed {
                     self.changed.extend([Record::Session(client), Record::Horizon]);
                 }
                 answer(Receipt::Answer(at, &bytes));
+                if numbered.signature.is_some() {
+                    self.keep_large(at, bytes);
+                }
             }
             Verdict::Seen(before) => answer(match &before.answer {
                 Kept::Whole(bytes) => Receipt::Answer(before.at, bytes),
-                Kept::Digest(digest) => Receipt::Digest(before.at, *digest),
+                Kept::Digest(digest) => match self.large.iter().find(|(at, _)| *at == before.at) {
+                    Some((at, bytes)) => Receipt::Answer(*at, bytes),
+                    None => Receipt::Digest(before.at, *digest),
+                },
             }),
             Verdict::New | Verdict::Expired => answer(Receipt::Expired),
         }
         Ok(())
+    }
+
+    fn keep_large(&mut self, at: EntryId, answer: Bytes) {
+        if (ANSWER_BYTES_MAX + 1..=LARGE_BYTES_MAX).contains(&answer.len()) {
+            self.large.push_front((at, answer));
+            let mut bytes = 0;
+            self.large.retain(|(_, answer)| {
+                bytes += answer.len();
+                bytes <= LARGE_BYTES_MAX
+            });
+        }
     }
 
     /// Puts what changed into the batch that has the commands' changes.
@@ -165,5 +188,28 @@ fn kept(answer: &[u8]) -> Kept {
         Kept::Whole(answer.to_vec())
     } else {
         Kept::Digest(Sha256::digest(answer).into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::SecretKey;
+    use roadstead_spec::sessions::Stamp;
+
+    #[test]
+    fn every_member_has_the_newest_large_answers_for_a_verifying_client() {
+        let (mut executed, key) = (Executed::default(), SecretKey::from_bytes([1; 32]));
+        let (client, mut whole) = (Client::Key(*key.public().as_bytes()), Vec::new());
+        for (slot, index) in [0, 1, 2, 2, 1, 0].into_iter().zip(1..) {
+            let stamp = Stamp { client, slot, number: 1, floor: Index(0) };
+            let mut request = Numbered { stamp, signature: None, command: b"" };
+            request.signature = Some(signing::sign_request(&key, &request));
+            let at = EntryId { index: Index(index), ..EntryId::default() };
+            let execute = |_| Ok(vec![0; LARGE_BYTES_MAX / 2].into());
+            let answer = |it: Receipt<'_>| whole.push(matches!(it, Receipt::Answer(..)));
+            executed.once(at, &request.to_bytes().into(), execute, answer).unwrap();
+        }
+        assert_eq!(whole, [true, true, true, true, true, false]);
     }
 }

@@ -286,7 +286,17 @@ impl Link {
                 Ok(_) => {}
                 Err(error) => return CloseReason::from(error).to_string(),
             }
-            let outcome = take_answers(self.version, &mut buffer, limits, &mut begun, &mut answers);
+            // A node that lies could begin any number of answers that nobody has asked for.
+            let is_awaited = |id| self.lock().waiting.contains_key(&id);
+            begun.retain(|id, _| is_awaited(*id));
+            let outcome = take_answers(
+                self.version,
+                &mut buffer,
+                limits,
+                &mut begun,
+                is_awaited,
+                &mut answers,
+            );
             if let Err(why) = self.settle(&mut answers) {
                 return why;
             }
@@ -385,6 +395,7 @@ fn take_answers(
     buffer: &mut BytesMut,
     limits: &Limits,
     begun: &mut Begun,
+    is_awaited: impl Fn(u64) -> bool,
     answers: &mut Vec<(Header, Bytes)>,
 ) -> Result<(), WireError> {
     loop {
@@ -393,7 +404,9 @@ fn take_answers(
         let body = frame.slice(span.body);
         match span.header {
             Header::Extended(header) if header.message_type == MessageType::AnswerPiece => {
-                answers.extend(take_piece(&header, &body, limits, begun)?);
+                if is_awaited(header.index) {
+                    answers.extend(take_piece(&header, &body, limits, begun)?);
+                }
             }
             header => answers.push((header, body)),
         }

@@ -5,7 +5,7 @@ use super::{
     handle::{Command, Observation},
     open,
     options::{Data, GroupError, GroupOptions},
-    outdated::Heard,
+    outdated::{DOUBTED, Heard},
 };
 use crate::{
     api::types::{Alarm, AlarmKind, NodeStatus, PeerState, PeerStatus, StorageStatus},
@@ -276,7 +276,7 @@ impl EventLoop {
         }
         let liars = self.parts.registry.groups().map(|it| it.protocol.liars(it.members.len()));
         let met = match self.outdated.hear(peer, met, liars.max().unwrap_or(0)) {
-            Heard::TooFew => return,
+            Heard::TooFew => return self.parts.shard.stop_raft_groups_of(peer, DOUBTED),
             Heard::OlderThan(met) => met,
             Heard::Again => {
                 return tracing::error!(%peer, "another process runs with a copy of this node's data folder; stop one of the two");

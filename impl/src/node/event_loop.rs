@@ -75,7 +75,7 @@ pub(crate) struct Parts {
     pub(crate) errands: Errands,
     /// Each reads a whole state, so other errands do not wait for them.
     pub(crate) digests: Errands,
-    pub(crate) state: std::sync::Arc<dyn crate::store::engine::Engine>,
+    pub(crate) state: Arc<dyn crate::store::engine::Engine>,
     /// For errands.
     pub(crate) reader: LogReader,
     pub(crate) port: Port,

@@ -1,10 +1,18 @@
 //! Whom a node believes that its data folder is an older copy of itself.
 //!
 //! The word of one peer is enough for Raft. A member of a PBFT group that believes it never signs
-//! again, so one liar could stop all others: a node with such groups waits for f + 1 peers.
+//! again, so one liar could stop all others: a node with such groups waits for f + 1 peers. Its
+//! Raft groups must not vote meanwhile, so those that trust the peer stop.
 
 use roadstead_spec::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Why they stop.
+pub(super) const DOUBTED: &str = "a member says that this data folder is an older copy, and too few have \
+    said so for this node's pbft groups; start the node again when its log says that the folder is one, \
+    or else with the right folder or an empty one";
+/// No folder starts more often. A liar must not use up the numbers.
+const BOOTS_MAX: u64 = 1 << 31;
 
 /// Who has said so.
 #[derive(Debug, Default)]
@@ -17,7 +25,7 @@ pub(super) struct Outdated {
 /// What follows from a peer's word.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Heard {
-    /// Nothing yet. The status shows that the peer refuses this node.
+    /// It is not believed yet. The status shows that the peer refuses this node.
     TooFew,
     /// The folder is older than this boot.
     OlderThan(u64),
@@ -31,7 +39,7 @@ impl Outdated {
         if self.believed.contains(&peer) {
             return Heard::Again;
         }
-        self.said.insert(peer, met);
+        self.said.insert(peer, if liars > 0 { met.min(BOOTS_MAX) } else { met });
         if self.said.len() <= liars {
             return Heard::TooFew;
         }

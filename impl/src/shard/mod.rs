@@ -166,6 +166,16 @@ impl Shard {
         self.for_each(|replica, ctx| replica.recover(ctx));
     }
 
+    /// Stops the Raft groups of which this peer is a member, until the next start.
+    pub fn stop_raft_groups_of(&mut self, peer: NodeId, reason: &str) {
+        for slot in self.slots.iter_mut().flatten() {
+            if matches!(slot.running(), Some(Running::Raft(it)) if it.params.voters().contains(peer))
+            {
+                slot.fail(&mut self.ctx, reason.to_owned());
+            }
+        }
+    }
+
     /// Deletes the data of a removed group; [`Lifecycle::Destroyed`] tells when the last of it is
     /// gone.
     pub fn destroy(&mut self, key: GroupKey) {

@@ -14,7 +14,7 @@ use crate::applier::{QueryId, Work};
 use bytes::Bytes;
 use roadstead_spec::{
     GroupId, Index, NodeId,
-    raft::{Event, NodeSet},
+    raft::Event,
     wire::{
         ENTRY_BYTES_MAX, FEATURE_NUMBERS, Lane,
         body::{Consistency, Forward, Route},
@@ -42,17 +42,10 @@ pub(crate) fn overloaded(
     Some(Rejection::Busy(why))
 }
 
-/// Why a group of these members takes no such request, whatever state it is in.
-pub(crate) fn unfit(
-    ctx: &Context,
-    judge: Judge,
-    members: &NodeSet,
-    request: &Request,
-) -> Option<Rejection> {
+/// Why a group takes no such request, whatever state it is in.
+pub(crate) fn unfit(ctx: &Context, judge: Judge, request: &Request) -> Option<Rejection> {
     let (bytes, limits) = (request.operation.for_machine(), &ctx.options.limits);
     let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
-    let is_old =
-        |member| ctx.legacy.speaks_legacy(member) || ctx.heirs.lacks(member, FEATURE_NUMBERS);
     match request.operation {
         _ if is_client && judge.is_for_nodes(bytes) => {
             Some(Rejection::Malformed("only nodes may ask this".to_owned()))
@@ -61,7 +54,6 @@ pub(crate) fn unfit(
         _ if bytes.len() > limits.max_entry_bytes || request.bytes() > ENTRY_BYTES_MAX as usize => {
             Some(Rejection::too_large(limits))
         }
-        Operation::Numbered(_) if members.iter().any(is_old) => Some(Rejection::Unnumbered),
         Operation::Write(_) | Operation::Numbered(_) => None,
     }
 }
@@ -74,9 +66,14 @@ impl Replica {
         if !is_stale && let Some(rejection) = self.cut_off(ctx) {
             return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
         }
-        let unfit = unfit(ctx, self.judge, self.params.voters(), &request);
+        let unfit = unfit(ctx, self.judge, &request);
+        let is_old =
+            |member| ctx.legacy.speaks_legacy(member) || ctx.heirs.lacks(member, FEATURE_NUMBERS);
         let rejection = match &request.operation {
             _ if unfit.is_some() => unfit,
+            Operation::Numbered(_) if self.params.voters().iter().any(is_old) => {
+                Some(Rejection::Unnumbered)
+            }
             Operation::Query { consistency: Consistency::Linearizable, .. }
                 if self.stays_behind(ctx) =>
             {

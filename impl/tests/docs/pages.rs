@@ -26,7 +26,10 @@ fn documents() -> Vec<PathBuf> {
             let path = folder.join(entry.file_name());
             if path.extension().is_some_and(|extension| extension == "md") {
                 found.push(path);
-            } else if folder.starts_with("docs") && entry.path().is_dir() && !path.ends_with("node_modules") {
+            } else if folder.starts_with("docs")
+                && entry.path().is_dir()
+                && !path.ends_with("node_modules")
+            {
                 folders.push(path);
             }
         }

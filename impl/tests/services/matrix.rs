@@ -173,6 +173,7 @@ impl Life {
     }
 
     fn kill_the_leader_under_use(&mut self) {
+        let before = self.monitored();
         let (leader, (changed, changes)) = (self.cluster.leader(GROUP), mpsc::channel());
         let user = &mut self.user;
         thread::scope(|scope| {
@@ -186,8 +187,21 @@ impl Life {
             self.cluster.node(leader).kill();
         });
         self.user.reads("");
+        let after = self.monitored();
+        assert!(after[0] != f64::from(leader) && after[1] > before[1] && after[2] > before[2]);
         self.cluster.node(leader).start();
         self.cluster.wait_until_level();
+    }
+
+    /// Leader, term or view, and commit index, by the leader's metrics.
+    fn monitored(&self) -> [f64; 3] {
+        let endpoint = self.cluster.endpoint(self.cluster.leader(GROUP));
+        let metrics = crate::admin::text(endpoint, "/metrics").unwrap();
+        ["leader_node", "epoch", "commit_index"].map(|name| {
+            let line =
+                metrics.lines().find(|it| it.starts_with(&format!("roadstead_group_{name}")));
+            line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap()
+        })
     }
 
     fn send_a_snapshot(&mut self) {

@@ -304,7 +304,13 @@ impl Kv {
                 self.end_leases(&over, state)?;
             }
             LeaseRequest::Get { .. } | LeaseRequest::List | LeaseRequest::MayRevoke { .. } => {
-                return self.read(&Request::Lease(request.clone()), state, Budget::COMMAND);
+                let mut read =
+                    self.read(&Request::Lease(request.clone()), state, Budget::COMMAND)?;
+                // Members keep the answers to commands, so no clock may show in them.
+                if let Response::Lease(lease) = &mut read {
+                    lease.remaining = 0;
+                }
+                return Ok(read);
             }
         }
         let revision = self.current;
@@ -514,6 +520,25 @@ mod tests {
             machine.waits_for_time()
         });
         assert_eq!(waits, [true, false]);
+    }
+
+    #[test]
+    fn no_clock_shows_in_the_answer_to_a_command() {
+        let [early, late] = [1, 30].map(|seconds| {
+            let (mut machine, mut state, mut answers) = (Kv::default(), Memory::default(), vec![]);
+            for request in [
+                LeaseRequest::Grant { id: 1, ttl: 60 },
+                LeaseRequest::Get { id: 1, keys: true },
+                LeaseRequest::List,
+            ] {
+                let payload = Request::Lease(request).encode();
+                let command = Command { id: EntryId::default(), payload, awaited: true };
+                machine.apply(&[command], &mut state, &mut answers).unwrap();
+                (0..seconds).for_each(|_| drop(machine.time_passed(Duration::from_secs(1))));
+            }
+            answers
+        });
+        assert_eq!(early, late);
     }
 
     /// Goal: a member on which nobody waits reads nothing for the answer, and comes to the same

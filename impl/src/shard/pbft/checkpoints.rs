@@ -136,7 +136,10 @@ impl Replica {
         self.checkpoints.ordered.push_back(ordered);
         self.checkpoints.seen = now;
         self.checkpoints.asked = false;
-        self.checkpoints.overdue = None;
+        // One that breaks a digest off brings no compaction nearer.
+        if self.checkpoints.taking.is_none() {
+            self.checkpoints.overdue = None;
+        }
     }
 
     /// The state machine was given everything through a checkpoint, and nothing behind it: a view of

@@ -29,7 +29,7 @@ const BUNDLE_COMMANDS_MAX: usize = 1_024;
 
 impl Replica {
     pub(super) fn take_in(&mut self, ctx: &mut Context, request: Request) {
-        let unfit = unfit(ctx, self.judge, self.params.members(), &request);
+        let unfit = unfit(ctx, self.judge, &request);
         if let Some(rejection) = unfit.or_else(|| self.refusal(ctx, &request)) {
             ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
             ctx.counters.no_space += u64::from(matches!(rejection, Rejection::NoSpace { .. }));

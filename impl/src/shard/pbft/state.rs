@@ -76,7 +76,8 @@ impl Receiving {
 /// States on their way.
 #[derive(Debug, Default)]
 pub(super) struct States {
-    sending: Option<Sending>,
+    /// One for each member that asks: a liar must not take the only place.
+    sending: Vec<Sending>,
     receiving: Option<Receiving>,
     /// When this member last asked for a state, or again for a piece; and how often for a state.
     asked: Millis,
@@ -93,7 +94,7 @@ const QUESTIONS: usize = 8;
 impl Replica {
     /// Whether another member waits for this one's state.
     pub(super) fn is_state_wanted(&self) -> bool {
-        self.states.sending.as_ref().is_some_and(|sending| sending.view.is_none())
+        self.states.sending.iter().any(|sending| sending.view.is_none())
     }
 
     /// Looks after transfers. `lacks`: no log of the others has what this member needs next.
@@ -101,20 +102,9 @@ impl Replica {
         let timeout = ctx.options.timers.election_timeout.as_millis() as u64;
         let now = ctx.now;
         let is_over = |since: Millis| now.since(since) >= PATIENCE * timeout;
-        if let Some(sending) = self.states.sending.take_if(|sending| is_over(sending.heard))
-            && let Some((number, _)) = sending.view
-        {
-            self.close_view(ctx, number);
-        }
-        let unsigned = self.states.sending.as_mut().filter(|sending| {
-            sending.offered.is_none() && now.since(sending.taken) >= PATIENCE * timeout
-        });
-        if let Some(sending) = unsigned
-            && let Some((number, _)) = sending.view.take()
-        {
-            // Too few have signed it: another checkpoint may fare better.
-            self.close_view(ctx, number);
-        }
+        // If too few have signed a view, another checkpoint may fare better.
+        self.close_sent(ctx, |it| is_over(it.heard) || it.offered.is_none() && is_over(it.taken));
+        self.states.sending.retain(|it| !is_over(it.heard));
         let given_up = self.states.receiving.take_if(|it| it.staged.is_none() && is_over(it.moved));
         if let Some(Receiving { transfer, .. }) = given_up {
             ctx.out.job(self.key, Work::StageAbort { transfer });
@@ -151,19 +141,23 @@ impl Replica {
     ) {
         match said {
             StateTransfer::Wanted => {
-                let sending = &mut self.states.sending;
-                match sending {
-                    Some(sending) if sending.to == from => {
+                match self.states.sending.iter_mut().find(|sending| sending.to == from) {
+                    Some(sending) => {
                         sending.heard = ctx.now;
                         // The offer was lost, or there was no room for it.
                         if let Some(signed) = sending.offered.take() {
                             self.offer_state(ctx, &signed);
                         }
                     }
-                    Some(_) => {} // one at a time; it asks again
                     None => {
                         let (to, heard, taken) = (from, ctx.now, ctx.now);
-                        *sending = Some(Sending { to, heard, view: None, taken, offered: None });
+                        self.states.sending.push(Sending {
+                            to,
+                            heard,
+                            view: None,
+                            taken,
+                            offered: None,
+                        });
                     }
                 }
             }
@@ -171,8 +165,8 @@ impl Replica {
                 let sending = self
                     .states
                     .sending
-                    .as_mut()
-                    .filter(|sending| sending.to == from && sending.has_view(number));
+                    .iter_mut()
+                    .find(|sending| sending.to == from && sending.has_view(number));
                 if let Some(sending) = sending {
                     sending.heard = ctx.now;
                     self.read_view(ctx, number, sequence);
@@ -193,42 +187,44 @@ impl Replica {
     /// A checkpoint is reached: somebody may wait for the state there.
     pub(super) fn take_to_send(&mut self, ctx: &mut Context, of: Ordered) {
         // Votes for an earlier one will not come any more: each member's newest counts.
-        let unsigned = self.states.sending.as_mut().filter(|sending| sending.offered.is_none());
-        if let Some((number, _)) = unsigned.and_then(|sending| sending.view.take()) {
-            self.close_view(ctx, number);
+        self.close_sent(ctx, |sending| sending.offered.is_none());
+        let mut all = std::mem::take(&mut self.states.sending);
+        for sending in all.iter_mut().filter(|sending| sending.view.is_none()) {
+            (sending.view, sending.taken) = (Some((self.open_view(ctx), of)), ctx.now);
         }
-        if self.is_state_wanted() {
-            let number = self.open_view(ctx);
-            if let Some(sending) = &mut self.states.sending {
-                (sending.view, sending.taken) = (Some((number, of)), ctx.now);
-            }
-        }
+        self.states.sending = all;
+    }
+
+    fn close_sent(&mut self, ctx: &mut Context, is_over: impl Fn(&Sending) -> bool) {
+        let over = self.states.sending.iter_mut().filter(|sending| is_over(sending));
+        let views: Vec<_> = over.filter_map(|sending| sending.view.take()).collect();
+        views.into_iter().for_each(|(number, _)| self.close_view(ctx, number));
     }
 
     /// A view that cannot be read is not offered again: the next question brings a new one.
     pub(super) fn stop_sending(&mut self, ctx: &mut Context, number: u64) {
-        if self.states.sending.take_if(|sending| sending.has_view(number)).is_some() {
+        if self.states.sending.extract_if(.., |sending| sending.has_view(number)).count() > 0 {
             self.close_view(ctx, number);
         }
     }
 
     /// Somebody that does not lie has signed this state: it may be offered.
     pub(super) fn offer_state(&mut self, ctx: &mut Context, signed: &Stable) {
-        let Some(sending) = &mut self.states.sending else { return };
-        let Some((number, of)) = sending.view else {
-            return;
-        };
-        if of.at == signed.at && sending.offered.is_none() {
-            sending.offered = Some(signed.clone());
-            let (to, Stable { at, view, state, votes }) = (sending.to, signed.clone());
+        let mut all = std::mem::take(&mut self.states.sending);
+        for sending in all.iter_mut().filter(|sending| sending.offered.is_none()) {
+            let Some((number, _)) = sending.view.filter(|(_, of)| of.at == signed.at) else {
+                continue;
+            };
+            let Stable { at, view, state, votes } = sending.offered.insert(signed.clone()).clone();
             let offer = StateTransfer::Offer { number, at, view, state, votes };
-            self.send(ctx, to, Lane::Control, &PbftBody::State(offer));
+            self.send(ctx, sending.to, Lane::Control, &PbftBody::State(offer));
         }
+        self.states.sending = all;
     }
 
     pub(super) fn read_to_be_sent(&self, ctx: &mut Context, number: u64, chunk: &Chunk) {
         let is_of_view = |sending: &&Sending| sending.has_view(number);
-        let Some(sending) = self.states.sending.as_ref().filter(is_of_view) else { return };
+        let Some(sending) = self.states.sending.iter().find(is_of_view) else { return };
         let Chunk { sequence, done, items, .. } = chunk;
         let piece = StateTransfer::Piece { number, sequence: *sequence, done: *done, items };
         self.send(ctx, sending.to, Lane::Bulk, &PbftBody::State(piece));

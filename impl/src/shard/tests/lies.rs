@@ -297,3 +297,33 @@ fn a_wrong_state_costs_one_transfer() {
         group.rests_with(10);
     }
 }
+
+#[test]
+fn a_liar_that_asks_for_states_keeps_nobody_from_getting_one() {
+    let mut group = short_logs();
+    group.disconnect(LAST);
+    group.fill(10, 10);
+    group.within(5_000, |group| group.status(group.third).first > 10);
+    let honest = [PRIMARY, group.follower];
+    group.say(group.third, &honest, &PbftBody::State(StateTransfer::Wanted));
+    group.connect(LAST);
+    group.level(6_000);
+}
+
+#[test]
+fn a_liar_that_plays_an_old_release_refuses_no_client() {
+    let mut group = Group::new(Pbft);
+    group.host(PRIMARY).inbox.push(crate::shard::Input::Introduced { peer: LAST, features: 0 });
+    let write = group.ask(PRIMARY, crate::shard::Operation::Numbered("anything".into()));
+    group.answer(write, 80).answer().unwrap();
+}
+
+#[test]
+fn the_word_of_one_peer_stops_only_raft_groups_that_trust_it() {
+    use super::group::Kind::Raft;
+    for (kind, peer, stops) in [(Raft, 2, true), (Raft, 9, false), (Pbft, 2, false)] {
+        let mut group = Group::new(kind);
+        group.host(PRIMARY).shard.stop_raft_groups_of(NodeId(peer), "doubted");
+        assert_eq!(matches!(group.status(PRIMARY).state, GroupState::Failed { .. }), stops);
+    }
+}
