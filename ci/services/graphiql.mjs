@@ -13,6 +13,8 @@ async function ask(query, expected) {
   await page.locator(".graphiql-query-editor .CodeMirror").click();
   await page.keyboard.press("Control+A");
   await page.keyboard.insertText(query);
+  // GraphiQL parses what is typed a little later, and stores it then.
+  await page.waitForFunction((typed) => localStorage["graphiql:query"] === typed, query);
   await page.getByRole("button", { name: "Execute query" }).click();
   await page.locator(".graphiql-response").getByText(expected).waitFor();
 }

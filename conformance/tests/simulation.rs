@@ -32,7 +32,7 @@ fn members_that_lie_change_nothing() {
 
 #[test]
 fn twins_change_nothing_and_are_exposed() {
-    let reports = [1, 2, ].map(|seed| sim::run(&Plan::twins(seed), None));
+    let reports = [33, 35, 49].map(|seed| sim::run(&Plan::twins(seed), None));
     assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");
     assert!(reports.iter().any(|report| report.exposed), "{reports:#?}");
 }

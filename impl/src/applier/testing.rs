@@ -254,6 +254,8 @@ impl StateMachineHarness {
         if let Some(ticket) = self.applier.sync_wanted() {
             done.extend(self.applier.synced(&ticket.sync()?));
         }
+        // There is no leader here who could propose them.
+        done.retain(|done| !matches!(done, Done::Group(_, Outcome::Proposes { .. })));
         match done.pop() {
             Some(Done::Group(_, Outcome::Failed { reason, .. })) => Err(reason.into()),
             Some(Done::Group(_, outcome)) => Ok(outcome),

@@ -77,7 +77,7 @@ fn keys_must_be_known() {
     );
     append(
         "[group.more]\n",
-        "folder/n1.toml:20: [[group]] 1: more: unknown key; allowed here: id, generation, service, \
+        "folder/n1.toml:20: [[group]] 1: more: unknown key; allowed here: id, generation, service, genesis, genesis_sha256, \
          members, consensus_protocol",
     );
 }
@@ -170,8 +170,9 @@ fn values_must_be_of_their_type_and_in_range() {
          \"info\", \"debug\" or \"trace\"",
     );
     append(
-        "service = \"contract\"\n",
-        "folder/n1.toml:20: group 5: service: \"contract\" is not allowed; allowed: \"kv\"",
+        "service = \"sql\"\n",
+        "folder/n1.toml:20: group 5: service: \"sql\" is not allowed; allowed: \"kv\" or \
+         \"contract\" or \"utxo\" or \"ledger\"",
     );
 }
 

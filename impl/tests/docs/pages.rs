@@ -301,7 +301,8 @@ fn every_command_in_a_document_exists() {
     for (path, words) in
         shell.iter().flat_map(|(path, block)| calls(block).map(move |words| (path, words)))
     {
-        let of_two = ["certs", "group", "keys", "kv", "log"].contains(&words[0])
+        let of_two = ["certs", "contract", "group", "keys", "kv", "ledger", "log", "utxo"]
+            .contains(&words[0])
             || words.starts_with(&["bench", "plot"]);
         let command = words[..if of_two { 2 } else { 1 }].to_vec();
         let help = known.entry(command.clone()).or_insert_with(|| help(&command));

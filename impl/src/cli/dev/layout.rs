@@ -308,6 +308,7 @@ fn clear(dir: &Path, found: &[NodeConfig]) -> Result<(), Failure> {
 fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failure> {
     let file = place.config();
     let text = config_text(place, content);
+    fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
     let new = NodeConfig::parse(&file, &text)?;
     if file.exists() {
         let old = NodeConfig::load(&file)?;
@@ -317,7 +318,6 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
             return Ok(old.cluster);
         }
     }
-    fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
     fs::write(&file, text).map_err(|error| failed(&file, &error))?;
     Ok(new.cluster)
 }

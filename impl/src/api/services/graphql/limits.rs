@@ -16,7 +16,7 @@ pub(super) const QUERY_BYTES_MAX: usize = 16 << 10;
 /// Opening brackets of a query, wherever they stand.
 const BRACKETS_MAX: usize = 256;
 /// Fields and fragments, with each fragment counted wherever it is used. GraphiQL's question for the
-/// schema has about 600.
+/// schema must fit.
 const SELECTIONS_MAX: usize = 900;
 /// What a field of an answer takes, without its name and its text.
 const FIELD_BYTES: usize = 512;
