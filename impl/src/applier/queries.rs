@@ -15,6 +15,8 @@ use crate::store::{engine::Read, prefix::Local};
 const WAIT: Duration = Duration::from_millis(1);
 /// Queries that one turn answers at most; applies go on between.
 const TURN_QUERIES_MAX: usize = 1024;
+/// Queries that wait for one slow machine; further ones are refused.
+const SLOW_QUERIES_MAX: usize = 1024;
 
 /// A query that has no answer yet.
 pub(super) struct Query {
@@ -79,8 +81,15 @@ impl Applier {
                 not_yet.push_back(query);
             } else if let Some(group) = self.groups.get_mut(&query.group.local)
                 && group.key == query.group
-                && self.errands.takes(group)
+                && self.errands.has_threads
+                && group.is_slow
             {
+                // While it receives a snapshot it could only answer here, and hold up all others.
+                if !self.errands.takes(group) || group.queries.len() >= SLOW_QUERIES_MAX {
+                    let behind = Outcome::Behind { id: query.id, applied: group.applied };
+                    self.done.push(Done::Group(query.group, behind));
+                    continue;
+                }
                 self.errands.wake(group.key.local);
                 group.queries.push_back(query);
             } else if self.errands.has_threads && self.takes_long(&query) {
@@ -105,7 +114,7 @@ impl Applier {
 
     fn takes_long(&self, query: &Query) -> bool {
         let group = self.groups.get(&query.group.local).filter(|group| group.key == query.group);
-        group.is_some_and(|group| !group.is_slow && group.takes_long(&query.query, &*self.engine))
+        group.is_some_and(|group| group.takes_long(&query.query, &*self.engine))
     }
 
     /// Sends the next long query on its way, if none is.

@@ -145,6 +145,10 @@ fn greedy_queries_are_refused_by_name() {
         (format!("{{ range {{ {} }} }}", aliases(800)), "the answer is too large"),
         (format!("{{ ...f0 }} {}", String::from_iter(doubling)), "at most 900 fields"),
         ("{ ...f } fragment f on Query { ...f }".to_owned(), "at most 900 fields"),
+        ("query @skip(if: [$a $a]) { __typename }".to_owned(), "no directives"),
+        ("query($a: [Nope] = [1]) { __typename }".to_owned(), "no default"),
+        (format!("{{ x({}) x }}", "a: 1 ".repeat(3000)), "at most 4 arguments"),
+        (format!("{{ {}: range {{ key }} }}", "a".repeat(65)), "64 bytes"),
         ("{ range(limit: 0) { key } }".to_owned(), "greater than or equal to 1"),
     ] {
         says(node.ask(&query), why);

@@ -8,7 +8,7 @@ use super::{
 use async_graphql::{
     Request, Response, ServerResult, Value,
     extensions::{Extension, ExtensionContext, ExtensionFactory, NextResolve, ResolveInfo},
-    parser::types::{ExecutableDocument, Selection, SelectionSet},
+    parser::types::{BaseType, ExecutableDocument, Selection, SelectionSet},
 };
 use std::sync::Arc;
 
@@ -18,6 +18,12 @@ const BRACKETS_MAX: usize = 256;
 /// Fields and fragments, with each fragment counted wherever it is used. GraphiQL's question for the
 /// schema must fit.
 const SELECTIONS_MAX: usize = 900;
+/// Arguments of a field: the library reports an error for each of them and each other field of its name.
+const ARGUMENTS_MAX: usize = 4;
+/// Every error of a field repeats the aliases above it.
+const ALIAS_BYTES_MAX: usize = 64;
+/// What a parsed value takes, without its text.
+const VALUE_BYTES: usize = 128;
 /// What a field of an answer takes, without its name and its text.
 const FIELD_BYTES: usize = 512;
 
@@ -33,13 +39,42 @@ pub(super) fn admit(
             "a query has at most {QUERY_BYTES_MAX} bytes and {BRACKETS_MAX} opening brackets; pass data as variables"
         )));
     }
+    let bytes = bytes + request.variables.values().map(values).sum::<usize>() * VALUE_BYTES;
     let document = request.parsed_query()?;
+    check_definitions(document)?;
     let operations = document.operations.iter().map(|(_, it)| &it.node.selection_set.node);
     let fragments = document.fragments.values().map(|it| &it.node.selection_set.node);
     let copies = copies(document, operations.chain(fragments).collect())?;
     // None is larger than the request.
     group.spend(copies.saturating_mul(bytes)).map_err(error)?;
     Ok(request.data(Arc::clone(group)))
+}
+
+fn values(value: &Value) -> usize {
+    match value {
+        Value::List(all) => 1 + all.iter().map(values).sum::<usize>(),
+        Value::Object(all) => 1 + all.values().map(values).sum::<usize>(),
+        _ => 1,
+    }
+}
+
+/// No directive belongs on a definition, but the library copies its variables before it says so. And it
+/// panics over the default of a list of an unknown type.
+fn check_definitions(document: &ExecutableDocument) -> ServerResult<()> {
+    let operations = || document.operations.iter().map(|(_, it)| &it.node);
+    let variables = || operations().flat_map(|it| &it.variable_definitions).map(|it| &it.node);
+    let mut directives = (operations().map(|it| &it.directives))
+        .chain(variables().map(|it| &it.directives))
+        .chain(document.fragments.values().map(|it| &it.node.directives));
+    if directives.any(|it| !it.is_empty()) {
+        return Err(error("definitions take no directives"));
+    }
+    if variables()
+        .any(|it| it.default_value.is_some() && matches!(it.var_type.node.base, BaseType::List(_)))
+    {
+        return Err(error("a variable that is a list takes no default; pass its value"));
+    }
+    Ok(())
 }
 
 /// How often these selections copy an argument or a variable, unless they are too many.
@@ -55,6 +90,14 @@ fn copies<'d>(
         }
         for selection in set.items.iter().map(|it| &it.node) {
             let (inner, arguments) = match selection {
+                Selection::Field(it)
+                    if it.node.arguments.len() > ARGUMENTS_MAX
+                        || it.node.response_key().node.len() > ALIAS_BYTES_MAX =>
+                {
+                    return Err(error(format!(
+                        "a field has at most {ARGUMENTS_MAX} arguments, and a name {ALIAS_BYTES_MAX} bytes"
+                    )));
+                }
                 Selection::Field(it) => (Some(&it.node.selection_set), &it.node.arguments[..]),
                 Selection::InlineFragment(it) => (Some(&it.node.selection_set), &[][..]),
                 Selection::FragmentSpread(it) => {
