@@ -214,7 +214,12 @@ proptest! {
             let payload = request.encode();
             let answer = single.apply([payload.clone()]).remove(0);
             let decoded = decode::<Answer>(&answer).expect("an answer");
-            prop_assert_eq!(decoded, model.answer(&request), "{:?}", request);
+            let mut expected = model.answer(&request);
+            // No clock shows in the answer to a command.
+            if let Ok(Response::Lease(lease)) = &mut expected {
+                lease.remaining = 0;
+            }
+            prop_assert_eq!(decoded, expected, "{:?}", request);
             payloads.push(payload);
             answers.push(answer);
             if reopen {
