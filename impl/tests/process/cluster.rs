@@ -164,8 +164,7 @@ impl Cluster {
         let keys: Vec<PublicKey> =
             if endpoints.len() > 3 { nodes.iter().map(key).collect() } else { Vec::new() };
         for node in &nodes {
-            let peers =
-                (1..).zip(endpoints).filter(|(peer, _)| *peer != node.id || !keys.is_empty());
+            let peers = (1..).zip(endpoints).filter(|(peer, _)| *peer != node.id);
             let peers: Vec<(u32, String)> =
                 peers.map(|(peer, endpoint)| (peer, link(node.id, peer, endpoint))).collect();
             fs::write(node.config(), config(node, &peers, &keys, groups, extra)).unwrap();

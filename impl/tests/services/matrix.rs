@@ -6,7 +6,7 @@ use crate::{
     contract, ledger,
     support::{TOKEN, says, set_service},
 };
-use roadstead::{config::Protocol, service};
+use roadstead::{config::Protocol, keys::SecretKey, service};
 use std::{
     fs,
     io::{self, Write},
@@ -165,8 +165,13 @@ impl Life {
         self.user.changes("");
         self.user.reads("");
         if self.protocol == Protocol::Pbft {
-            let verify =
-                format!("--group {GROUP} --verify {}", self.cluster.nodes[0].config().display());
+            // These nodes do not list themselves.
+            let node = &self.cluster.nodes[0];
+            let key = SecretKey::load(&node.folder.join("node.key")).unwrap().public();
+            let own = format!("[[peer]]\nid = 1\naddr = \"{}\"\nkey = \"{key}\"", node.endpoint);
+            let members = fs::read_to_string(node.config()).unwrap() + &own;
+            fs::write(node.folder.join("members.toml"), members).unwrap();
+            let verify = format!("--group {GROUP} --verify members.toml");
             self.user.changes(&verify);
             self.user.reads(&verify);
         }
