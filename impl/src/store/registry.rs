@@ -60,7 +60,7 @@ pub struct NewGroup {
     pub protocol: Protocol,
     /// The members, this node among them.
     pub members: Vec<NodeId>,
-    /// What its state machine is told at every start; often nothing.
+    /// The genesis text, passed to its state machine at every start; often empty.
     pub genesis: String,
 }
 
