@@ -34,6 +34,7 @@ const MODELS: &[Register] = &[
     crate::pbft::register,
     crate::watch::register,
     crate::lease::register,
+    crate::checkpoint::register,
     crate::sessions::register,
 ];
 

@@ -8,6 +8,7 @@
 
 pub mod bug;
 pub mod catalog;
+pub mod checkpoint;
 pub mod cli;
 pub mod composed;
 pub mod dispatcher;

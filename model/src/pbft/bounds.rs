@@ -38,6 +38,8 @@ pub struct Bounds {
     /// for other logs, proposals for places in the middle, beginnings that too few members back or
     /// that a certificate of the view itself proves.
     pub mixed: bool,
+    /// Whether each state must lead to a new batch when faults stop there.
+    pub liveness: bool,
 }
 
 /// Four members, two views, one batch; who lies leads the first view.
@@ -50,6 +52,7 @@ const QUICK: Bounds = Bounds {
     pace: Pace::AtOnce,
     commits: true,
     mixed: false,
+    liveness: false,
 };
 
 /// Who lies leads the second view.
@@ -86,6 +89,12 @@ const CRASH: Bounds = Bounds { crashes: 1, pace: Pace::Late, ..QUICK };
 /// Five members, of which one lies: a quorum is four.
 const FIVE: Bounds = Bounds { members: 5, ..QUICK };
 
+/// For walks: seven members, of which two lie.
+const SEVEN: Bounds = Bounds { members: 7, liars: &[1, 3], ..WIDE };
+
+/// For walks: after each step faults may stop.
+const LIVE: Bounds = Bounds { liveness: true, ..WIDE };
+
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model("pbft", "members of which some lie, and all that was ever signed");
@@ -112,6 +121,10 @@ pub fn register(catalog: &mut Catalog) {
     };
     walk("pbft-walk", "4 members, 4 views, 3 batches, 3 crashes", WIDE, 3_000_000);
     walk("pbft-walk-deep", "4 members, 3 views, 2 batches, no crash", DEEP, 3_000_000);
+    walk("pbft-walk-views", "as pbft-views, not exhausted", VIEWS, 300_000);
+    walk("pbft-walk-log", "as pbft-log, not exhausted", LOG, 300_000);
+    walk("pbft-walk-7", "as pbft-walk; 7 members, two lie", SEVEN, 300_000);
+    walk("pbft-walk-live", "as pbft-walk; faults stop after each step", LIVE, 100_000);
     bug::register(model, mutants::ALL, |mutant, put_in| {
         let mut build = Build::PAPER;
         put_in(&mut build);
@@ -124,6 +137,7 @@ pub fn register(catalog: &mut Catalog) {
             .breadth("as pbft-branches", model(BRANCHES), limits)
             .breadth("as pbft-five", model(FIVE), limits)
             .breadth("as pbft-crash", model(CRASH), limits)
+            .walks("as pbft-walk-live", model(LIVE), Plan::steps(1, 100))
             .walks("as pbft-walk-deep", model(DEEP), Plan::steps(1, 2_000_000))
             .walks("as pbft-walk", model(WIDE), Plan::steps(1, 2_000_000));
     });

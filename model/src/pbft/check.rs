@@ -51,6 +51,11 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         source: "Castro & Liskov 1999 §4.4, the set P",
     },
     Invariant {
+        id: "I-B12",
+        statement: "when faults stop, all members that do not lie commit a new batch",
+        source: "Castro & Liskov 1999 §4.5.2",
+    },
+    Invariant {
         id: "I-B13",
         statement: "what is written is exactly what changed, and a member can start with it",
         source: "Castro & Liskov 1999 §4.2, \"in its log\"",

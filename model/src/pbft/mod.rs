@@ -20,6 +20,7 @@ mod check;
 mod content;
 mod fingerprint;
 mod group;
+mod liveness;
 pub mod mutants;
 mod possible;
 mod signed;
@@ -160,6 +161,9 @@ impl Model for PbftModel {
         let moved = turn::take(self, group, action, seen)?;
         if moved == Moved::Yes {
             check::stands(self, group, seen)?;
+            if self.bounds.liveness {
+                liveness::recovers(self, group)?;
+            }
         }
         Ok(moved)
     }

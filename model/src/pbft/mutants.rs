@@ -118,6 +118,13 @@ pub const ALL: &[Bug<Build>] = &[
         put_in: |build| *build = Build::of::<LongestLock>(),
     },
     Bug {
+        id: "B-B12.all",
+        mechanism: "a quorum is all members, so a silent one stops the group",
+        source: "a rule of the paper, tightened",
+        invariants: &["I-B12"],
+        put_in: |build| *build = Build::of::<Unanimous>(),
+    },
+    Bug {
         id: "control-resumes",
         mechanism: "a primary that starts anew goes on proposing, though it has forgotten proposals",
         source: OURS,
@@ -243,5 +250,13 @@ impl Rules for Resumes {
     fn may_propose(params: &Params, state: &State) -> bool {
         matches!(state.phase, Phase::Active { .. })
             && Self::primary(params, state.hard.view) == state.id
+    }
+}
+
+struct Unanimous;
+
+impl Rules for Unanimous {
+    fn quorum(n: usize) -> usize {
+        n
     }
 }

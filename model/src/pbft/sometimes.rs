@@ -12,7 +12,7 @@ pub(super) const SOMETIMES: &[Sometimes] = &[
     },
     Sometimes {
         name: "a view begins without what somebody has locked",
-        twin_of: &["I-B9", "I-B11"],
+        twin_of: &["I-B9", "I-B11", "I-B12"],
     },
     Sometimes { name: "entries are replaced", twin_of: &["I-B1", "I-B13"] },
     Sometimes { name: "a member fetches what a quorum signed for", twin_of: &["I-B1"] },

@@ -24,6 +24,7 @@ const SMALL: Bounds = Bounds {
     pace: Pace::AtOnce,
     commits: true,
     mixed: false,
+    liveness: false,
 };
 
 /// All of them: a view change, after which batches of both views may be prepared.

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/model.md");
-const MODELS: [(&str, &str); 8] = [
+const MODELS: [(&str, &str); 9] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -18,6 +18,7 @@ const MODELS: [(&str, &str); 8] = [
     ("pbft", "## PBFT"),
     ("watch", "## Watches"),
     ("lease", "## Leases"),
+    ("checkpoint", "## Checkpoints"),
     ("sessions", "## The client table"),
 ];
 

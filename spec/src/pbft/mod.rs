@@ -15,6 +15,7 @@
 //! section.
 
 mod agreement;
+mod checkpoint;
 mod effect;
 mod event;
 mod log;
@@ -30,6 +31,7 @@ mod tests;
 mod view_change;
 mod votes;
 
+pub use checkpoint::StateVotes;
 pub use effect::{Append, Effect, Invariant};
 pub use event::Event;
 pub use log::Log;

@@ -14,7 +14,7 @@ use crate::{
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,
-    pbft::{Position, View},
+    pbft::{Position, StateVotes, View},
     wire::{
         Lane,
         body::{self, PbftBody, StateDigest, Vote},
@@ -64,8 +64,7 @@ pub(super) struct Checkpoints {
     /// In the log, and not yet given to the state machine.
     pub(super) ordered: VecDeque<Ordered>,
     taking: Option<Taking>,
-    /// The newest vote of each member.
-    votes: Vec<(NodeId, body::Checkpoint)>,
+    votes: StateVotes<(Ordered, StateDigest), body::Signature>,
     /// What a quorum signed.
     pub(super) stable: Option<Stable>,
     /// When the last one was ordered or taken, as far as this member saw it.
@@ -216,14 +215,9 @@ impl Replica {
     /// Another member tells its state.
     pub(super) fn voted(&mut self, ctx: &mut Context, from: NodeId, vote: body::Checkpoint) {
         let stable = self.checkpoints.stable.as_ref().map_or(Index(0), |stable| stable.at.index);
-        let known = self
-            .checkpoints
-            .votes
-            .iter()
-            .any(|(by, known)| *by == from && known.at.index >= vote.at.index);
         let statement = Statement::checkpoint(vote.at, vote.view, vote.state);
         if vote.at.index > stable
-            && !known
+            && self.checkpoints.votes.is_new(from, vote.at.index)
             && self.seal.has_signed(from, &statement, &vote.signature)
         {
             self.count(ctx, from, vote);
@@ -231,13 +225,9 @@ impl Replica {
     }
 
     fn count(&mut self, ctx: &mut Context, by: NodeId, vote: body::Checkpoint) {
-        self.checkpoints.votes.retain(|(other, _)| *other != by);
-        self.checkpoints.votes.push((by, vote));
-        let content = |of: &body::Checkpoint| (of.at, of.view, of.state);
-        let same = |other: &body::Checkpoint| content(other) == content(&vote);
-        let equal = self.checkpoints.votes.iter().filter(|(_, other)| same(other));
-        let votes: Vec<Vote> =
-            equal.map(|(by, vote)| Vote { by: *by, signature: vote.signature }).collect();
+        let state = (Ordered { at: vote.at, view: vote.view }, vote.state);
+        let equal = self.checkpoints.votes.count(by, (vote.at.index, state, vote.signature));
+        let votes = equal.map(|(by, signature)| Vote { by, signature }).collect();
         let (quorum, weak) = self.quorums();
         let signed = Stable { at: vote.at, view: vote.view, state: vote.state, votes };
         if signed.votes.len() >= weak {
@@ -247,9 +237,9 @@ impl Replica {
             self.checkpoints.stable = Some(signed);
         }
         // This member's own vote may be the first or the last.
-        let own = self.checkpoints.votes.iter().find(|(by, _)| *by == self.state.id);
+        let own = self.checkpoints.votes.of(self.state.id);
         let both = own.zip(self.checkpoints.stable.as_ref());
-        if both.is_some_and(|((_, own), stable)| own.at == stable.at && own.state != stable.state) {
+        if both.is_some_and(|((of, own), stable)| of.at == stable.at && own != stable.state) {
             self.halt(format!(
                 "the state of this member differs from that of a quorum at entry {}: its state \
                  machine is not deterministic, or its disk lies; the others go on without it \
