@@ -34,7 +34,8 @@ kinds!(fact_kind, FACTS, Fact,
     Fact::Applied { .. } => "Applied", Fact::Installed { .. } => "Installed");
 kinds!(dispatched_kind, DISPATCHED, Dispatched,
     Dispatched::Register { refused: None, .. } => "Register", Dispatched::Register { refused: Some(_), .. } => "RegisterRefused",
-    Dispatched::Remove { .. } => "Remove", Dispatched::Refuse { why: Unroutable::NoSuchGroup(_), .. } => "NoSuchGroup",
+    Dispatched::Remove { .. } => "Remove", Dispatched::Leave { .. } => "Leave",
+    Dispatched::Refuse { why: Unroutable::NoSuchGroup(_), .. } => "NoSuchGroup",
     Dispatched::Refuse { why: Unroutable::WrongIncarnation { .. }, .. } => "WrongIncarnation");
 kinds!(linked_kind, LINKS, Linked,
     Linked { dialled: true, version: Version::Extended, .. } => "DialledExtended", Linked { dialled: true, version: Version::Legacy, .. } => "DialledLegacy",
@@ -44,7 +45,7 @@ kinds!(event_kind, EVENTS, Event,
     Event::MinimumTimeout => "MinimumTimeout", Event::HeartbeatTimeout => "HeartbeatTimeout", Event::Persisted { .. } => "Persisted",
     Event::Applied { .. } => "Applied", Event::SnapshotTaken { .. } => "SnapshotTaken", Event::SnapshotReceived { .. } => "SnapshotReceived",
     Event::SnapshotFailed { .. } => "SnapshotFailed", Event::Unreachable { .. } => "Unreachable", Event::DiskStalled => "DiskStalled",
-    Event::Recover { .. } => "Recover", Event::Transfer { .. } => "Transfer");
+    Event::Recover { .. } => "Recover", Event::Transfer { .. } => "Transfer", Event::Change { .. } => "Change", Event::Advance => "Advance");
 kinds!(message_kind, MESSAGES, Message,
     Message::PreVote { .. } => "PreVote", Message::PreVoteResponse { .. } => "PreVoteResponse", Message::RequestVote { .. } => "RequestVote",
     Message::RequestVoteResponse { .. } => "RequestVoteResponse", Message::AppendEntries { .. } => "AppendEntries",

@@ -61,6 +61,7 @@ fn dispatched(step: &Dispatched) -> String {
         Dispatched::Remove { group, incarnation } => {
             format!("removes group {group} ({incarnation})")
         }
+        Dispatched::Leave { group, incarnation } => format!("leaves group {group} ({incarnation})"),
         Dispatched::Refuse { from, group, incarnation, why } => {
             format!("refuses a frame of node {from} for group {group} ({incarnation}): {why}")
         }
@@ -161,7 +162,7 @@ pub fn message(message: &Message) -> String {
             )
         }
         Message::Recovery { nonce } => format!("Recovery({nonce:x})"),
-        Message::RecoveryResponse { nonce, term, last } => {
+        Message::RecoveryResponse { nonce, term, last, .. } => {
             format!("RecoveryResponse({nonce:x}, term {term}, last {})", id(*last))
         }
         Message::TimeoutNow { term, last } => {
@@ -193,11 +194,13 @@ pub fn event(event: &Event) -> String {
         Event::Applied { through } => format!("Applied({through})"),
         Event::SnapshotTaken { at, keep: u64::MAX } => format!("SnapshotTaken({})", id(*at)),
         Event::SnapshotTaken { at, keep } => format!("SnapshotTaken({}, keep {keep})", id(*at)),
-        Event::SnapshotReceived { from, term, at } => {
+        Event::SnapshotReceived { from, term, at, .. } => {
             format!("SnapshotReceived(from {from}, term {term}, {})", id(*at))
         }
         Event::SnapshotFailed { to } => format!("SnapshotFailed({to})"),
         Event::Unreachable { peer } => format!("Unreachable({peer})"),
+        Event::Change { on, goal } => format!("Change(on {on}, {goal:?})"),
+        Event::Advance => "Advance".to_owned(),
         Event::Transfer { to } => format!("Transfer({to})"),
         Event::ElectionTimeout
         | Event::MinimumTimeout

@@ -36,6 +36,9 @@ pub(crate) struct Options {
     /// pbft groups, of which one member runs twice
     #[arg(long, conflicts_with = "protocol")]
     twins: bool,
+    /// Raft groups whose members change
+    #[arg(long, conflicts_with_all = ["protocol", "twins"])]
+    members: bool,
     /// Inject a bug of the runtime, by its name in `mutants`
     #[arg(long, value_name = "MUTANT", value_parser = bug)]
     inject: Option<Bug>,
@@ -140,6 +143,7 @@ fn run_all(options: &Options, begun: Instant) -> Sums {
 fn whole_plan(seed: u64, options: &Options) -> Plan {
     let plan = match options.protocol {
         _ if options.twins => Plan::twins(seed),
+        _ if options.members => Plan::changing(seed),
         Protocol::Raft => Plan::new(seed),
         Protocol::Pbft => Plan::pbft(seed),
     };
@@ -215,6 +219,7 @@ fn explain(seed: u64, report: &Report, options: &Options) {
         .for_each(|fault| println!("    {fault}"));
     let protocol = match options.protocol {
         _ if options.twins => " --twins",
+        _ if options.members => " --members",
         Protocol::Raft => "",
         Protocol::Pbft => " --protocol pbft",
     };

@@ -85,7 +85,7 @@ impl<W: Write> Listener for Observer<'_, W> {
                 return Err(NoModule::Group(group, LOST.into()));
             }
             if self.members.is_empty() {
-                let members: Vec<_> = params.voters().iter().collect();
+                let members: Vec<_> = params.founders().voters().collect();
                 let run = format!("{}, group {group}", self.folder.display());
                 self.print(&json!({ "run": run, "members": members }))?;
             }
@@ -184,7 +184,12 @@ impl Member {
                 self.writes.push_back(outbox::Write::Persist { hard, truncate_from, append });
             }
             Effect::InstallSnapshot { hard, at, keep_suffix, .. } => {
-                self.writes.push_back(outbox::Write::InstallSnapshot { hard, at, keep_suffix });
+                self.writes.push_back(outbox::Write::InstallSnapshot {
+                    hard,
+                    at,
+                    keep_suffix,
+                    configs: Default::default(),
+                });
             }
             Effect::ReadReady { id, index } if self.state.as_leader().is_some() => {
                 out.push(Observation::Serves(id, index));

@@ -174,7 +174,10 @@ fn chunk(header: &ExtendedHeader, body: &[u8]) {
     let mut frame = Vec::new();
     if chunk.encode(&ROUTE, &mut frame).is_ok() {
         let (again, bytes) = parts(&frame);
-        assert_eq!(SnapshotChunk::decode(&again, bytes), Ok((ROUTE.incarnation, chunk)));
+        assert_eq!(
+            SnapshotChunk::decode(&again, bytes),
+            Ok((ROUTE.incarnation, chunk, Default::default()))
+        );
     }
 }
 

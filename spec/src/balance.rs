@@ -12,7 +12,7 @@ use arrayvec::ArrayVec;
 /// other each voter comes first equally often, and second equally often behind each first one. So
 /// the groups of a node that is away spread over all others.
 pub fn preference(group: GroupId, voters: &NodeSet) -> ArrayVec<NodeId, VOTERS_MAX> {
-    let mut left: ArrayVec<NodeId, VOTERS_MAX> = voters.iter().collect();
+    let mut left: ArrayVec<NodeId, VOTERS_MAX> = voters.iter().take(VOTERS_MAX).collect();
     let mut number = group.get().unsigned_abs() as usize;
     let mut order = ArrayVec::new();
     while !left.is_empty() {

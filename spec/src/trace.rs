@@ -47,7 +47,7 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the records; it changes with the meaning or the shape of any of them (or of the
 /// core's types within).
-pub const FORMAT: u32 = 5;
+pub const FORMAT: u32 = 6;
 
 /// One record of a node's stream; as JSON, one line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,6 +140,13 @@ pub enum Dispatched {
         incarnation: Incarnation,
         /// What the peer was told.
         why: Unroutable,
+    },
+    /// A member that was removed deletes its data. The group may be registered again.
+    Leave {
+        /// The group.
+        group: GroupId,
+        /// Which life of it.
+        incarnation: Incarnation,
     },
 }
 
@@ -258,7 +265,7 @@ impl From<&Write> for Written {
             Write::Persist { hard, truncate_from, .. } => {
                 Self::Persist { hard: *hard, truncate_from: *truncate_from }
             }
-            Write::InstallSnapshot { hard, at, keep_suffix } => {
+            Write::InstallSnapshot { hard, at, keep_suffix, .. } => {
                 Self::Install { hard: *hard, at: *at, keep_suffix: *keep_suffix }
             }
         }
@@ -331,7 +338,7 @@ mod tests {
         let runs = [Run { term: Term(2), first: Index(5) }].into_iter().collect();
         Message::AppendEntries {
             term: Term(2),
-            slice: Slice { prev, runs, last: Index(6) },
+            slice: Slice { prev, runs, last: Index(6), configs: Default::default() },
             commit: Index(4),
             round: Round(9),
         }
@@ -358,6 +365,7 @@ mod tests {
             runs: [Run { term: Term(2), first: Index(5) }].into_iter().collect(),
             last: Index(6),
             origin: Origin::Received,
+            configs: Default::default(),
         };
         let answer =
             Message::AppendEntriesResponse { term: Term(2), result: Ok(Index(6)), round: Round(9) };

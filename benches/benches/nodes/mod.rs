@@ -368,6 +368,7 @@ fn opening(record: GroupRecord) -> OpenGroup {
         runs: Vec::new(),
         last: Default::default(),
         kept: Default::default(),
+        configs: Default::default(),
     };
     OpenGroup {
         record,

@@ -10,7 +10,7 @@ use super::disk::Disk;
 use crate::verdict::{Broken, Rule, ensure};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    raft::{LogShape, State, TermAt},
+    raft::{Config, LogShape, State, TermAt},
 };
 
 /// Entries of one term that members whose own term was the same were the first to take for
@@ -36,10 +36,12 @@ pub(super) struct Committed {
     runs: Vec<Run>,
     /// A message came in the legacy header's bodies.
     translated: bool,
+    /// Under which the last entry was committed.
+    config: Option<Config>,
 }
 
-/// The disks of a group's voters; `None` for one that left no records.
-pub(super) type Disks<'a> = Vec<Option<&'a Disk>>;
+/// The disks of a group's voters, for each side; `None` for one that left no records.
+pub(super) type Disks<'a> = Vec<Vec<Option<&'a Disk>>>;
 
 impl Committed {
     /// A message came in the legacy header's bodies, so that nobody knows when it was sent: from
@@ -51,6 +53,13 @@ impl Committed {
     /// Whether causes come before what they cause.
     pub(super) const fn is_ordered(&self) -> bool {
         !self.translated
+    }
+
+    /// The configuration of which a quorum holds all that is committed, when a member with `own` knows
+    /// of this commit index.
+    pub(super) fn deciding(&mut self, commit: Index, own: &Config) -> &Config {
+        self.config.take_if(|_| self.runs.last().is_none_or(|run| run.last < commit));
+        self.config.get_or_insert_with(|| own.clone())
     }
 
     /// A member takes more for committed than before. Whoever committed it first counted a quorum
@@ -186,8 +195,12 @@ fn pieces(log: &LogShape, before: Index, commit: Index) -> impl Iterator<Item = 
     pieces.filter(|piece| piece.first.index <= piece.last)
 }
 
+fn is_on_a_quorum(entry: EntryId, sides: &Disks<'_>) -> Result<(), Broken> {
+    sides.iter().try_for_each(|side| is_on_a_majority(entry, side))
+}
+
 /// Nothing can be said where a voter left no records.
-fn is_on_a_quorum(entry: EntryId, disks: &Disks<'_>) -> Result<(), Broken> {
+fn is_on_a_majority(entry: EntryId, disks: &[Option<&Disk>]) -> Result<(), Broken> {
     let Some(all) = disks.iter().copied().collect::<Option<Vec<&Disk>>>() else { return Ok(()) };
     let copies = all.iter().filter(|disk| disk.holds(entry)).count();
     ensure(Rule::Invariant, 2 * copies > all.len(), || {
@@ -242,25 +255,31 @@ mod tests {
             Committed::default().grows(
                 Index(0),
                 &leader,
-                &vec![Some(&long), Some(&long), Some(&short)]
+                &vec![vec![Some(&long), Some(&long), Some(&short)]]
             ),
             Ok(true)
         );
-        let one_copy = vec![Some(&long), Some(&short), Some(&short)];
+        let one_copy = vec![vec![Some(&long), Some(&short), Some(&short)]];
         assert!(why(Committed::default().grows(Index(0), &leader, &one_copy)).starts_with("I-R6"));
         assert_eq!(
-            Committed::default().grows(Index(0), &leader, &vec![Some(&long), Some(&short), None]),
+            Committed::default().grows(
+                Index(0),
+                &leader,
+                &vec![vec![Some(&long), Some(&short), None]]
+            ),
             Ok(true),
             "nobody knows"
         );
         let mut committed = Committed::default();
-        committed.grows(Index(0), &leader, &vec![Some(&long), Some(&long), Some(&short)]).unwrap();
+        committed
+            .grows(Index(0), &leader, &vec![vec![Some(&long), Some(&long), Some(&short)]])
+            .unwrap();
         assert!(why(committed.survives(&one_copy)).starts_with("I-R6"));
     }
 
     #[test]
     fn what_is_committed_is_the_same_for_all_and_led_by_nobody_who_lacks_it() {
-        let disks = || vec![None, None, None];
+        let disks = || vec![vec![None, None, None]];
         let mut committed = Committed::default();
         assert_eq!(
             committed.grows(Index(0), &member(2, &[(1, 1), (2, 3)], 5, 4), &disks()),
@@ -293,7 +312,7 @@ mod tests {
     #[test]
     fn a_snapshot_ends_with_what_was_committed() {
         let mut committed = Committed::default();
-        committed.grows(Index(0), &member(2, &[(1, 1), (2, 3)], 5, 4), &vec![None]).unwrap();
+        committed.grows(Index(0), &member(2, &[(1, 1), (2, 3)], 5, 4), &vec![vec![None]]).unwrap();
         assert_eq!(
             (committed.covers(entry(1, 2), NodeId(2)), committed.covers(entry(9, 5), NodeId(2))),
             (Ok(()), Ok(()))

@@ -25,9 +25,12 @@ impl Dispatcher {
                     )
                 })
             }
-            Dispatched::Remove { group, incarnation } => {
+            Dispatched::Remove { group, incarnation }
+            | Dispatched::Leave { group, incarnation } => {
                 let removed = registry.deregister(*group).ok().map(|(incarnation, ())| incarnation);
-                registry.bury(*group, *incarnation);
+                if matches!(step, Dispatched::Remove { .. }) {
+                    registry.bury(*group, *incarnation);
+                }
                 ensure(Rule::Dispatch, removed == Some(*incarnation), || match removed {
                     None => format!("group {group} is removed, and is not registered"),
                     Some(other) => {

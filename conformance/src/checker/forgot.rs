@@ -12,7 +12,7 @@ use crate::{
 };
 use roadstead_spec::{
     NodeId,
-    raft::{Event, Message},
+    raft::{Event, Message, NodeSet, Params, Roster},
 };
 use std::collections::BTreeSet;
 
@@ -21,25 +21,38 @@ use std::collections::BTreeSet;
 pub(super) struct Asking {
     nonce: u64,
     answered: BTreeSet<NodeId>,
+    rosters: Vec<Roster>,
 }
 
 impl Asking {
     /// The core is told something.
     pub(super) fn hear(&mut self, event: &Event) {
         match event {
-            Event::Recover { nonce } => *self = Self { nonce: *nonce, answered: BTreeSet::new() },
-            Event::Receive { from, message: Message::RecoveryResponse { nonce, .. } }
+            Event::Recover { nonce } => *self = Self { nonce: *nonce, ..Self::default() },
+            Event::Receive { from, message: Message::RecoveryResponse { nonce, roster, .. } }
                 if *nonce == self.nonce =>
             {
                 self.answered.insert(*from);
+                self.rosters.extend(roster.clone());
             }
             _ => {}
         }
     }
 
+    /// Who must answer: all that are named with the latest committed configuration.
+    pub(super) fn members(&self, params: &Params, own: Option<Roster>) -> NodeSet {
+        let all = self.rosters.iter().chain(&own);
+        match all.clone().map(|roster| roster.since).max() {
+            Some(last) => {
+                all.filter(|it| it.since == last).flat_map(|it| it.members.iter()).collect()
+            }
+            None => params.founders().members().collect(),
+        }
+    }
+
     /// Whether all of these have answered.
     pub(super) fn is_over(&self, mut others: impl Iterator<Item = NodeId>) -> bool {
-        others.all(|other| self.answered.contains(&other))
+        !self.answered.is_empty() && others.all(|other| self.answered.contains(&other))
     }
 
     /// The member says something to another one.
@@ -85,7 +98,12 @@ mod tests {
     fn who_lost_data_only_asks_until_all_others_have_answered() {
         let answer = |from, nonce| Event::Receive {
             from: NodeId(from),
-            message: Message::RecoveryResponse { nonce, term: Term(3), last: EntryId::default() },
+            message: Message::RecoveryResponse {
+                nonce,
+                term: Term(3),
+                last: EntryId::default(),
+                roster: None,
+            },
         };
         let others = || [NodeId(2), NodeId(3)].into_iter();
         let mut asking = Asking::default();

@@ -9,9 +9,9 @@ use crate::{
 use roadstead_model::raft::Build;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    invariants::{Transition, check_state, check_transition},
+    invariants::{Transition, check_state, check_transition, configurations_match},
     outbox::{Action, Outbox, Ticket, Write},
-    raft::{self, Effect, Event, HardState, Mark, Message, Params, State, TermAt},
+    raft::{self, Config, Effect, Event, HardState, Mark, Message, Params, Roster, State, TermAt},
     trace::{Content, Digest, Fact, Written},
 };
 use std::collections::VecDeque;
@@ -29,6 +29,8 @@ pub(super) struct Member {
     asking: Option<Asking>,
     sends: Sends,
     up: bool,
+    /// It was removed, and its data may be gone.
+    has_left: bool,
     halted: bool,
     /// What the outbox let out and was not done yet, each in its order.
     writes: VecDeque<(Ticket, Write)>,
@@ -74,6 +76,7 @@ impl Member {
             asking: (state.hard.held == HardState::UNKNOWN).then(Asking::default),
             sends: Sends::default(),
             up: true,
+            has_left: false,
             halted: false,
             writes: VecDeque::new(),
             compactions: VecDeque::new(),
@@ -97,6 +100,7 @@ impl Member {
             apply_through,
             applied_durably,
             up: false,
+            has_left: self.has_left,
             ..Self::begin(self.build, &self.params, &self.state)
         }
     }
@@ -109,6 +113,12 @@ impl Member {
         state: &State,
     ) -> Result<(), Broken> {
         ensure(Rule::Stream, !self.up, || "the group recovers a second time in one boot".into())?;
+        let (hard, old) = (state.hard, &self.state);
+        let remembers =
+            hard.term > old.hard.term && hard.held >= old.log.last_id().max(old.hard.held);
+        if self.has_left && remembers && state.log.last() == Index(0) {
+            return Self::new(self.build, node, params, state).map(|joined| *self = joined);
+        }
         ensure(Rule::Duty2, self.disk.may_leave(state), || {
             format!(
                 "the boot before left {}; this one found {}",
@@ -126,7 +136,9 @@ impl Member {
                 self.applied_durably, self.apply_through
             )
         })?;
-        ensure(Rule::Step, self.params.voters() == params.voters(), || {
+        let kept = configurations_match(old, state).and(configurations_match(state, old));
+        kept.map_err(|broken| Broken { rule: Rule::Invariant, why: broken.to_string() })?;
+        ensure(Rule::Step, self.params.founders() == params.founders(), || {
             "the group comes up with other members".into()
         })?;
         let is_older = self.disk.is_older();
@@ -156,9 +168,14 @@ impl Member {
         &self.state
     }
 
-    /// Its voters, itself among them.
-    pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.params.voters().iter()
+    /// It deletes its data. If it joins again, it must remember its term and how far its log was.
+    pub(super) fn leave(&mut self) {
+        (self.up, self.has_left) = (false, true);
+    }
+
+    /// The members, as its log has them.
+    pub(super) fn config(&self) -> &Config {
+        self.params.config(&self.state.log)
     }
 
     /// What is durable of it.
@@ -251,7 +268,8 @@ impl Member {
         self.settled()?;
         if let Some(asking) = &mut self.asking {
             asking.hear(&event);
-            let others = self.params.voters().iter().filter(|voter| *voter != self.state.id);
+            let members = asking.members(&self.params, Roster::of(&self.params, &self.state));
+            let others = members.iter().filter(|voter| *voter != self.state.id);
             self.asking.take_if(|asking| asking.is_over(others));
         }
         let before = self.state.clone();

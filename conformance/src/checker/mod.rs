@@ -31,7 +31,7 @@ use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     invariants::check_pair,
     raft::Message,
-    trace::{Content, Fact, PbftFact, Record, What},
+    trace::{Content, Dispatched, Fact, PbftFact, Record, What},
 };
 use std::collections::{BTreeSet, HashMap};
 use whole::Before;
@@ -189,6 +189,11 @@ impl Checker {
             }
             What::Dispatched(step) => {
                 self.coverage.count_dispatched(&step);
+                if let Dispatched::Leave { group, incarnation } = step
+                    && let Some(member) = self.members.get_mut(&(node, group, incarnation))
+                {
+                    member.leave();
+                }
                 self.dispatchers.entry(node).or_default().hear(&step)
             }
             What::Linked(linked) => {

@@ -176,7 +176,12 @@ mod tests {
     fn append(after: u64, last: u64) -> Message {
         let (term, prev) = (Term(1), Index(after));
         let runs = [Run { term, first: prev.next() }].into_iter().collect();
-        let slice = Slice { prev: EntryId { term, index: prev }, runs, last: Index(last) };
+        let slice = Slice {
+            prev: EntryId { term, index: prev },
+            runs,
+            last: Index(last),
+            configs: Default::default(),
+        };
         Message::AppendEntries { term, slice, commit: Index(0), round: Default::default() }
     }
 

@@ -9,7 +9,7 @@ use super::{
 use crate::verdict::Broken;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    raft::{Event, Message},
+    raft::{Event, Message, Side},
     trace::Fact,
 };
 
@@ -86,17 +86,20 @@ impl Checker {
         if state.commit == before.commit && !lost {
             return Ok(());
         }
-        let disks: Disks<'_> = member
-            .voters()
-            .map(|voter| disk_of(voter).filter(|_| committed.is_ordered()))
-            .collect();
+        // Whoever commits something first does so under its newest configuration.
+        let config = committed.deciding(state.commit, member.config()).clone();
+        let disks: Disks<'_> = [Side::Old, Side::New]
+            .map(|side| {
+                config.side(side).map(|id| disk_of(id).filter(|_| committed.is_ordered())).collect()
+            })
+            .into();
         if lost {
             committed.survives(&disks)?;
         }
         if committed.grows(before.commit, state, &disks)? {
             let newer = |other: &&Member| other.leads().is_some_and(|term| term > state.hard.term);
             let others =
-                member.voters().filter_map(|voter| self.members.get(&(voter, group, incarnation)));
+                config.members().filter_map(|voter| self.members.get(&(voter, group, incarnation)));
             others.filter(newer).try_for_each(|leader| committed.leads(leader.state()))?;
         }
         Ok(())

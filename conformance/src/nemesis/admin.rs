@@ -1,7 +1,7 @@
 //! The admin API of a node, asked as anybody may ask it.
 
 use roadstead::api::types::{
-    GroupList, GroupSpec, GroupStatus, NextLeader, NodeStatus, PeerStatus,
+    GroupList, GroupSpec, GroupStatus, MembersChange, NextLeader, NodeStatus, PeerStatus,
 };
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::{
@@ -43,6 +43,16 @@ pub(super) async fn remove(address: SocketAddr, group: i64) -> io::Result<()> {
 pub(super) async fn lead(address: SocketAddr, group: i32, to: u32) -> io::Result<()> {
     let next = serde_json::to_string(&NextLeader { to }).map_err(io::Error::other)?;
     ask(address, "POST", &format!("/groups/{group}/lead"), &next).await.map(drop)
+}
+
+/// Asks for other members.
+pub(super) async fn change(
+    address: SocketAddr,
+    group: i32,
+    change: &MembersChange,
+) -> io::Result<()> {
+    let change = serde_json::to_string(change).map_err(io::Error::other)?;
+    ask(address, "POST", &format!("/groups/{group}/members"), &change).await.map(drop)
 }
 
 /// The body of the answer.

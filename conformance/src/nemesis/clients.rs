@@ -352,7 +352,9 @@ impl Client {
                     .errors
                     .entry(format!("{:?}: {}", status.code(), status.message()))
                     .or_default() += 1;
-                if matches!(change, Change::Read | Change::Count) {
+                // A node that is no member says that nothing has happened, and is held to that.
+                let is_refused = status.code() == tonic::Code::NotFound;
+                if is_refused || matches!(change, Change::Read | Change::Count) {
                     book.unanswered += 1;
                 } else {
                     book.unknown += 1;

@@ -6,6 +6,7 @@ use super::{
     ground::Ground,
     large::Large,
     leads::Leads,
+    members::Members,
     process::{self, Common, Node},
     regroup::Regroup,
     relay::Relay,
@@ -24,6 +25,7 @@ pub(super) struct Cluster {
     cut: BTreeSet<Way>,
     regroup: Regroup,
     leads: Leads,
+    pub(super) members: Members,
     groups: Vec<i32>,
     pub(super) large: Large,
     /// Nodes whose disk ran full since they were started last: such a node may end, for its
@@ -74,6 +76,7 @@ impl Cluster {
             cut: BTreeSet::new(),
             regroup: Regroup::default(),
             leads: Leads::default(),
+            members: Members::default(),
             groups: options.groups.clone(),
             large,
             ran_full: BTreeSet::new(),
@@ -104,6 +107,9 @@ impl Cluster {
             Fault::Regroup => self.regroup.begin(self.addresses()),
             Fault::Large => self.large.begin(),
             Fault::Lead => self.leads.begin(self.addresses(), self.groups.clone()),
+            Fault::Members(seed) => {
+                self.members.begin(self.addresses(), self.groups.clone(), *seed)
+            }
             Fault::Stop(id) => self.node(*id).ask_to_end(),
             Fault::OldCopy(id) => return self.copy(*id).await,
             Fault::Partition(_) | Fault::OneWay { .. } | Fault::Ring | Fault::Delay(_) => {}
@@ -122,6 +128,7 @@ impl Cluster {
             Fault::Regroup => self.regroup.end(),
             Fault::Large => self.large.end(),
             Fault::Lead => self.leads.end(),
+            Fault::Members(_) => self.members.end(self.addresses(), self.groups.clone()),
             Fault::Stop(id) => {
                 let node = self.node(*id);
                 node.kill(); // it may have waited for a quorum until now

@@ -40,6 +40,8 @@ pub enum Kind {
     Stop,
     /// Leaders are told to pass their groups on, again and again.
     Lead,
+    /// Members are removed, demoted and added again; removed ones delete their data.
+    Members,
 }
 
 impl Kind {
@@ -98,6 +100,8 @@ pub enum Fault {
     Stop(u32),
     /// See [`Kind::Lead`].
     Lead,
+    /// See [`Kind::Members`]: the seed of the goals.
+    Members(u64),
 }
 
 /// A way: who speaks, and who does not hear it.
@@ -136,6 +140,7 @@ impl Fault {
             Kind::Large => Self::Large,
             Kind::Stop => Self::Stop(node),
             Kind::Lead => Self::Lead,
+            Kind::Members => Self::Members(rng.random()),
         };
         let lasts = match kind {
             Kind::Reset | Kind::Silent => Duration::ZERO,
@@ -164,6 +169,7 @@ impl Fault {
             Self::Large => Kind::Large,
             Self::Stop(_) => Kind::Stop,
             Self::Lead => Kind::Lead,
+            Self::Members(_) => Kind::Members,
         }
     }
 
@@ -185,7 +191,8 @@ impl Fault {
             | Self::Regroup
             | Self::Silent
             | Self::Large
-            | Self::Lead => None,
+            | Self::Lead
+            | Self::Members(_) => None,
         }
     }
 
@@ -257,6 +264,7 @@ impl fmt::Display for Fault {
             Self::Large => write!(f, "clients write and read values of 1 MB"),
             Self::Stop(node) => write!(f, "node {node} is told to stop"),
             Self::Lead => write!(f, "leaders pass their groups on"),
+            Self::Members(_) => write!(f, "the members change"),
         }
     }
 }

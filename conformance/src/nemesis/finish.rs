@@ -45,6 +45,7 @@ pub(super) async fn settle(
     options: &Options,
 ) -> Result<Vec<String>, Failed> {
     let mut violations = cluster.revive([].into_iter())?;
+    violations.extend(cluster.members.restored().await);
     if let Err(violation) = serve(client, options).await {
         violations.push(violation);
         return Ok(violations);

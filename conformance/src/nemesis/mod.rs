@@ -24,6 +24,7 @@ pub mod host;
 mod large;
 mod leads;
 mod lies;
+mod members;
 mod older_copy;
 mod page;
 mod process;
@@ -36,6 +37,7 @@ pub use clients::Latencies;
 pub use counter::Counted;
 pub use fault::{Fault, Kind};
 pub use ground::Ground;
+pub(crate) use members::draw as draw_goal;
 pub use page::page;
 
 use crate::{files::Unreadable, verdict::Verdict};
@@ -287,7 +289,9 @@ pub fn check(options: &Options) -> Result<(), Failed> {
 /// What a kind of fault needs and has not got; `None`: it is possible.
 pub fn needs(kind: Kind, nodes: u32, ground: Ground, protocol: Protocol) -> Option<&'static str> {
     match kind {
-        Kind::OldCopy | Kind::Lead if protocol == Protocol::Pbft => Some("--protocol raft"),
+        Kind::OldCopy | Kind::Lead | Kind::Members if protocol == Protocol::Pbft => {
+            Some("--protocol raft")
+        }
         Kind::Ring if nodes < 5 => Some("five nodes (--nodes 5)"),
         Kind::FullDisk if ground == Ground::Loopback => {
             Some("small disks (--ground namespaces, as root)")

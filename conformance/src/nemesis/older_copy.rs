@@ -21,6 +21,7 @@ impl Cluster {
     /// Copies a node's data, and lets it take part until all others have met it. What is wrong, if
     /// it does not.
     pub(super) async fn copy(&mut self, id: u32) -> Result<Option<String>, Failed> {
+        let late = self.members.restored().await;
         let node = self.node(id);
         node.kill();
         node.copy_data().await?;
@@ -29,7 +30,7 @@ impl Cluster {
         while begun.elapsed() < DEADLINE {
             let peers = admin::peers(address).await.unwrap_or_default();
             if !peers.is_empty() && peers.iter().all(|peer| peer.state == PeerState::Connected) {
-                return Ok(None);
+                return Ok(late);
             }
             sleep(LOOK).await;
         }

@@ -40,6 +40,7 @@ impl Cluster {
                 }
             }
             FaultKind::HearsTwin => self.switch_twins(node),
+            FaultKind::Members => self.shuffle(node),
             FaultKind::Reset => self.reset(node),
             FaultKind::Forgotten => self.forget_connections(node),
             FaultKind::SlowNetwork { by_ms } => drop(self.network.slow.insert(node, by_ms * MILLI)),
@@ -90,6 +91,7 @@ impl Cluster {
             }
             FaultKind::HearsTwin => self.switch_twins(node),
             FaultKind::Pause
+            | FaultKind::Members
             | FaultKind::Reset
             | FaultKind::Forgotten
             | FaultKind::ClockJump { .. } => {}

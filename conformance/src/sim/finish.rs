@@ -28,6 +28,13 @@ pub(super) fn run(cluster: &mut Cluster) {
     cluster.run(until + QUIET);
     cluster.busy = false;
     let bound = cluster.now + CATCH_UP_MAX;
+    while cluster.evidence.broken.is_none() && !cluster.restore_members() {
+        if cluster.now > bound {
+            let all: Vec<_> = cluster.plan.groups.iter().map(|it| states(cluster, *it)).collect();
+            cluster.violated(None, format!("I-V4 is violated: {}", all.join("\n  ")));
+        }
+        cluster.run(cluster.now + LOOK);
+    }
     catch_up(cluster, bound);
     if cluster.evidence.broken.is_none() {
         compare(cluster);

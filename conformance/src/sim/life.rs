@@ -23,7 +23,8 @@ use roadstead::{
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     wire::{
-        self, ClusterId, FEATURE_LANES, FEATURE_NUMBERS, FEATURE_TRANSFER, Lane, StoreId,
+        self, ClusterId, FEATURE_LANES, FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER, Lane,
+        StoreId,
         negotiation::{Known, Local, Policy},
     },
 };
@@ -129,7 +130,7 @@ impl Life {
                 store: StoreId(store.identity.store),
                 boot: store.boot,
                 starts: store.registry.lives().starts,
-                features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS,
+                features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS,
                 policy: birth.policy,
             },
             shard: Shard::new(options, birth.seed),
@@ -285,7 +286,7 @@ fn options(plan: &Plan, node: NodeId, boot: u64) -> ShardOptions {
     ShardOptions {
         node,
         boot,
-        timers: Timers::fast(),
+        timers: Timers { removed_keep: Duration::from_secs(3_600), ..Timers::fast() },
         limits,
         addresses: plan
             .members()
@@ -327,6 +328,7 @@ fn fresh(record: GroupRecord) -> OpenedGroup {
         runs: Vec::new(),
         last: Default::default(),
         kept: Default::default(),
+        configs: Default::default(),
     };
     OpenedGroup { record, state_epoch: FIRST_EPOCH, log: Ok(log), size: Default::default() }
 }

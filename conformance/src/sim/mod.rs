@@ -25,6 +25,7 @@ pub mod hunt;
 pub mod injected;
 mod life;
 mod links;
+mod members;
 mod network;
 mod places;
 pub mod plan;

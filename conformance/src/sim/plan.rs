@@ -76,6 +76,8 @@ pub enum FaultKind {
     OldRelease,
     /// The node is connected with the liar's twin instead of the liar.
     HearsTwin,
+    /// The node is asked for other members of each group.
+    Members,
 }
 
 /// A fault with its place and time.

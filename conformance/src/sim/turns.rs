@@ -111,7 +111,12 @@ impl Cluster {
             Lifecycle::Failed(group, reason) => {
                 self.violated(Some(id), format!("group {group} has stopped on node {id}: {reason}"))
             }
-            Lifecycle::SnapshotTaken(..) | Lifecycle::Destroyed(_) => {}
+            Lifecycle::SnapshotTaken(..)
+            | Lifecycle::Destroyed(_)
+            | Lifecycle::Invited(..)
+            | Lifecycle::Removed(_)
+            | Lifecycle::Left(..)
+            | Lifecycle::Addresses(_) => {}
         }
     }
 

@@ -412,7 +412,7 @@ impl Member {
                             continue;
                         };
                         self.log.push(match append.origin {
-                            Origin::Noop => values.opens(index, run.term),
+                            Origin::Noop | Origin::Config => values.opens(index, run.term),
                             Origin::Proposed => values.proposed(index, run.term),
                             Origin::Received => values.named(index, run.term),
                         });

@@ -135,7 +135,7 @@ impl Teller {
             let voters = self
                 .params
                 .as_ref()
-                .map(|params| params.voters().iter().collect::<Vec<_>>())
+                .map(|params| params.founders().voters().collect::<Vec<_>>())
                 .unwrap_or_default();
             if let Some(missing) = voters.iter().find(|voter| !self.members.contains_key(voter)) {
                 return self.fail(format!("member {missing} left no records here"));
@@ -221,7 +221,7 @@ impl Teller {
     }
 
     fn recovered(&mut self, node: NodeId, params: &Params, state: &State) -> Result<(), NoModule> {
-        if params.voters().len() < 2 {
+        if params.founders().voters().count() < 2 {
             return self
                 .fail("a group of one leads before its own vote is durable; the module has none");
         }
@@ -246,7 +246,7 @@ impl Teller {
         let is_quiet = |voter| self.members.get(&voter).is_some_and(Member::is_quiet);
         if self.window.is_some()
             || self.before < self.part.from
-            || !params.voters().iter().all(is_quiet)
+            || !params.founders().voters().all(is_quiet)
         {
             return;
         }

@@ -3,7 +3,7 @@
 use crate::{
     api::types::{ErrorBody, ErrorCode},
     node::GroupError,
-    shard::NotPassedOn,
+    shard::{NotChanged, NotPassedOn},
     store::RegistryError,
 };
 use axum::{
@@ -11,6 +11,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use roadstead_spec::raft::Unchanged;
 
 /// An answer that is not a success.
 #[derive(Debug)]
@@ -52,6 +53,13 @@ impl From<GroupError> for ApiError {
                 | NotPassedOn::Stops(_)
                 | NotPassedOn::TooEarly
                 | NotPassedOn::GivenUp(_) => ErrorCode::Unavailable,
+            },
+            GroupError::NotChanged { why, .. } => match why {
+                NotChanged::Unknown => ErrorCode::OutcomeUnknown,
+                NotChanged::NoLeader
+                | NotChanged::NotHere
+                | NotChanged::Core(Unchanged::NotNow) => ErrorCode::Unavailable,
+                _ => ErrorCode::BadRequest,
             },
             GroupError::TooMany { .. } | GroupError::Busy => ErrorCode::Busy,
             GroupError::Registry { .. }

@@ -10,6 +10,8 @@ mod etcd;
 #[cfg(feature = "http")]
 mod health;
 #[cfg(feature = "http")]
+mod members;
+#[cfg(feature = "http")]
 mod metrics;
 #[cfg(feature = "http")]
 mod process;

@@ -3,7 +3,7 @@
 use super::{
     access::{Access, Remote},
     error::ApiError,
-    health, metrics,
+    health, members, metrics,
     process::Process,
     types::{
         ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
@@ -37,7 +37,7 @@ pub(super) struct Admin {
     pub(super) access: Arc<Access>,
 }
 
-type Answer<T> = Result<Json<T>, ApiError>;
+pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 
 pub(super) fn router(admin: Admin, body_bytes_max: usize) -> Router {
     let health = health::router(admin.handle.clone());
@@ -49,6 +49,9 @@ pub(super) fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/snapshot", post(snapshot))
         .route("/v1/groups/{id}/digest", post(digest))
         .route("/v1/groups/{id}/lead", post(lead))
+        .route("/v1/groups/{id}/members", post(members::change))
+        .route("/v1/groups/{id}/recover", post(members::recover))
+        .route("/v1/nodes", post(members::address))
         .route("/metrics", get(exposition))
         .fallback(|| async {
             ApiError::new(ErrorCode::NotFound, "no such path")
@@ -154,7 +157,7 @@ async fn remove_group(
     Ok(Json(changed(id, incarnation)))
 }
 
-fn changed(id: GroupId, incarnation: Incarnation) -> GroupChanged {
+pub(super) fn changed(id: GroupId, incarnation: Incarnation) -> GroupChanged {
     GroupChanged { id: id.get(), incarnation: format!("{:016x}", incarnation.0) }
 }
 

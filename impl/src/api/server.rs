@@ -52,10 +52,13 @@ pub(crate) fn serve(handle: &Handle, options: &mut NodeOptions) -> HttpHandler {
         (options.limits.http_body_bytes, options.timers.read_timeout);
     let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
     let access = Arc::new(Access::new(options.admin_token.take(), demands));
-    let admin = routes::router(Admin { handle: handle.clone(), access }, body_bytes_max);
+    let admin = routes::router(
+        Admin { handle: handle.clone(), access: Arc::clone(&access) },
+        body_bytes_max,
+    );
     let for_clients = middleware::from_fn_with_state(demands.clients, admitted);
     let services = services::router(handle, options).layer(for_clients);
-    let front = Front::new(handle, options, demands, admin.merge(services));
+    let front = Front::new(handle, options, (demands, access), admin.merge(services));
     let mut builder = auto::Builder::new(LocalExecutor);
     builder
         .http1()
@@ -119,6 +122,8 @@ struct Front {
     /// What clients of etcd's interface must have proven.
     #[cfg(feature = "etcd")]
     demanded: Protection,
+    #[cfg(feature = "etcd")]
+    access: Arc<Access>,
 }
 
 /// The front as one connection sees it.
@@ -140,7 +145,12 @@ type Body = axum::body::Body;
 
 impl Front {
     #[cfg(feature = "etcd")]
-    fn new(handle: &Handle, options: &NodeOptions, demands: Demands, admin: Router) -> Self {
+    fn new(
+        handle: &Handle,
+        options: &NodeOptions,
+        (demands, access): (Demands, Arc<Access>),
+        admin: Router,
+    ) -> Self {
         let etcd = etcd::Etcd::new(handle.clone(), options);
         let admitted = middleware::from_fn_with_state(demands.clients, admitted);
         Self {
@@ -148,12 +158,24 @@ impl Front {
             admin: TowerToHyperService::new(admin.merge(etcd::router(etcd).layer(admitted))),
             memory: services::memory(),
             demanded: demands.clients,
+            access,
         }
     }
 
     #[cfg(not(feature = "etcd"))]
-    fn new(_: &Handle, _: &NodeOptions, _: Demands, admin: Router) -> Self {
+    fn new(_: &Handle, _: &NodeOptions, _: (Demands, Arc<Access>), admin: Router) -> Self {
         Self { admin: TowerToHyperService::new(admin), memory: services::memory() }
+    }
+}
+
+#[cfg(feature = "etcd")]
+impl Visited {
+    fn share_of(&self, request: &Request<Incoming>) -> etcd::Share {
+        let (mut share, path) = (self.share.clone(), request.uri().path());
+        share.is_admin =
+            ["/etcdserverpb.Cluster/", "/v3/cluster/"].iter().any(|it| path.starts_with(it))
+                && self.front.access.check(self.remote, request.headers()).is_ok();
+        share
     }
 }
 
@@ -174,11 +196,14 @@ impl Service<Request<Incoming>> for Visited {
                 let refused = tonic::Status::unauthenticated(lacking(given, "clients"));
                 return Box::pin(async move { Ok(refused.into_http()) });
             }
-            let (services, share) = (self.front.grpc.clone(), self.share.clone());
+            let (services, share) = (self.front.grpc.clone(), self.share_of(&request));
             return Box::pin(async move { Ok(services.call(share, request).await) });
         }
         #[cfg(feature = "etcd")]
-        request.extensions_mut().insert(self.share.clone());
+        {
+            let share = self.share_of(&request);
+            request.extensions_mut().insert(share);
+        }
         request.extensions_mut().insert(self.remote);
         request.extensions_mut().insert(self.visitor.clone());
         let answer = self.front.admin.call(request);

@@ -4,6 +4,10 @@
 //! Fields are only ever added; numbers that may pass 2^53 (ids, hashes) are strings. Times are
 //! seconds.
 
+mod members;
+
+pub use members::{Configuration, MembersChange, NodeAddress};
+
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -156,8 +160,11 @@ pub struct GroupStatus {
     pub service: String,
     /// How.
     pub consensus_protocol: String,
-    /// Who, ascending.
+    /// Who votes, ascending.
     pub members: Vec<u32>,
+    /// Of a Raft group that runs: its learners, and a change that is under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configuration: Option<Configuration>,
     /// Whether it works here.
     #[serde(flatten)]
     pub state: GroupState,
@@ -171,6 +178,9 @@ pub struct GroupStatus {
     pub first: u64,
     /// Last index in the log.
     pub last: u64,
+    /// Raft: the term of that entry.
+    #[serde(default)]
+    pub last_epoch: u64,
     /// Last index known to be on a quorum.
     pub commit: u64,
     /// Last index that the state machine has.
@@ -408,6 +418,8 @@ pub enum EntryKind {
     Bundle,
     /// PBFT: every member takes the digest of its state here.
     Checkpoint,
+    /// Raft: the members from here on.
+    Members,
 }
 
 /// Answer of `GET /v1/route?range=KEY,END&…`: the group where requests with these keys are served

@@ -45,7 +45,7 @@ impl Run<'_> {
             self.last = EntryId { term, index: self.last.index.next() };
             let awaited = answers_from.is_some_and(|from| from <= self.last.index);
             match kind {
-                EntryKind::Noop | EntryKind::Batch | EntryKind::Checkpoint => {}
+                EntryKind::Noop | EntryKind::Config | EntryKind::Batch | EntryKind::Checkpoint => {}
                 EntryKind::Bundle => {
                     let bundle = Bundle::from_payload(&payload)
                         .map_err(|error| Failure::Unreadable(error.to_string()))?;

@@ -163,8 +163,11 @@ fn view(nodes: &[Told<'_>]) -> Option<GroupView> {
     let leader = leading
         .map(|(status, _)| status.node)
         .or_else(|| newest().find_map(|teller| believed(nodes, *teller)));
-    let authority =
-        leading.or_else(|| told.iter().copied().max_by_key(|(_, group)| group.generation))?.1;
+    let authority = leading
+        .or_else(|| {
+            told.iter().copied().max_by_key(|(_, it)| (it.generation, it.last_epoch, it.last))
+        })?
+        .1;
     let last = told.iter().map(|(_, group)| group.last).max()?;
     let members: Vec<MemberView> =
         authority.members.iter().map(|&node| member(node, nodes, leading, last)).collect();
@@ -331,6 +334,8 @@ pub(super) mod tests {
             idle_seconds: 0.5,
             unavailable: None,
             equivocations: Vec::new(),
+            configuration: None,
+            last_epoch: 0,
         }
     }
 

@@ -43,7 +43,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let (admin, path) = (Admin::writer(&args.writer)?, format!("/v1/groups/{}", args.id));
     let digests = block_on(async {
         let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
-        let members = pick(&addresses(&admin, &args.writer.endpoints).await?, &group.members)?;
+        let members = pick(&addresses(&admin, &args.writer.endpoints).await?, &group.everybody())?;
         let mut digests = Digests::new();
         for _ in 0..ATTEMPTS {
             digests = ask(&admin, &members, &path).await?;

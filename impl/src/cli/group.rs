@@ -22,6 +22,7 @@ use super::{
     block_on,
     endpoints::{Endpoints, Writer},
     failure::Failure,
+    members,
     output::{Output, lines, table},
 };
 
@@ -68,6 +69,9 @@ enum Command {
     /// Have another member lead a group
     #[command(after_help = LEAD_HELP)]
     Lead(Lead),
+    Balance(members::leaders::Args),
+    Members(members::group::Args),
+    Recover(members::recover::Args),
     Digest(super::digest::Args),
 }
 
@@ -125,6 +129,10 @@ struct Remove {
     /// others
     #[arg(long)]
     even_healthy: bool,
+    /// Delete only this node's copy, which is out of use; the node cannot join this life of the
+    /// group again
+    #[arg(long, value_name = "NODE")]
+    only_on: Option<u32>,
     #[command(flatten)]
     writer: Writer,
 }
@@ -135,6 +143,9 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Command::Add(add) => run_add(add, output),
         Command::Remove(remove) => run_remove(remove, output),
         Command::Lead(lead) => run_lead(lead, output),
+        Command::Balance(args) => members::leaders::run(args, output),
+        Command::Members(args) => members::group::run(args, output),
+        Command::Recover(args) => members::recover::run(args, output),
         Command::Digest(args) => super::digest::run(args, output),
     }
 }
@@ -258,9 +269,9 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
     let admin = Admin::writer(&args.writer)?;
     let path = format!("/v1/groups/{}", args.id);
     let outcomes = block_on(async {
-        let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
+        let (group, members) = to_delete(&admin, args, &path).await?;
         if !args.yes {
-            let members: Vec<String> = group.members.iter().map(ToString::to_string).collect();
+            let members: Vec<String> = members.iter().map(ToString::to_string).collect();
             return Err(Failure::Usage(format!(
                 "this deletes group {} with {} log entries and all its data on nodes {}; add --yes \
                  if that is what you want",
@@ -270,7 +281,7 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
             )));
         }
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
-        let members = pick(&nodes, &group.members)?;
+        let members = pick(&nodes, &members)?;
         if !args.even_healthy {
             spare_healthy(&admin, &path, args.id, &members).await?;
         }
@@ -287,6 +298,28 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
         Ok(outcomes)
     })?;
     finish(output, &format!("group {}", args.id), outcomes)
+}
+
+/// The group, and the nodes that are to delete it.
+async fn to_delete(
+    admin: &Admin,
+    args: &Remove,
+    path: &str,
+) -> Result<(GroupStatus, Vec<u32>), Failure> {
+    let Some(node) = args.only_on else {
+        let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, path).await?;
+        let members = group.everybody();
+        return Ok((group, members));
+    };
+    let (_, endpoint) = pick(&addresses(admin, &args.writer.endpoints).await?, &[node])?.remove(0);
+    let group: GroupStatus = admin.get(&endpoint, path).await?;
+    if group.leader.is_some() && !args.even_healthy {
+        return Err(Failure::Usage(format!(
+            "node {node} takes part in the group; `roadstead group members {} remove {node}` takes it out",
+            args.id
+        )));
+    }
+    Ok((group, vec![node]))
 }
 
 /// Whoever wants to mend one member must not delete the others' copies.

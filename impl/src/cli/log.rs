@@ -88,6 +88,7 @@ fn text(page: &LogPage) -> String {
             match entry.kind {
                 EntryKind::Noop => "noop".to_owned(),
                 EntryKind::Command => "command".to_owned(),
+                EntryKind::Members => "members".to_owned(),
                 EntryKind::Batch => "batch".to_owned(),
                 EntryKind::Bundle => "bundle".to_owned(),
                 EntryKind::Checkpoint => "checkpoint".to_owned(),

@@ -22,6 +22,7 @@ mod kv;
 mod ledger;
 mod log;
 mod logging;
+mod members;
 mod node;
 mod output;
 mod repair;
@@ -89,7 +90,7 @@ pub fn main() -> ExitCode {
     let output = Output { json };
     let done = match command {
         Command::Dev(args) => dev::run(&args, output),
-        Command::Node(args) => node::run(&args),
+        Command::Node(args) => node::run(&args, output),
         Command::Status(args) => status::run(&args, output),
         Command::Group(args) => group::run(&args, output),
         Command::Kv(args) => kv::run(&args, output),

@@ -14,7 +14,7 @@ use crate::{
     store::{Expected, Store},
 };
 
-use super::{block_on, failure::Failure, logging, signals::Stop};
+use super::{block_on, failure::Failure, logging, members, output::Output, signals::Stop};
 
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 when it was told to stop (SIGTERM, Ctrl-C), with 2
@@ -24,13 +24,15 @@ Examples:
   roadstead node --config node.toml
   roadstead node --config node.toml --log json 2>> node.log";
 
-/// Run a node
+/// Run a node; or replace, drain or move one
 #[derive(ClapArgs, Debug)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Args {
+    #[command(subcommand)]
+    command: Option<members::node::Command>,
     /// The node's configuration; docs/examples/node.toml explains every key
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
+    #[arg(long, value_name = "FILE", required = true)]
+    config: Option<PathBuf>,
     /// Form of the log on stderr [default: `[log] format` of the configuration]
     #[arg(long, value_name = "FORMAT")]
     log: Option<LogFormat>,
@@ -50,8 +52,11 @@ pub(super) struct Args {
     exit_with_stdin: bool,
 }
 
-pub(super) fn run(args: &Args) -> Result<(), Failure> {
-    let config = NodeConfig::load(&args.config);
+pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    if let Some(command) = &args.command {
+        return members::node::run(command, output);
+    }
+    let config = NodeConfig::load(&args.config.clone().unwrap_or_default());
     let log = config.as_ref().map(|config| config.log).unwrap_or_default();
     logging::init(LogConfig {
         format: args.log.unwrap_or(log.format),

@@ -34,6 +34,7 @@ mod target;
 mod verifying;
 
 pub use kv::{KvClient, KvFailure};
+pub use once::Ticket;
 pub use options::ClientOptions;
 pub use outcome::{Answer, Outcome, Rejected, Unknown};
 pub use roadstead_spec::wire::body::Consistency;

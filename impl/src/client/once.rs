@@ -2,8 +2,9 @@
 
 use super::{
     GroupClient,
-    outcome::Unknown,
+    outcome::{Outcome, Rejected, Unknown},
     request::{Attempts, End},
+    sessions::Slot,
 };
 use roadstead_spec::{
     GroupId,
@@ -14,13 +15,52 @@ use tokio::time::Instant;
 /// Numbers that a command may get. Then it goes without one, and no full table keeps it out.
 const NUMBERS_MAX: usize = 3;
 
+/// A command with its number: however often it is [sent](GroupClient::send), it happens at most once.
+#[derive(Debug)]
+pub struct Ticket {
+    /// `None` once it was executed.
+    slot: Option<Slot>,
+    numbered: Vec<u8>,
+    /// Why it may have happened.
+    doubt: Option<Unknown>,
+}
+
 impl GroupClient {
+    /// Numbers a command without sending it, for callers that must learn its outcome even if the
+    /// group is away for longer than a request waits. Not for group 0.
+    ///
+    /// # Errors
+    /// When no node of the group answers.
+    pub async fn ticket(&self, command: impl AsRef<[u8]>) -> Result<Ticket, Rejected> {
+        let numbered = self.number(command.as_ref(), Instant::now() + self.timeout).await;
+        numbered.map_err(|end| match end {
+            End::Rejected(reason) => reason,
+            _ => self.timed_out("the node numbers no commands".to_owned()),
+        })
+    }
+
+    /// Writes the command of a ticket of this group. After [`Outcome::Unknown`], or a future that
+    /// was dropped, send it again: the answer is that of its one execution. Once the group has forgotten
+    /// this client the outcome stays unknown.
+    pub async fn send(&self, ticket: &mut Ticket) -> Outcome {
+        let expired =
+            || End::Rejected(self.timed_out("the ticket has expired; take another".to_owned()));
+        self.write_numbered(ticket, Instant::now() + self.timeout)
+            .await
+            .unwrap_or_else(expired)
+            .into()
+    }
+
     /// Writes with a number if the group takes one, and without otherwise.
     pub(super) async fn write_once(&self, command: &[u8], deadline: Instant) -> End {
         // The log of group 0 must remain one that the legacy header can carry.
         let numbers = if self.group == GroupId::DEFAULT { 0 } else { NUMBERS_MAX };
         for _ in 0..numbers {
-            match self.write_numbered(command, deadline).await {
+            let end = match self.number(command, deadline).await {
+                Ok(mut ticket) => self.write_numbered(&mut ticket, deadline).await,
+                Err(end) => Some(end),
+            };
+            match end {
                 Some(End::Unnumbered) => break,
                 Some(end) => return end,
                 None => {}
@@ -29,25 +69,32 @@ impl GroupClient {
         Attempts::new(self, Operation::Write(command), deadline).run().await
     }
 
-    /// `None`: the number has expired, and the command was certainly not executed under it.
-    async fn write_numbered(&self, command: &[u8], deadline: Instant) -> Option<End> {
+    async fn number(&self, command: &[u8], deadline: Instant) -> Result<Ticket, End> {
         let sessions = &self.of_group.sessions;
         let floor = match sessions.floor() {
             Some(floor) => floor,
             None => match Attempts::new(self, Operation::Floor, deadline).run().await {
                 End::Answered(answer) => answer.applied,
-                end => return Some(end),
+                end => return Err(end),
             },
         };
         let (slot, numbered) = sessions.number(floor, command);
-        let mut attempts = Attempts::new(self, Operation::Numbered(&numbered), deadline);
+        Ok(Ticket { slot: Some(slot), numbered, doubt: None })
+    }
+
+    /// `None`: the number has expired, and the command was certainly not executed under it.
+    async fn write_numbered(&self, ticket: &mut Ticket, deadline: Instant) -> Option<End> {
+        let sessions = &self.of_group.sessions;
+        let mut attempts = Attempts::new(self, Operation::Numbered(&ticket.numbered), deadline);
+        // For the next call, however this one ends.
+        attempts.doubt = ticket.doubt.replace(Unknown::TimedOut);
         let (committed, receipt) = match attempts.run().await {
             End::Committed { index, answer, .. } => (index, answer),
             end => return Some(end),
         };
         match Receipt::from_bytes(&receipt) {
             Ok(Receipt::Answer(at, answer)) => {
-                sessions.executed(slot, committed);
+                ticket.slot.take().into_iter().for_each(|slot| sessions.executed(slot, committed));
                 Some(End::Committed {
                     index: at.index,
                     term: at.term,

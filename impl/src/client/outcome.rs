@@ -26,6 +26,7 @@ pub enum Outcome {
     },
     /// It may have happened, or may still happen, at most once. To write the command anew may do it
     /// twice. With a number that is rare: no quorum has answered for all of the request's time.
+    /// A [`super::Ticket`] can be sent again.
     Unknown {
         /// Why it is not known.
         why: Unknown,

@@ -120,6 +120,9 @@ parameters! {
         /// A disk that has not finished a sync for this long counts as stalled: leaders on this
         /// node step down.
         disk_stall: Duration = "disk_stall_ms", 5_000, fast 2_000, 500 => 600_000;
+        /// A node that was removed from a group keeps its copy for this long, in case it is added
+        /// again.
+        removed_keep: Duration = "removed_keep_ms", 60_000, fast 1_000, 100 => 86_400_000;
         /// How long a client's request may wait for its outcome where the client set no deadline of
         /// its own.
         request_timeout: Duration = "request_timeout_ms", 5_000, fast 5_000, 50 => 600_000;

@@ -35,7 +35,7 @@ use tokio::{
     time::Instant,
 };
 
-type Added = oneshot::Sender<Result<Incarnation, GroupError>>;
+pub(super) type Added = oneshot::Sender<Result<Incarnation, GroupError>>;
 
 /// Who waits for what besides requests.
 #[derive(Default)]
@@ -43,14 +43,14 @@ pub(super) struct Waiting {
     /// Groups that are being opened.
     pub(super) opening: BTreeSet<GroupId>,
     /// Registry changes on their way to the disk.
-    changes: BTreeMap<u64, Change>,
+    pub(super) changes: BTreeMap<u64, Change>,
     /// Groups that are added: told when they are open.
-    added: BTreeMap<GroupId, (Incarnation, Added)>,
+    pub(super) added: BTreeMap<GroupId, (Incarnation, Added)>,
     /// Snapshots that somebody asked for: told when the log is compacted behind them.
     snapshots: Vec<(GroupId, oneshot::Sender<Result<Index, GroupError>>)>,
 }
 
-enum Change {
+pub(super) enum Change {
     /// What a peer introduced itself as: its frames count from now on.
     Peer(NodeId),
     /// This folder is an older copy: peers are told so from now on.
@@ -60,6 +60,9 @@ enum Change {
         machine: Option<Box<dyn StateMachine>>,
         is_new: bool,
     },
+    /// A group that this node joins or recovers.
+    Open(Box<OpenedGroup>),
+    Address(oneshot::Sender<bool>),
     Remove {
         key: GroupKey,
         reply: Added,
@@ -83,6 +86,12 @@ impl EventLoop {
             Command::Reclaim { reply } => self.reclaim(reply),
             Command::Snapshot { group, reply } => self.snapshot(group, reply),
             Command::Lead { group, to, reply } => drop(reply.send(self.lead(group, to))),
+            Command::Change { group, on, goal, reply } => {
+                let _ = reply.send(self.parts.shard.change(self.now(), group, on, goal));
+            }
+            Command::Recover { group, reply } => self.recover(group, reply),
+            Command::Address { node, address, reply } => self.set_address(node, address, reply),
+            Command::HighestNode { reply } => drop(reply.send(self.parts.registry.highest_node())),
             Command::Follow { group, reply } => self.follow(group, reply),
             Command::Observe { reply } => drop(reply.send(self.observe())),
             Command::Shutdown { deadline, reply } => self.shutdown(deadline, reply),
@@ -208,6 +217,8 @@ impl EventLoop {
                 let forgot = self.parts.registry.lives().forgot && !is_new;
                 self.open_group(open::fresh(record, forgot), machine);
             }
+            Some(Change::Open(group)) => self.open_group(*group, None),
+            Some(Change::Address(reply)) => drop(reply.send(true)),
             Some(Change::Remove { key, reply }) => {
                 self.parts.shard.destroy(key);
                 let _ = reply.send(Ok(key.incarnation));
@@ -231,7 +242,7 @@ impl EventLoop {
 
     /// The shard lets go of the group before the tombstone is on its way, so that nothing is
     /// written behind it.
-    fn remove(&mut self, group: GroupId, reply: Added) {
+    pub(super) fn remove(&mut self, group: GroupId, reply: Added) {
         if self.waiting.opening.contains(&group) || self.waiting.added.contains_key(&group) {
             let reason = "it is being opened; try again".to_owned();
             return drop(reply.send(Err(GroupError::Failed { group, reason })));
@@ -287,6 +298,8 @@ impl EventLoop {
             "this data folder is an older copy of the one that the peer knows: votes and acknowledged entries may be missing; each group asks all its other \
              members, and takes part again when they have answered"
         );
+        let seats = self.parts.registry.plan_forgotten_seats();
+        self.submit_changes(seats);
         let change = self.parts.registry.plan_forgot(met, open::seed());
         let ticket = self.submit_change(change);
         self.waiting.changes.insert(ticket, Change::Forgot);

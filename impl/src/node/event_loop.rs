@@ -17,8 +17,8 @@ use crate::{
     shard::{Answers, Input, LegacyFrames, Lifecycle, LogRead, Millis, Outputs, Response, Shard},
     state_machine::StateMachine,
     store::{
-        Backlog, Change, Completion, Entry, GroupRecord, LogReader, Met, OpenedGroup, Reclaimer,
-        Registry, Submission, Write,
+        Backlog, Change, Completion, Entry, GroupRecord, Local, LogReader, Met, OpenedGroup,
+        Reclaimer, Registry, Submission, Write,
         format::FolderLock,
         space::{Room, SpaceWatch},
     },
@@ -195,6 +195,10 @@ impl EventLoop {
         machine: Option<Box<dyn StateMachine>>,
     ) {
         let id = group.record.group;
+        let first = open::first_life(&self.parts.options, &group.record);
+        if first != group.record.incarnation {
+            self.parts.shard.supersede(id, first);
+        }
         let opening = open::opening(&self.parts.options, group, machine);
         self.waiting.opening.insert(id);
         let now = self.now();
@@ -214,14 +218,14 @@ impl EventLoop {
 
     /// Gives one change to the storage thread; the number comes back when it is durable.
     pub(super) fn submit_change(&mut self, change: Change) -> u64 {
+        self.submit(change.local(), Incarnation::default(), Write::Registry(change))
+    }
+
+    /// The same for any write that no outbox waits for.
+    pub(super) fn submit(&mut self, local: Local, incarnation: Incarnation, write: Write) -> u64 {
         self.next_number += 1;
         let ticket = REGISTRY_TICKETS | self.next_number;
-        let mut submissions = vec![Submission {
-            local: change.local(),
-            incarnation: Incarnation::default(),
-            ticket,
-            write: Write::Registry(change),
-        }];
+        let mut submissions = vec![Submission { local, incarnation, ticket, write }];
         self.make_durable(&mut submissions);
         ticket
     }
@@ -573,6 +577,10 @@ impl EventLoop {
                 self.opened(group, Some(reason));
             }
             Lifecycle::SnapshotTaken(group, through) => self.snapshot_over(group, &Ok(through)),
+            Lifecycle::Invited(group, life, invitation) => self.invited(group, life, invitation),
+            Lifecycle::Removed(group) => drop(self.followed.remove(&group)),
+            Lifecycle::Left(group, hard) => self.left(group, hard),
+            Lifecycle::Addresses(addresses) => drop(self.learn_addresses(addresses)),
             Lifecycle::Destroyed(key) => {
                 tracing::info!(local = %key.local, "the data of a removed group is deleted")
             }

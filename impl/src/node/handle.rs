@@ -4,11 +4,11 @@ use super::options::{GroupError, GroupOptions};
 use crate::{
     api::types::{GroupStatus, LogPage, NodeStatus, StateDigest},
     port::PortStatus,
-    shard::{Counters, Latencies, NotPassedOn, Operation, Rejection, Response},
+    shard::{Counters, Latencies, NotChanged, NotPassedOn, Operation, Rejection, Response},
     state_machine::StateMachine,
     store::stats::StorageStats,
 };
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, raft::Goal};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -74,6 +74,24 @@ pub(crate) enum Command {
         /// How long the new leader may take.
         reply: oneshot::Sender<Result<Duration, GroupError>>,
     },
+    Change {
+        group: GroupId,
+        on: Index,
+        goal: Goal,
+        reply: oneshot::Sender<Result<(), NotChanged>>,
+    },
+    Recover {
+        group: GroupId,
+        reply: oneshot::Sender<Result<Incarnation, GroupError>>,
+    },
+    Address {
+        node: NodeId,
+        address: Option<String>,
+        reply: oneshot::Sender<bool>,
+    },
+    HighestNode {
+        reply: oneshot::Sender<Option<NodeId>>,
+    },
     Follow {
         group: GroupId,
         reply: oneshot::Sender<watch::Receiver<Index>>,
@@ -114,7 +132,10 @@ impl Handle {
         Self { commands }
     }
 
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+    pub(super) async fn ask<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> Command,
+    ) -> Option<T> {
         let (reply, answer) = oneshot::channel();
         self.commands.send(command(reply)).await.ok()?;
         answer.await.ok()

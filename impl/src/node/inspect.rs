@@ -10,7 +10,7 @@ use crate::{
     state_machine::Describes,
     store,
 };
-use roadstead_spec::{GroupId, Index, wire::body::Numbered};
+use roadstead_spec::{GroupId, Index, raft::Config, wire::body::Numbered};
 use std::panic::catch_unwind;
 use tokio::sync::oneshot;
 
@@ -91,12 +91,15 @@ fn log_entry(entry: &store::Entry, index: u64, describes: Option<Describes>) -> 
     let payload = numbered.map_or(&entry.payload[..], |numbered| numbered.command);
     let shown = payload.get(..LOG_PREVIEW_BYTES).unwrap_or(payload);
     let is_command = numbered.is_some() || entry.kind == store::EntryKind::Command;
+    let is_config = entry.kind == store::EntryKind::Config;
+    let members = || Some(Config::from_payload(is_config.then_some(payload)?)?.to_string());
     LogEntry {
         index,
         epoch: entry.term.0,
         kind: match entry.kind {
             store::EntryKind::Noop => EntryKind::Noop,
             store::EntryKind::Command | store::EntryKind::Numbered => EntryKind::Command,
+            store::EntryKind::Config => EntryKind::Members,
             store::EntryKind::Batch => EntryKind::Batch,
             store::EntryKind::Bundle => EntryKind::Bundle,
             store::EntryKind::Checkpoint => EntryKind::Checkpoint,
@@ -105,6 +108,7 @@ fn log_entry(entry: &store::Entry, index: u64, describes: Option<Describes>) -> 
         preview: hex::encode(shown),
         command: describes
             .filter(|_| is_command)
-            .and_then(|it| catch_unwind(|| it(payload)).ok()?),
+            .and_then(|it| catch_unwind(|| it(payload)).ok()?)
+            .or_else(members),
     }
 }

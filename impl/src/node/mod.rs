@@ -4,12 +4,14 @@
 //! carries out what the turn wants. One thread runs it, together with the port and the HTTP API, on
 //! a current-thread runtime; it never calls a database on disk and never waits for one.
 
+mod changes;
 mod control;
 mod dumps;
 mod event_loop;
 mod files;
 mod handle;
 mod inspect;
+mod members;
 mod open;
 mod options;
 mod outdated;

@@ -5,7 +5,7 @@ use super::{
     event_loop::{EventLoop, Internal, Parts, PortInboxes},
     files,
     handle::{COMMANDS_MAX, Handle},
-    options::{Data, GroupError, GroupOptions, NodeOptions, StartError},
+    options::{Data, GroupError, GroupOptions, NodeOptions, StartError, founding},
     threads::{Errands, LogReads},
     workers::{Applying, Durability},
 };
@@ -25,10 +25,11 @@ use crate::{
 };
 use rand::{TryRng, rngs::SysRng};
 use roadstead_spec::{
-    GroupId, NodeId, pbft,
+    GroupId, Incarnation, NodeId, pbft,
     raft::HardState,
     wire::{
-        self, ClusterId, FEATURE_LANES, FEATURE_NUMBERS, FEATURE_TRANSFER, StoreId,
+        self, ClusterId, FEATURE_LANES, FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER,
+        StoreId,
         negotiation::{Local, Policy},
     },
 };
@@ -101,7 +102,8 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
     let port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
     let port = Port::bind(port_options, port_events, http(&handle, &mut options))?;
-    let shard = Shard::new(shard_options(&options, store.boot), seed);
+    let mut shard = Shard::new(shard_options(&options, store.boot), seed);
+    store.registry.superseded().for_each(|(group, life)| shard.supersede(group, life));
     let mut node = EventLoop::new(Parts {
         started: Instant::now(),
         shard,
@@ -121,6 +123,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         trace,
         dumps,
     });
+    node.use_addresses();
     node.submit_changes(planned.changes);
     for group in store.groups {
         node.open_recovered(group);
@@ -222,6 +225,14 @@ struct Planned {
 fn plan_groups(options: &NodeOptions, registry: &mut Registry) -> Result<Planned, StartError> {
     let mut planned = Planned { changes: Vec::new(), new: Vec::new() };
     for group in &options.groups {
+        // Also after this node has left the group and joined again, or has recovered it.
+        if registry.group(group.group).is_some_and(|record| compare(group, record).is_ok()) {
+            continue;
+        }
+        if registry.has_left(group.group, group.incarnation(options.cluster)) {
+            tracing::info!(group = %group.group, "this node is no member of the group any more; its [[group]] can be deleted");
+            continue;
+        }
         if registry.is_removed(group.group, group.incarnation(options.cluster)) {
             tracing::warn!(
                 group = %group.group, generation = group.generation,
@@ -385,7 +396,8 @@ pub(crate) fn opening(
         };
         error.to_string()
     });
-    let genesis = Genesis { incarnation: record.incarnation, text: &record.genesis };
+    let incarnation = first_life(options, &record);
+    let genesis = Genesis { incarnation, text: &record.genesis };
     let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
     OpenGroup {
         record,
@@ -396,13 +408,24 @@ pub(crate) fn opening(
     }
 }
 
+/// The group's incarnation, unless it was recovered.
+pub(super) fn first_life(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
+    founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
+}
+
 /// Where the state of a new group lies.
 const FIRST_EPOCH: u64 = 1;
 
 /// What a group that was just created is opened with. `forgot`: the folder may have held it before.
 pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {
     let hard = if forgot { HardState::default().forgotten() } else { HardState::default() };
+    empty(record, hard)
+}
+
+/// A group without entries.
+pub(super) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
     let log = Recovered {
+        configs: Default::default(),
         hard,
         base: Default::default(),
         runs: Vec::new(),
@@ -436,16 +459,13 @@ fn shard_options(options: &NodeOptions, boot: u64) -> ShardOptions {
 /// A peer that says nothing for less than this may have a busy machine.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
 
+pub(super) fn peer_options(registry: &Registry, node: NodeId, address: &str) -> PeerOptions {
+    let met = registry.peer(node);
+    let (store, start) = (met.map(|met| StoreId(met.store)), met.map(|met| met.start));
+    PeerOptions { node, address: address.to_owned(), store, start }
+}
+
 fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u64) -> PortOptions {
-    let peer = |(id, address): (&NodeId, &String)| {
-        let met = registry.peer(*id);
-        PeerOptions {
-            node: *id,
-            address: address.clone(),
-            store: met.map(|met| StoreId(met.store)),
-            start: met.map(|met| met.start),
-        }
-    };
     let &Lives { boot, starts, .. } = registry.lives();
     let policy = match options.header {
         HeaderPolicy::Auto => Policy::Auto,
@@ -461,10 +481,10 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
             store: StoreId(store),
             boot,
             starts,
-            features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS,
+            features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS,
             policy,
         },
-        peers: options.peers.iter().map(peer).collect(),
+        peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),
         timers: PortTimers {
             connect: timers.connect_timeout,
             handshake: timers.handshake_timeout,

@@ -9,7 +9,7 @@ use crate::{
     keys::Keyring,
     port::BindError,
     service,
-    shard::NotPassedOn,
+    shard::{NotChanged, NotPassedOn},
     state_machine::{Genesis, StateMachine},
     store::{OpenError, RegistryError, open::Engines, space::SpaceError},
     tls::{TlsError, TlsOptions},
@@ -83,7 +83,7 @@ pub struct GroupOptions {
     pub service: String,
     /// How it is replicated.
     pub protocol: Protocol,
-    /// The members, this node among them.
+    /// The first members, this node among them. It stays the same when members change.
     pub members: Vec<NodeId>,
     /// See [`StateMachine::genesis`]; empty for most services. Members with different ones never talk.
     pub genesis: String,
@@ -91,6 +91,18 @@ pub struct GroupOptions {
     /// something may have held it, and then the member takes part only when all others have said
     /// how far it was.
     pub is_new: bool,
+}
+
+/// The first incarnation of a group. Its state machine keeps that one when the group is recovered:
+/// clients have signed it.
+pub(super) fn founding(
+    cluster: u128,
+    (group, generation): (GroupId, u64),
+    founders: &[NodeId],
+    genesis: &str,
+) -> Incarnation {
+    let genesis = if genesis.is_empty() { 0 } else { xxh3_128(genesis.as_bytes()) };
+    Incarnation::of(cluster ^ genesis, group, generation, founders)
 }
 
 impl GroupOptions {
@@ -109,8 +121,7 @@ impl GroupOptions {
 
     /// The name of this life of the group: the same on every member that was told the same.
     pub(crate) fn incarnation(&self, cluster: u128) -> Incarnation {
-        let genesis = if self.genesis.is_empty() { 0 } else { xxh3_128(self.genesis.as_bytes()) };
-        Incarnation::of(cluster ^ genesis, self.group, self.generation, &self.members)
+        founding(cluster, (self.group, self.generation), &self.members, &self.genesis)
     }
 
     /// Whether a machine of the group's service takes its genesis.
@@ -438,6 +449,14 @@ pub enum GroupError {
         group: GroupId,
         /// Why.
         why: NotPassedOn,
+    },
+    /// The group's members stay as they are.
+    #[error("group {group}: {why}")]
+    NotChanged {
+        /// Which group.
+        group: GroupId,
+        /// Why.
+        why: NotChanged,
     },
     /// Too many ask the node's disk for something at the same time, or the node ends.
     #[error("busy: too much waits for the node's disk, or the node is shutting down; try again")]

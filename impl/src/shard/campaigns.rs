@@ -135,7 +135,8 @@ impl Replica {
     /// no place.
     pub(crate) fn election_due(&mut self, ctx: &mut Context) {
         ctx.campaigns.end(self.local.0); // the last one has failed
-        if self.leads() || !self.reaches_quorum(ctx) {
+        let is_out = self.removed.is_some() || !self.config().is_voter(self.state.id);
+        if self.leads() || is_out || !self.reaches_quorum(ctx) {
             return self.election_timeout(ctx);
         }
         ctx.campaigns.due.arm(self.local.0, self.election_deadline);
@@ -156,7 +157,13 @@ impl Replica {
 
     fn election_timeout(&mut self, ctx: &mut Context) {
         self.election_deadline = self.draw_election_deadline(ctx);
-        self.step(ctx, Event::ElectionTimeout, Payloads::None);
+        if self.removed.is_none() {
+            let led = self.leads();
+            self.step(ctx, Event::ElectionTimeout, Payloads::None);
+            if !led {
+                self.ask_if_removed(ctx);
+            }
+        }
         self.arm_timers(ctx);
     }
 
@@ -175,11 +182,7 @@ impl Replica {
     }
 
     fn reaches_quorum(&self, ctx: &Context) -> bool {
-        let voters = self.params.voters();
-        let reached = voters
-            .iter()
-            .filter(|voter| *voter == ctx.options.node || ctx.reaches(self.group, *voter));
-        reached.count() > voters.len() / 2
+        self.config().is_quorum(|id| id == ctx.options.node || ctx.reaches(self.group, id))
     }
 }
 

@@ -121,6 +121,8 @@ pub(crate) struct Context {
     pub(crate) latencies: Arc<Latencies>,
     /// Peers with a connection that speaks version 1.
     pub(crate) links: BTreeSet<NodeId>,
+    /// Members of groups here that tolerate liars.
+    pub(crate) may_lie: BTreeSet<NodeId>,
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
     /// Requests that wait for another member's answer.
@@ -162,6 +164,7 @@ impl Context {
             counters: Counters::default(),
             latencies: Arc::default(),
             links: BTreeSet::new(),
+            may_lie: BTreeSet::new(),
             legacy: Links::default(),
             forwarded: BTreeMap::new(),
             queries: BTreeMap::new(),

@@ -43,6 +43,9 @@ impl Shard {
         if matches!(header.message_type, MessageType::NoSuchGroup | MessageType::Busy) {
             return self.not_taken(peer, &header, &frame.body);
         }
+        if header.message_type == MessageType::Members {
+            return self.members_frame(peer, &header, &frame.body);
+        }
         let local = match self.registry.route(header.group, incarnation, self.ctx.now.0) {
             Ok(&local) => local,
             Err(unroutable) => return self.unroutable(peer, &header, incarnation, &unroutable),
@@ -90,6 +93,7 @@ impl Shard {
             Unroutable::NoSuchGroup(_) => self.ctx.counters.no_such_group += 1,
             Unroutable::WrongIncarnation { .. } => self.ctx.counters.wrong_incarnation += 1,
         }
+        self.tell_if_superseded(peer, header.group, incarnation);
         if self.ctx.links.contains(&peer) {
             let route =
                 Route { from: self.ctx.options.node, to: peer, group: header.group, incarnation };
@@ -108,6 +112,7 @@ impl Shard {
             self.with_raft(local, |replica, ctx| replica.declined(ctx, peer, refused));
         } else {
             self.with(local, |member, _| member.absent_at(peer));
+            self.invite(peer, local);
         }
     }
 
@@ -205,7 +210,7 @@ impl Shard {
     fn floor(&mut self, group: GroupId) -> Result<Response, Rejection> {
         let local = self.registry.route_any(group, self.ctx.now.0).ok();
         let slot = local.and_then(|local| self.slots.get_mut(local.0 as usize)?.as_mut());
-        let slot = slot.ok_or(Rejection::NoSuchGroup)?;
+        let slot = slot.filter(|slot| !slot.is_removed()).ok_or(Rejection::NoSuchGroup)?;
         let commit = slot.running().map(|running| running.member().extent().commit);
         let applied = commit.ok_or_else(|| slot.rejection())?;
         Ok(Response::Answered { applied, term: Term(0), answer: Default::default() })
@@ -221,13 +226,14 @@ impl Replica {
         frame: &Frame,
     ) -> Result<(), WireError> {
         match header.message_type {
+            MessageType::InstallSnapshot if !self.talks_to(ctx, from) => Ok(()),
             MessageType::InstallSnapshot => {
-                let (_, chunk) = SnapshotChunk::decode(header, &frame.body)?;
+                let (_, chunk, configs) = SnapshotChunk::decode(header, &frame.body)?;
                 let items = frame.body.slice_ref(chunk.items);
                 let transfer = TransferId { sender: from, number: chunk.transfer };
                 let (term, at) = (chunk.term, chunk.at);
                 let chunk = Chunk::new(transfer, chunk.sequence, items, chunk.done);
-                self.chunk_received(ctx, from, Arrived { term, at, transfer, chunk });
+                self.chunk_received(ctx, from, Arrived { term, at, configs, transfer, chunk });
                 Ok(())
             }
             MessageType::InstallSnapshotResponse => {
@@ -258,6 +264,10 @@ impl Replica {
             matches!(&body.message, Message::AppendEntries { slice, .. } if !slice.is_empty());
         if self.outbox.is_congested() || (brings_entries && ctx.backlog == Backlog::Full) {
             ctx.counters.dropped += 1; // as a network may; the disk is far behind
+            return Ok(());
+        }
+        self.follow_message(ctx, from, &body.message);
+        if !self.talks_to(ctx, from) {
             return Ok(());
         }
         self.present_at(from);

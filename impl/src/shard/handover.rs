@@ -96,7 +96,7 @@ pub enum NotPassedOn {
     #[error("members of a pbft group take turns; nobody chooses who leads")]
     TakeTurns,
     /// The node has no vote in the group.
-    #[error("node {0} is no member of the group")]
+    #[error("node {0} is no member of the group, or has no vote")]
     NoMember(NodeId),
     /// The node is not connected.
     #[error("node {0} is not connected to the leader; start it, or name another member")]
@@ -166,7 +166,7 @@ impl Replica {
         if !self.leads() {
             return Err(NotPassedOn::NotLeader { leader: self.state.leader() });
         }
-        if !self.params.voters().contains(to) {
+        if !self.config().is_voter(to) {
             return Err(NotPassedOn::NoMember(to));
         }
         if to == ctx.options.node {
@@ -194,7 +194,7 @@ impl Replica {
     /// Who can take over at once: the first in the order of preference that keeps up, or else the
     /// first that lags but a little.
     pub(crate) fn best_heir(&self, ctx: &Context) -> Option<NodeId> {
-        let heirs = preference(self.group, self.params.voters())
+        let heirs = preference(self.group, &self.config().voters().collect())
             .into_iter()
             .filter(|peer| ctx.may_lead(*peer))
             .filter_map(|peer| Some((peer, self.lag(peer)?)));
@@ -213,7 +213,8 @@ impl Replica {
     fn rightful(&self, ctx: &Context) -> Option<NodeId> {
         self.state.as_leader().filter(|leader| leader.heir.is_none())?;
         let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.links.contains(voter);
-        let first = preference(self.group, self.params.voters()).into_iter().find(is_there)?;
+        let first =
+            preference(self.group, &self.config().voters().collect()).into_iter().find(is_there)?;
         let keeps_up = self.lag(first).is_some_and(|lag| lag <= LAG_MAX);
         (keeps_up && ctx.may_lead(first)).then_some(first)
     }

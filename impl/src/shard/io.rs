@@ -10,10 +10,11 @@ use crate::{
 use bytes::Bytes;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
+    raft::HardState,
     trace::Linked,
     wire::{
         Lane,
-        body::{Consistency, Numbered},
+        body::{Address, Consistency, Invitation, Numbered},
     },
 };
 
@@ -291,6 +292,14 @@ pub enum Lifecycle {
     SnapshotTaken(GroupId, Index),
     /// It is removed, and all its data is gone.
     Destroyed(GroupKey),
+    /// Its leader asks this node to create it.
+    Invited(GroupId, Incarnation, Invitation),
+    /// This node is no member of it any more.
+    Removed(GroupId),
+    /// That was long ago: it is closed, and all of it but this may be deleted.
+    Left(GroupId, HardState),
+    /// A peer says where nodes are.
+    Addresses(Vec<(NodeId, Address)>),
 }
 
 impl Outputs {

@@ -17,7 +17,9 @@ mod io;
 mod judge;
 mod large;
 mod legacy;
+mod lives;
 mod member;
+mod members;
 mod note;
 pub mod pbft;
 mod pending;
@@ -42,6 +44,7 @@ pub use io::{
     Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo, Request,
 };
 pub use member::Extent;
+pub use members::NotChanged;
 pub use response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
 pub use timers::Millis;
@@ -60,10 +63,10 @@ use roadstead_spec::{
     dispatch::{NotRegistered, Registry},
     outbox::Ticket,
     trace::Dispatched,
-    wire::Lane,
+    wire::{Lane, body::Address},
 };
 use slot::{Phase, Running, Slot};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// An event loop's groups.
 pub struct Shard {
@@ -81,6 +84,10 @@ pub struct Shard {
     checkpoint: Checkpoint,
     clients: Clients,
     ending: Ending,
+    /// Lives of groups that this node has recovered.
+    superseded: BTreeSet<(GroupId, Incarnation)>,
+    /// What peers get when they connect.
+    addresses: Vec<(NodeId, Address)>,
 }
 
 /// When the state database is synced.
@@ -111,6 +118,8 @@ impl Shard {
             checkpoint: Checkpoint::default(),
             clients: Clients::default(),
             ending: Ending::No,
+            superseded: BTreeSet::new(),
+            addresses: Vec::new(),
         }
     }
 
@@ -131,6 +140,9 @@ impl Shard {
         registered?;
         if open.record.group == GroupId::DEFAULT {
             self.ctx.legacy.later_life = open.record.generation > 1;
+        }
+        if open.record.protocol.liars(open.record.members.len()) > 0 {
+            self.ctx.may_lie.extend(&open.record.members);
         }
         let place = local.0 as usize;
         if self.slots.len() <= place {
@@ -166,11 +178,10 @@ impl Shard {
         self.for_each(|replica, ctx| replica.recover(ctx));
     }
 
-    /// Stops the Raft groups of which this peer is a member, until the next start.
+    /// Stops the Raft groups that trust this peer, until the next start.
     pub fn stop_raft_groups_of(&mut self, peer: NodeId, reason: &str) {
         for slot in self.slots.iter_mut().flatten() {
-            if matches!(slot.running(), Some(Running::Raft(it)) if it.params.voters().contains(peer))
-            {
+            if matches!(slot.running(), Some(Running::Raft(it)) if it.talks_to(&self.ctx, peer)) {
                 slot.fail(&mut self.ctx, reason.to_owned());
             }
         }
@@ -299,6 +310,7 @@ impl Shard {
             Input::Introduced { peer, features } => self.ctx.heirs.introduced(peer, features),
             Input::PeerUp(peer) => {
                 self.ctx.links.insert(peer);
+                self.send_addresses(peer);
                 let leads = self.counts().leading > 0;
                 self.ctx.heirs.up(self.ctx.now, peer, leads);
             }
@@ -549,6 +561,7 @@ impl Shard {
             long_log |= replica.wants_checkpoint(ctx);
         });
         self.give_back();
+        self.close_removed();
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;

@@ -5,6 +5,7 @@ use super::{
     context::Context,
     io::{LogRead, ReadFor, Request},
     judge::Judge,
+    members::Removed,
     note,
     pending::{PendingReads, PendingWrite, PendingWrites},
     progress::{Progress, weight},
@@ -33,7 +34,7 @@ use roadstead_spec::{
 };
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     mem::discriminant,
 };
 
@@ -92,11 +93,26 @@ pub(crate) struct Replica {
     pub(crate) state_kept: u64,
     /// Members that said they do not have this group.
     pub(crate) absent_at: BTreeSet<NodeId>,
+    /// When they were last invited.
+    pub(crate) invited: BTreeMap<NodeId, Millis>,
+    pub(crate) removed: Option<Removed>,
 }
 
 impl Replica {
     /// Steps the core and carries out what it says.
     pub(crate) fn step(&mut self, ctx: &mut Context, event: Event, payloads: Payloads<'_>) {
+        let commit = self.state.commit;
+        self.step_once(ctx, event, payloads);
+        if self.leads() {
+            self.announce_removals(ctx, commit);
+        }
+        if self.state.is_changing() {
+            self.step_once(ctx, Event::Advance, Payloads::None);
+            self.follow_retirement(ctx);
+        }
+    }
+
+    fn step_once(&mut self, ctx: &mut Context, event: Event, payloads: Payloads<'_>) {
         let (term, leads, role) =
             (self.state.hard.term, self.leads(), discriminant(&self.state.role));
         let mut effects = std::mem::take(&mut ctx.effects);
@@ -204,14 +220,20 @@ impl Replica {
                 let append = append.map(|append| self.append(ctx, &append, payloads));
                 submission::Write::Persist { hard, truncate_from, append }
             }
-            Write::InstallSnapshot { hard, at, keep_suffix } => {
+            Write::InstallSnapshot { hard, at, keep_suffix, configs } => {
                 let Some(state_epoch) = self.transfers.install(at) else {
                     // The core asks for it only in the step that reported the staged snapshot.
                     return self.halt("a snapshot was to be installed that is not staged; this is a defect of Roadstead".into());
                 };
                 self.epoch = state_epoch;
                 self.forget_behind_snapshot(ctx, at, keep_suffix);
-                submission::Write::Install { hard, at, keep_suffix, state_epoch: state_epoch.0 }
+                submission::Write::Install {
+                    hard,
+                    at,
+                    keep_suffix,
+                    configs,
+                    state_epoch: state_epoch.0,
+                }
             }
         };
         self.waits_for_disk.get_or_insert(ctx.now);
@@ -267,6 +289,11 @@ impl Replica {
                     payload: body.slice(span.range.clone()),
                 }));
             }
+            (Origin::Config, _) => entries.extend(append.configs.iter().map(|(_, config)| Entry {
+                term: self.state.hard.term,
+                kind: EntryKind::Config,
+                payload: config.to_payload().into(),
+            })),
             _ => entries.push(Entry {
                 term: self.state.hard.term,
                 kind: EntryKind::Noop,
@@ -523,7 +550,7 @@ impl Replica {
 
     /// A member says that it does not have this group.
     pub(crate) fn absent_at(&mut self, peer: NodeId) {
-        if self.absent_at.insert(peer) {
+        if self.absent_at.insert(peer) && self.state.log.configs().is_empty() {
             tracing::warn!(group = %self.group, %peer, "the member does not have this group; add it there, with the same generation and members");
         }
     }

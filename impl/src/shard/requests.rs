@@ -61,6 +61,9 @@ pub(crate) fn unfit(ctx: &Context, judge: Judge, request: &Request) -> Option<Re
 impl Replica {
     /// Takes a request in, or answers it at once.
     pub(crate) fn request(&mut self, ctx: &mut Context, request: Request) {
+        if let Some(rejection) = self.rejection_if_removed(ctx, request.reply) {
+            return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
+        }
         let is_stale =
             matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });
         if !is_stale && let Some(rejection) = self.cut_off(ctx) {
@@ -71,7 +74,7 @@ impl Replica {
             |member| ctx.legacy.speaks_legacy(member) || ctx.heirs.lacks(member, FEATURE_NUMBERS);
         let rejection = match &request.operation {
             _ if unfit.is_some() => unfit,
-            Operation::Numbered(_) if self.params.voters().iter().any(is_old) => {
+            Operation::Numbered(_) if self.config().voters().any(is_old) => {
                 Some(Rejection::Unnumbered)
             }
             Operation::Query { consistency: Consistency::Linearizable, .. }
@@ -124,10 +127,8 @@ impl Replica {
             return None;
         }
         let legacy: Vec<NodeId> =
-            self.params.voters().iter().filter(|voter| ctx.legacy.speaks_legacy(*voter)).collect();
-        let reachable =
-            self.params.voters().iter().filter(|voter| ctx.links.contains(voter)).count() + 1;
-        let is_lost = reachable < self.params.voters().len() / 2 + 1;
+            self.config().voters().filter(|voter| ctx.legacy.speaks_legacy(*voter)).collect();
+        let is_lost = !self.config().is_quorum(|id| id == self.state.id || ctx.links.contains(&id));
         (is_lost && !legacy.is_empty()).then(|| Rejection::peer_is_legacy(&legacy))
     }
 

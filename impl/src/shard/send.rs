@@ -129,7 +129,10 @@ impl Replica {
                 translated: true,
             });
         }
-        if !ctx.reaches(self.group, to) || answers_closed_connection(&message) {
+        if !ctx.reaches(self.group, to)
+            || !self.talks_to(ctx, to)
+            || answers_closed_connection(&message)
+        {
             // The core learns of the broken connection by `Unreachable`, and heartbeats probe.
             return self.note(ctx, &Fact::Dropped { to, message, after });
         }

@@ -178,6 +178,18 @@ impl Slot {
         self.phase = Phase::Removing;
     }
 
+    /// Whether this node only keeps the data of a group that it was taken out of.
+    pub(crate) fn is_removed(&self) -> bool {
+        matches!(&self.phase, Phase::Running(Running::Raft(it)) if it.removed.is_some())
+    }
+
+    /// A peer does not have the group.
+    pub(crate) fn invite(&mut self, ctx: &mut Context, peer: NodeId) {
+        if let Phase::Running(Running::Raft(replica)) = &mut self.phase {
+            replica.invite(ctx, peer, &self.record);
+        }
+    }
+
     /// The running group, if it runs.
     pub(crate) fn running(&mut self) -> Option<&mut Running> {
         match &mut self.phase {
@@ -209,13 +221,17 @@ fn replica(
     opening: Opening,
     applied: EntryId,
 ) -> Result<Replica, String> {
-    let Opening { recovered: Recovered { hard, base, runs, last, .. }, size, epoch, judge } =
-        opening;
+    let Opening {
+        recovered: Recovered { hard, base, runs, last, configs, .. },
+        size,
+        epoch,
+        judge,
+    } = opening;
     let params = params(ctx, &record.members)?;
     let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
-    let state = raft::recover(ctx.options.node, hard, log, applied.index)
+    let state = raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)
         .map_err(|error| format!("{error}; to mend it, {RESET}"))?;
-    let alone = record.members.len() == 1;
+    let alone = params.config(&state.log).voters().eq([state.id]);
     let mut replica = Replica {
         group: record.group,
         local: record.local,
@@ -242,6 +258,8 @@ fn replica(
         broken: None,
         state_kept: 0,
         absent_at: Default::default(),
+        invited: Default::default(),
+        removed: None,
         params,
         state,
     };

@@ -14,7 +14,7 @@ use roadstead_spec::{
     raft::{Event, Message},
     wire::{
         Lane,
-        body::{self, EntryKind, PayloadSpan},
+        body::{self, PayloadSpan},
     },
 };
 use std::collections::BTreeMap;
@@ -102,11 +102,9 @@ impl Replica {
         if ctx.space.complaints.is_empty() {
             return None;
         }
-        let voters = self.params.voters();
-        let mut full = voters.iter().filter(|voter| ctx.space.appends_nothing(*voter, ctx.now));
-        let node = full.next()?;
-        (voters.len() - 1 - full.count() < quorum(voters.len()))
-            .then_some(Rejection::NoSpace { node })
+        let is_full = |id| ctx.space.appends_nothing(id, ctx.now);
+        let node = self.config().voters().find(|id| is_full(*id))?;
+        (!self.config().is_quorum(|id| !is_full(id))).then_some(Rejection::NoSpace { node })
     }
 
     /// Whether a follower without room leaves a message unread, as if the network had lost it: one
@@ -154,7 +152,7 @@ impl Replica {
                 .into_iter()
                 .flatten()
                 .peekable();
-            entries.peek().is_some() && entries.all(|entry| entry.kind == EntryKind::Noop)
+            entries.peek().is_some() && entries.all(|entry| !entry.kind.is_command())
         };
         ctx.space.appends_nothing(to, ctx.now) && !carries_nothing()
     }
@@ -168,17 +166,10 @@ impl Replica {
         {
             return;
         }
-        let others = self.params.voters().iter().filter(|voter| *voter != ctx.options.node);
-        let with_room = others.filter(|peer| {
-            ctx.links.contains(peer) && ctx.space.complaint(*peer, ctx.now).is_none()
-        });
-        if with_room.count() >= quorum(self.params.voters().len()) {
+        let has_room = |id| ctx.links.contains(&id) && ctx.space.complaint(id, ctx.now).is_none();
+        if self.config().is_quorum(has_room) {
             tracing::info!(group = %self.group, "the disk runs full, and a quorum of other members has room: one of them may lead");
             self.step(ctx, Event::DiskStalled, Payloads::None);
         }
     }
-}
-
-const fn quorum(voters: usize) -> usize {
-    voters / 2 + 1
 }

@@ -5,7 +5,9 @@ use super::{
     replica::Replica,
     slot::{Phase, Slot},
 };
-use crate::api::types::{Flow, GroupCounts, GroupState, GroupStatus, MemberProgress, Queues, Role};
+use crate::api::types::{
+    Configuration, Flow, GroupCounts, GroupState, GroupStatus, MemberProgress, Queues, Role,
+};
 use roadstead_spec::{GroupId, raft};
 
 impl Shard {
@@ -16,9 +18,7 @@ impl Shard {
 
     /// One group.
     pub fn status(&self, group: GroupId) -> Option<GroupStatus> {
-        let (_, _, local) = self.registry.groups().find(|(other, ..)| *other == group)?;
-        let slot = self.slots.get(local.0 as usize)?.as_ref()?;
-        Some(self.slot_status(slot))
+        Some(self.slot_status(self.slot(group)?))
     }
 
     /// Every group, ascending.
@@ -27,13 +27,13 @@ impl Shard {
             .registry
             .groups()
             .filter_map(|(_, _, local)| self.slots.get(local.0 as usize)?.as_ref());
-        slots.map(|slot| self.slot_status(slot)).collect()
+        slots.filter(|slot| !slot.is_removed()).map(|slot| self.slot_status(slot)).collect()
     }
 
     /// How many groups are in which state.
     pub fn counts(&self) -> GroupCounts {
         let mut counts = GroupCounts::default();
-        for slot in self.slots.iter().flatten() {
+        for slot in self.slots.iter().flatten().filter(|slot| !slot.is_removed()) {
             counts.total += 1;
             match &slot.phase {
                 Phase::Running(running) => {
@@ -49,8 +49,7 @@ impl Shard {
 
     /// How far a group's log reaches, to page through it.
     pub fn log_extent(&self, group: GroupId) -> Option<(crate::applier::GroupKey, Extent)> {
-        let (_, _, local) = self.registry.groups().find(|(other, ..)| *other == group)?;
-        let slot = self.slots.get(local.0 as usize)?.as_ref()?;
+        let slot = self.slot(group)?;
         match &slot.phase {
             Phase::Running(running) => Some((slot.key, running.member().extent())),
             Phase::Opening(..) | Phase::Failed(_) | Phase::Removing => None,
@@ -76,6 +75,8 @@ impl Shard {
             epoch: 0,
             first: 0,
             last: 0,
+            last_epoch: 0,
+            configuration: None,
             commit: 0,
             applied: 0,
             snapshot: 0,
@@ -116,6 +117,9 @@ impl Replica {
         status.epoch = state.hard.term.0;
         status.first = state.log.base().index.next().0;
         status.last = state.log.last().0;
+        status.last_epoch = state.log.last_id().term.0;
+        status.members = self.config().voters().map(|id| id.0).collect();
+        status.configuration = Some(Configuration::new(state.log.configured_at(), self.config()));
         status.commit = state.commit.0;
         status.applied = self.apply.applied.index.0;
         status.snapshot = self.snapshot.index.0;
@@ -149,11 +153,12 @@ impl Replica {
     /// Why the group takes no writes just now, and what to do.
     fn unavailable(&self, ctx: &super::context::Context) -> Option<String> {
         if let raft::Role::Recovering(recovering) = &self.state.role {
-            let silent =
-                self.params.voters().iter().filter(|voter| {
-                    *voter != self.state.id && !recovering.answered.contains(*voter)
-                });
-            let silent: Vec<String> = silent.map(|voter| voter.to_string()).collect();
+            let silent = recovering.silent(&self.params, self.state.id);
+            if silent.is_empty() {
+                return Some("this node has lost data of a group in which it was alone; it waits for members that \
+                     were added since, or if there are none for `roadstead group recover`".into());
+            }
+            let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
             return Some(format!(
                 "this node's data folder is an older copy of itself, or new; its member takes part \
                  again when all others have said how far it was: start node {}; one that runs and \
@@ -170,24 +175,21 @@ impl Replica {
         if let Some(rejection) = self.cut_off(ctx) {
             return Some(rejection.to_string());
         }
-        let others = self.params.voters().iter().filter(|voter| *voter != ctx.options.node);
-        let (reachable, lost): (Vec<_>, Vec<_>) = others
-            .partition(|peer| ctx.reaches(self.group, *peer) && !self.absent_at.contains(peer));
-        let quorum = self.params.voters().len() / 2 + 1;
+        let lost = self.config().voters().filter(|id| !self.runs_at(ctx, *id));
+        let quorum = self.config().voters().count() / 2 + 1;
         let lost: Vec<String> = lost
-            .iter()
             .map(|peer| {
-                if self.absent_at.contains(peer) {
+                if self.absent_at.contains(&peer) {
                     format!("{peer} (does not have the group)")
                 } else {
                     peer.to_string()
                 }
             })
             .collect();
-        Some(if reachable.len() + 1 < quorum {
+        Some(if !self.config().is_quorum(|id| self.runs_at(ctx, id)) {
             format!(
                 "no leader: {quorum} of {} members are needed; not reachable: {}",
-                self.params.voters().len(),
+                self.config().voters().count(),
                 lost.join(", ")
             )
         } else {

@@ -179,6 +179,7 @@ fn opening(group: i32) -> OpenGroup {
         runs: Vec::new(),
         last: Index(0),
         kept: Default::default(),
+        configs: Default::default(),
     };
     OpenGroup {
         record,

@@ -13,7 +13,7 @@ use super::{
 use crate::applier::{Chunk, Gone, RESUME_CHUNKS_MAX, StateEpoch, TransferId, Work};
 use roadstead_spec::{
     EntryId, NodeId, Term,
-    raft::Event,
+    raft::{Configs, Event},
     wire::{
         Lane,
         body::{SnapshotAnswer, SnapshotChunk, SnapshotResult},
@@ -31,6 +31,8 @@ struct Outgoing {
     transfer: TransferId,
     /// What the view covers; known when it is open.
     at: Option<EntryId>,
+    /// The configuration there.
+    configs: Configs,
     /// Chunks asked of the applier or sent, from here on unacknowledged.
     acknowledged: u64,
     /// The next chunk to ask the applier for.
@@ -49,6 +51,7 @@ struct Incoming {
     term: Term,
     transfer: TransferId,
     at: EntryId,
+    configs: Configs,
     /// All chunks are durable under this epoch.
     staged: Option<StateEpoch>,
     progress_at: Millis,
@@ -60,6 +63,7 @@ pub(crate) struct Arrived {
     pub(crate) term: Term,
     /// Last entry that the snapshot covers.
     pub(crate) at: EntryId,
+    pub(crate) configs: Configs,
     pub(crate) transfer: TransferId,
     pub(crate) chunk: Chunk,
 }
@@ -111,6 +115,7 @@ impl Replica {
             to,
             transfer,
             at: None,
+            configs: Configs::NONE,
             acknowledged: 0,
             next: 0,
             last: None,
@@ -124,6 +129,12 @@ impl Replica {
 
     pub(crate) fn snapshot_opened(&mut self, ctx: &mut Context, transfer: TransferId, at: EntryId) {
         if let Some(outgoing) = self.transfers.outgoing(transfer) {
+            // The log may have been compacted behind the view, and its configuration with it.
+            if at.index < self.state.log.base().index && !self.state.log.configs().is_empty() {
+                let to = outgoing.to;
+                return self.fail_transfer(ctx, to);
+            }
+            outgoing.configs = self.state.log.configs().of_snapshot(at.index);
             outgoing.at = Some(at);
             self.pump_transfer(ctx, transfer);
         }
@@ -155,8 +166,8 @@ impl Replica {
         if chunk.done {
             outgoing.last = Some(chunk.sequence);
         }
-        let to = outgoing.to;
-        if !ctx.reaches(self.group, to) {
+        let (to, configs) = (outgoing.to, outgoing.configs.clone());
+        if !self.talks_to(ctx, to) || !ctx.reaches(self.group, to) {
             return; // repeated when the receiver names what it wants
         }
         let body = SnapshotChunk {
@@ -172,10 +183,10 @@ impl Replica {
             let Context { legacy, options, now, .. } = ctx;
             let address = |member| options.addresses.get(&member).map_or("", String::as_str);
             let members: Vec<(NodeId, &str)> =
-                self.params.voters().iter().map(|member| (member, address(member))).collect();
+                self.config().voters().map(|member| (member, address(member))).collect();
             legacy.ask_chunk(*now, (options.node, to), &body, self.state.commit, &members);
         } else {
-            encoded(body.encode(&self.route(ctx, to), ctx.out.peer(to, Lane::Bulk)));
+            encoded(body.encode_with(&configs, &self.route(ctx, to), ctx.out.peer(to, Lane::Bulk)));
         }
     }
 
@@ -191,8 +202,7 @@ impl Replica {
         }
         let to = outgoing.to;
         // The view may still be there, and only so many are.
-        self.end_transfer(ctx, to);
-        self.step(ctx, Event::SnapshotFailed { to }, Payloads::None);
+        self.fail_transfer(ctx, to);
     }
 
     /// The receiver says what it wants next.
@@ -226,10 +236,14 @@ impl Replica {
             }
             SnapshotResult::Complete | SnapshotResult::NotNeeded => self.end_transfer(ctx, from),
             SnapshotResult::Busy | SnapshotResult::Failed => {
-                self.end_transfer(ctx, from);
-                self.step(ctx, Event::SnapshotFailed { to: from }, Payloads::None);
+                self.fail_transfer(ctx, from);
             }
         }
+    }
+
+    fn fail_transfer(&mut self, ctx: &mut Context, to: NodeId) {
+        self.end_transfer(ctx, to);
+        self.step(ctx, Event::SnapshotFailed { to }, Payloads::None);
     }
 
     fn end_transfer(&mut self, ctx: &mut Context, to: NodeId) {
@@ -248,12 +262,16 @@ impl Replica {
 
     /// A chunk of a leader's snapshot arrived.
     pub(crate) fn chunk_received(&mut self, ctx: &mut Context, from: NodeId, arrived: Arrived) {
-        let Arrived { term, at, transfer, chunk } = arrived;
+        let Arrived { term, at, configs, transfer, chunk } = arrived;
         if term < self.state.hard.term || at.index <= self.state.commit {
             // Nothing of it is needed. Telling the core makes it answer with where this log stands,
             // which ends the sender's flow.
             self.answer_snapshot(ctx, from, transfer, 0, SnapshotResult::NotNeeded);
-            return self.step(ctx, Event::SnapshotReceived { from, term, at }, Payloads::None);
+            return self.step(
+                ctx,
+                Event::SnapshotReceived { from, term, at, configs },
+                Payloads::None,
+            );
         }
         if ctx.space.is_short()
             && self.transfers.incoming.as_ref().is_none_or(|incoming| incoming.staged.is_none())
@@ -281,6 +299,7 @@ impl Replica {
             term,
             transfer,
             at,
+            configs,
             staged: self
                 .transfers
                 .incoming
@@ -308,9 +327,9 @@ impl Replica {
     ) {
         let Some(incoming) = self.incoming(transfer) else { return };
         incoming.staged = Some(epoch);
-        let (from, term) = (incoming.from, incoming.term);
+        let (from, term, configs) = (incoming.from, incoming.term, incoming.configs.clone());
         self.answer_snapshot(ctx, from, transfer, 0, SnapshotResult::Complete);
-        self.step(ctx, Event::SnapshotReceived { from, term, at }, Payloads::None);
+        self.step(ctx, Event::SnapshotReceived { from, term, at, configs }, Payloads::None);
         if self.incoming(transfer).is_some() {
             // It was not needed any more.
             self.transfers.incoming = None;
@@ -368,8 +387,7 @@ impl Replica {
             .filter(|outgoing| ctx.now.since(outgoing.progress_at) > patience);
         let given_up: Vec<NodeId> = stuck.map(|outgoing| outgoing.to).collect();
         for to in given_up {
-            self.end_transfer(ctx, to);
-            self.step(ctx, Event::SnapshotFailed { to }, Payloads::None);
+            self.fail_transfer(ctx, to);
         }
         let silent: Vec<TransferId> = self
             .transfers

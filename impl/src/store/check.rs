@@ -110,6 +110,11 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
             .healthy
             .get(&group.record.local)
             .map(|healthy| (healthy.log.items() as u64, healthy.log.bytes()));
+        // Also of a log that is damaged: who repairs it must know whether there are other members.
+        let configs =
+            meta::get_snapshot(&log, &group.record).map(|it| it.configs).unwrap_or_default();
+        let members =
+            configs.newest().map_or(group.record.members, |(_, it)| it.members().collect());
         let log = match group.log {
             Ok(log) => healthy.map(|(items, bytes)| LogReport {
                 hard: log.hard,
@@ -127,7 +132,7 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
             group: group.record.group,
             local: group.record.local,
             service: group.record.service,
-            members: group.record.members,
+            members,
             log,
         });
     }

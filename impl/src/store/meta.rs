@@ -6,22 +6,31 @@ use super::{
     format::Identity,
     prefix::{self, Local, Prefix},
     record::{self, RecordError},
-    registry::{Change, FIRST_EPOCH, GroupRecord, Lives, Met, Stored},
+    registry::{Change, Ended, FIRST_EPOCH, GroupRecord, Lives, Met, Stored},
     witness::Mark,
 };
 use bytes::Bytes;
-use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, raft::HardState};
+use roadstead_spec::{
+    EntryId, GroupId, Incarnation, Index, NodeId,
+    raft::{Configs, HardState},
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::ops::ControlFlow;
 
 /// Where a group's log begins and under which epoch its state data lies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotMeta {
     /// The entry before the log's first.
     pub(crate) base: EntryId,
     /// Raised by every installed snapshot.
     pub(crate) state_epoch: u64,
+    /// The configuration at the base and those in the log, so that recovery need not look for them.
+    #[serde(deserialize_with = "record::or_default", skip_serializing_if = "Configs::is_empty")]
+    pub(crate) configs: Configs,
 }
+
+#[derive(Deserialize)]
+struct Tombstone(#[serde(deserialize_with = "record::or_default")] Ended);
 
 /// Why a record cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +66,10 @@ pub(crate) fn mark_key() -> Bytes {
 
 fn lives_key() -> Bytes {
     prefix::NODE.key(b"lives")
+}
+
+fn addresses_key() -> Bytes {
+    prefix::NODE.key(b"addresses")
 }
 
 fn last_local_key() -> Bytes {
@@ -112,9 +125,15 @@ pub(crate) fn put_hard(
 pub(crate) fn put_snapshot(
     batch: &mut Batch,
     local: Local,
-    snapshot: SnapshotMeta,
+    snapshot: &SnapshotMeta,
 ) -> Result<(), RecordError> {
-    put(batch, key_of(prefix::snapshot_meta(local)), &snapshot)
+    let key = key_of(prefix::snapshot_meta(local));
+    if snapshot.configs.is_empty() {
+        return put(batch, key, snapshot);
+    }
+    let value = record::encode_as(record::WITH_MEMBERS, &key, snapshot)?;
+    batch.put(Space::Meta, key, value);
+    Ok(())
 }
 
 /// What a group's protocol keeps, see [`super::submission::Write::Keep`].
@@ -147,24 +166,36 @@ fn delete_group(batch: &mut Batch, local: Local) {
 /// Writes a change of the registry.
 pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), RecordError> {
     match change {
-        Change::Create(record) | Change::Begin(record) => {
+        Change::Create(record) | Change::Begin(record) | Change::Join { record, .. } => {
             put(batch, record_key(record.local), record)?;
             put(batch, last_local_key(), &record.local.0)?;
             put_snapshot(
                 batch,
                 record.local,
-                SnapshotMeta { base: EntryId::default(), state_epoch: FIRST_EPOCH },
+                &SnapshotMeta {
+                    base: EntryId::default(),
+                    state_epoch: FIRST_EPOCH,
+                    configs: Configs::NONE,
+                },
             )
         }
         Change::Reset { old, record } => {
             delete_group(batch, *old);
             put_change(batch, &Change::Create(record.clone()))
         }
-        Change::Remove { local, group, incarnation } => {
-            put(batch, tombstone_key(*group, *incarnation), &())?;
+        Change::Remove { local, group, incarnation, ended } => {
+            put(batch, tombstone_key(*group, *incarnation), ended)?;
             delete_group(batch, *local);
             Ok(())
         }
+        Change::Seat { group, incarnation, hard } => {
+            put(batch, tombstone_key(*group, *incarnation), &Ended::Left(*hard))
+        }
+        Change::NewLife { old, record } => {
+            put(batch, tombstone_key(record.group, *old), &Ended::Superseded)?;
+            put(batch, record_key(record.local), record)
+        }
+        Change::Addresses(addresses) => put(batch, addresses_key(), addresses),
         Change::Peer { node, met } => put(batch, peer_key(*node), met),
         Change::Forgot(lives) => put_lives(batch, lives),
     }
@@ -210,6 +241,10 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
     let mut stored = Stored {
         last_local: get(read, &last_local_key(), || "the last local number".to_owned())?,
         lives: get(read, &lives_key(), || "the record of the folder's starts".to_owned())?,
+        addresses: match get(read, &addresses_key(), || "the addresses of nodes".to_owned()) {
+            Err(MetaError::Missing { .. }) => Default::default(),
+            found => found?,
+        },
         ..Stored::default()
     };
     let mut records: Vec<GroupRecord> = Vec::new();
@@ -217,14 +252,14 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
         records.push(record);
         true
     })?;
-    each(read, prefix::TOMBSTONES, "a tombstone", |rest, ()| {
+    each(read, prefix::TOMBSTONES, "a tombstone", |rest, Tombstone(ended)| {
         let Some((group, incarnation)) = rest.split_first_chunk::<4>() else { return false };
         let (Some(group), Ok(incarnation)) =
             (GroupId::new(i32::from_be_bytes(*group)), incarnation.try_into())
         else {
             return false;
         };
-        stored.tombstones.insert((group, Incarnation(u64::from_be_bytes(incarnation))));
+        stored.tombstones.insert((group, Incarnation(u64::from_be_bytes(incarnation))), ended);
         true
     })?;
     each(read, prefix::PEERS, "a peer's store id", |rest, met: Met| {

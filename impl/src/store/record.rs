@@ -5,10 +5,12 @@
 
 use super::advice::REPLACE;
 use bytes::Bytes;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserializer, Serialize, de::DeserializeOwned};
 
 /// Version byte of every record; a change of any record's shape raises it.
 const VERSION: u8 = 1;
+/// That of a record with configurations. A program that would overlook them refuses it.
+pub(crate) const WITH_MEMBERS: u8 = 2;
 
 /// A record that cannot be what was written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,8 +31,17 @@ pub enum RecordError {
 
 /// The value that stores `record` under `key`.
 pub(crate) fn encode(key: &[u8], record: &impl Serialize) -> Result<Bytes, RecordError> {
+    encode_as(VERSION, key, record)
+}
+
+/// The same with a version byte.
+pub(crate) fn encode_as(
+    version: u8,
+    key: &[u8],
+    record: &impl Serialize,
+) -> Result<Bytes, RecordError> {
     let mut value =
-        postcard::to_extend(record, vec![0, 0, 0, 0, VERSION]).map_err(|_| RecordError::Content)?;
+        postcard::to_extend(record, vec![0, 0, 0, 0, version]).map_err(|_| RecordError::Content)?;
     let crc = checksum(key, value.get(4..).unwrap_or_default());
     value.iter_mut().zip(crc.to_le_bytes()).for_each(|(to, from)| *to = from);
     Ok(Bytes::from(value))
@@ -43,10 +54,18 @@ pub(crate) fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T,
         return Err(RecordError::Checksum);
     }
     let (version, body) = rest.split_first().ok_or(RecordError::Checksum)?;
-    if *version != VERSION {
+    if ![VERSION, WITH_MEMBERS].contains(version) {
         return Err(RecordError::Version(*version));
     }
     postcard::from_bytes(body).map_err(|_| RecordError::Content)
+}
+
+/// For the last field of a record, which older records lack.
+#[expect(clippy::unnecessary_wraps, reason = "serde asks for a result")]
+pub(crate) fn or_default<'a, D: Deserializer<'a>, T: DeserializeOwned + Default>(
+    rest: D,
+) -> Result<T, D::Error> {
+    Ok(T::deserialize(rest).unwrap_or_default())
 }
 
 /// CRC-32 (IEEE) over key and content.

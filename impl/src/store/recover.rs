@@ -16,7 +16,10 @@ use super::{
     rounds::Group,
 };
 use bytes::Bytes;
-use roadstead_spec::{EntryId, Index, raft::HardState, raft::Run};
+use roadstead_spec::{
+    EntryId, Index,
+    raft::{Configs, HardState, Run},
+};
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
 /// A group as the disk holds it.
@@ -55,6 +58,8 @@ pub struct Recovered {
     pub runs: Vec<Run>,
     /// Index of the last entry, `base.index` if there is none.
     pub last: Index,
+    /// The configuration at the base, and those in the log.
+    pub configs: Configs,
     /// What the protocol kept beside that, see [`super::submission::Write::Keep`].
     pub kept: Kept,
 }
@@ -149,7 +154,9 @@ pub(crate) fn recover(
         let mut size = LogSize::default();
         let log = match (hard, log) {
             (Ok(hard), Ok(log)) => {
+                let configs = snapshot.map(|it| it.configs).unwrap_or_default();
                 let recovered = Recovered {
+                    configs: configs.clone(),
                     hard,
                     base: log.base(),
                     runs: log.runs().to_vec(),
@@ -157,7 +164,9 @@ pub(crate) fn recover(
                     kept: Kept::default(),
                 };
                 log.sizes().for_each(|(first, bytes)| size.append(first, bytes));
-                found.healthy.insert(local, Group::new(record.incarnation, hard, state_epoch, log));
+                found
+                    .healthy
+                    .insert(local, Group::new(record.incarnation, hard, state_epoch, log, configs));
                 Ok(recovered)
             }
             (Err(why), _) | (_, Err(why)) => Err(GroupDamage { group: record.group, why }),

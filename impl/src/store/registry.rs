@@ -5,13 +5,21 @@
 //! comes back as a [`Change`] to submit. Submissions keep their order, so a group's first write is
 //! durable only together with, or after, its record.
 
+mod members;
+
+pub use members::Ended;
+
 use super::{
     ledger::{Clash, Prefixes},
     prefix::Local,
 };
-use roadstead_spec::{GroupId, Incarnation, NodeId, wire::Start, wire::Starts};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    raft::HardState,
+    wire::{Start, Starts, body::Address},
+};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Most groups that one node ever holds, removed ones included in the count of local numbers:
 /// `1..=LOCAL_MAX`.
@@ -52,13 +60,14 @@ pub struct NewGroup {
     pub group: GroupId,
     /// Raised on all members to make a new group under an old number.
     pub generation: u64,
-    /// Hash of (cluster, group, generation, founding members, genesis).
+    /// Hash of (cluster, group, generation, founding members, genesis); drawn anew when the group is
+    /// recovered.
     pub incarnation: Incarnation,
     /// Which service its state machine is, such as `kv`.
     pub service: String,
     /// Which protocol replicates it.
     pub protocol: Protocol,
-    /// The members, this node among them.
+    /// Its founders.
     pub members: Vec<NodeId>,
     /// The genesis text, passed to its state machine at every start; often empty.
     pub genesis: String,
@@ -93,8 +102,8 @@ pub enum Change {
     /// The same for a group that no member had before: there is nothing that this folder could have
     /// forgotten of it.
     Begin(GroupRecord),
-    /// The group goes, with its term, vote and log; its incarnation never comes back. Its state
-    /// data is swept afterwards.
+    /// The group goes, with its term, vote and log; a tombstone stays. Its state data is swept
+    /// afterwards.
     Remove {
         /// Whose keys go.
         local: Local,
@@ -102,7 +111,34 @@ pub enum Change {
         group: GroupId,
         /// The life that ends.
         incarnation: Incarnation,
+        /// What the tombstone says.
+        ended: Ended,
     },
+    /// A group that runs elsewhere begins here, with an empty log.
+    Join {
+        /// The group.
+        record: GroupRecord,
+        /// What this member has promised before.
+        hard: HardState,
+    },
+    /// What is kept of a member that has left is replaced.
+    Seat {
+        /// The group.
+        group: GroupId,
+        /// Its life.
+        incarnation: Incarnation,
+        /// What is kept.
+        hard: HardState,
+    },
+    /// The group goes on under another incarnation, with all its data.
+    NewLife {
+        /// The life that is superseded.
+        old: Incarnation,
+        /// The group as it goes on.
+        record: GroupRecord,
+    },
+    /// All addresses that were set at run time.
+    Addresses(BTreeMap<NodeId, Address>),
     /// The group's term, vote and log go, and it begins anew under other keys: as a member that has
     /// forgotten everything, and knows it.
     Reset {
@@ -188,6 +224,11 @@ pub enum RegistryError {
         /// The life that ended.
         incarnation: Incarnation,
     },
+    /// This node was taken out of the group.
+    #[error(
+        "this node is no member of group {0} any more; `roadstead group members {0} add NODE` adds it again"
+    )]
+    Left(GroupId),
     /// Nothing of that number.
     #[error("group {0} does not exist on this node; `roadstead group list` shows those that do")]
     Unknown(GroupId),
@@ -219,7 +260,8 @@ pub enum RegistryError {
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
     groups: BTreeMap<GroupId, GroupRecord>,
-    tombstones: BTreeSet<(GroupId, Incarnation)>,
+    tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
+    addresses: BTreeMap<NodeId, Address>,
     peers: BTreeMap<NodeId, Met>,
     lives: Lives,
     last_local: u32,
@@ -237,6 +279,7 @@ impl Registry {
         Ok(Self {
             groups,
             tombstones: stored.tombstones,
+            addresses: stored.addresses,
             peers: stored.peers,
             lives: stored.lives,
             last_local: stored.last_local,
@@ -256,15 +299,23 @@ impl Registry {
 
     /// Whether this life of the group has ended on this node.
     pub fn is_removed(&self, group: GroupId, incarnation: Incarnation) -> bool {
-        self.tombstones.contains(&(group, incarnation))
+        self.tombstones.contains_key(&(group, incarnation))
     }
 
     /// Adds a group.
     pub fn plan_create(&mut self, new: NewGroup) -> Result<(GroupRecord, Change), RegistryError> {
+        let is_barred = self.is_removed(new.group, new.incarnation);
+        self.insert(new, is_barred).map(|record| (record.clone(), Change::Create(record)))
+    }
+
+    fn insert(&mut self, new: NewGroup, is_barred: bool) -> Result<GroupRecord, RegistryError> {
         if self.groups.contains_key(&new.group) {
             return Err(RegistryError::Exists(new.group));
         }
-        if self.is_removed(new.group, new.incarnation) {
+        if is_barred && self.has_left(new.group, new.incarnation) {
+            return Err(RegistryError::Left(new.group));
+        }
+        if is_barred {
             return Err(RegistryError::Removed { group: new.group, incarnation: new.incarnation });
         }
         let local = self.next_local()?;
@@ -280,15 +331,24 @@ impl Registry {
             genesis,
         };
         self.groups.insert(group, record.clone());
-        Ok((record.clone(), Change::Create(record)))
+        Ok(record)
     }
 
     /// Removes a group forever.
     pub fn plan_remove(&mut self, group: GroupId) -> Result<(GroupRecord, Change), RegistryError> {
+        self.end(group, Ended::Removed)
+    }
+
+    fn end(
+        &mut self,
+        group: GroupId,
+        ended: Ended,
+    ) -> Result<(GroupRecord, Change), RegistryError> {
         let record = self.groups.remove(&group).ok_or(RegistryError::Unknown(group))?;
-        self.tombstones.insert((group, record.incarnation));
+        self.tombstones.insert((group, record.incarnation), ended);
         self.prefixes.release_group(record.local);
-        let change = Change::Remove { local: record.local, group, incarnation: record.incarnation };
+        let change =
+            Change::Remove { local: record.local, group, incarnation: record.incarnation, ended };
         Ok((record, change))
     }
 
@@ -351,7 +411,8 @@ pub const FIRST_EPOCH: u64 = 1;
 #[derive(Debug, Default)]
 pub(crate) struct Stored {
     pub(crate) groups: Vec<(GroupRecord, u64)>,
-    pub(crate) tombstones: BTreeSet<(GroupId, Incarnation)>,
+    pub(crate) tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
+    pub(crate) addresses: BTreeMap<NodeId, Address>,
     pub(crate) peers: BTreeMap<NodeId, Met>,
     pub(crate) lives: Lives,
     pub(crate) last_local: u32,
@@ -366,9 +427,15 @@ impl Change {
     /// The group that it concerns, [`Local::NODE`] for a peer and the node itself.
     pub fn local(&self) -> Local {
         match self {
-            Self::Create(record) | Self::Begin(record) | Self::Reset { record, .. } => record.local,
+            Self::Create(record)
+            | Self::Begin(record)
+            | Self::Reset { record, .. }
+            | Self::Join { record, .. }
+            | Self::NewLife { record, .. } => record.local,
             Self::Remove { local, .. } => *local,
-            Self::Peer { .. } | Self::Forgot(_) => Local::NODE,
+            Self::Peer { .. } | Self::Forgot(_) | Self::Seat { .. } | Self::Addresses(_) => {
+                Local::NODE
+            }
         }
     }
 }

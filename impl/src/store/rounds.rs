@@ -3,6 +3,7 @@
 
 use super::{
     engine::{Batch, Durability, Engine},
+    entry::EntryKind,
     log::GroupLog,
     log_error::Misuse,
     meta,
@@ -10,10 +11,13 @@ use super::{
     registry::{Change, FIRST_EPOCH, GroupRecord},
     stats::StorageStats,
     storage::StorageError,
-    submission::{Completion, Submission, Write},
+    submission::{Append, Completion, Submission, Write},
     witness::Mark,
 };
-use roadstead_spec::{EntryId, Incarnation, raft::HardState};
+use roadstead_spec::{
+    EntryId, Incarnation, Index,
+    raft::{Config, Configs, HardState},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -27,6 +31,7 @@ pub(crate) struct Group {
     pub(crate) hard: HardState,
     pub(crate) state_epoch: u64,
     pub(crate) log: GroupLog,
+    configs: Configs,
     dirty: Dirty,
 }
 
@@ -75,8 +80,9 @@ impl Group {
         hard: HardState,
         state_epoch: u64,
         log: GroupLog,
+        configs: Configs,
     ) -> Self {
-        Self { incarnation, hard, state_epoch, log, dirty: Dirty::default() }
+        Self { incarnation, hard, state_epoch, log, configs, dirty: Dirty::default() }
     }
 }
 
@@ -158,13 +164,14 @@ impl Rounds {
         let misuse = |why| StorageError::Misuse { local, ticket, why };
         match write {
             Write::Persist { hard, truncate_from, append } => {
+                group.follow_configs(truncate_from, append.as_ref());
                 truncate_from.map_or(Ok(()), |from| group.log.truncate(from)).map_err(misuse)?;
                 append
                     .map_or(Ok(()), |append| group.log.append(append.first, append.entries))
                     .map_err(misuse)?;
                 group.set_hard(hard);
             }
-            Write::Install { hard, at, keep_suffix, state_epoch } => {
+            Write::Install { hard, at, keep_suffix, configs, state_epoch } => {
                 if state_epoch <= group.state_epoch {
                     return Err(misuse(Misuse::Epoch {
                         epoch: state_epoch,
@@ -172,6 +179,9 @@ impl Rounds {
                     }));
                 }
                 group.log.install(at, keep_suffix).map_err(misuse)?;
+                if !keep_suffix {
+                    group.configs = configs;
+                }
                 group.state_epoch = state_epoch;
                 group.dirty.snapshot_meta = true;
                 group.set_hard(Some(hard));
@@ -196,12 +206,22 @@ impl Rounds {
 
     fn change_registry(&mut self, change: Change, batch: &mut Batch) -> Result<(), StorageError> {
         meta::put_change(batch, &change)?;
+        let new = HardState::default();
         match change {
-            Change::Create(record) => self.begin(&record, self.forgot, batch)?,
-            Change::Begin(record) => self.begin(&record, false, batch)?,
+            Change::Create(record) if self.forgot => self.begin(&record, new.forgotten(), batch)?,
+            Change::Create(record) | Change::Begin(record) => self.begin(&record, new, batch)?,
+            Change::Join { record, hard } => self.begin(&record, hard, batch)?,
+            Change::NewLife { old, record: GroupRecord { local, incarnation, .. } } => {
+                if let Some(group) = self.groups.get_mut(&local) {
+                    let [was, is] =
+                        [old, incarnation].map(|it| meta::fingerprint(local, it, group.hard));
+                    self.mark.digest = self.mark.digest.wrapping_sub(was).wrapping_add(is);
+                    group.incarnation = incarnation;
+                }
+            }
             Change::Reset { old, record } => {
                 self.end(old);
-                self.begin(&record, true, batch)?;
+                self.begin(&record, new.forgotten(), batch)?;
             }
             Change::Remove { local, .. } => self.end(local),
             Change::Forgot(lives) => {
@@ -215,24 +235,23 @@ impl Rounds {
                     meta::put_hard(batch, *local, hard)?;
                 }
             }
-            Change::Peer { .. } => {}
+            Change::Peer { .. } | Change::Seat { .. } | Change::Addresses(_) => {}
         }
         Ok(())
     }
 
-    /// A new group. `forgot`: this folder may have held it before.
+    /// A new group.
     fn begin(
         &mut self,
         record: &GroupRecord,
-        forgot: bool,
+        hard: HardState,
         batch: &mut Batch,
     ) -> Result<(), StorageError> {
-        let hard = if forgot { HardState::default().forgotten() } else { HardState::default() };
         // Written although nothing happened yet: at recovery a missing record is a loss, never
         // "nothing yet".
         meta::put_hard(batch, record.local, hard)?;
         let log = GroupLog::new(record.local, EntryId::default());
-        let group = Group::new(record.incarnation, hard, FIRST_EPOCH, log);
+        let group = Group::new(record.incarnation, hard, FIRST_EPOCH, log, Configs::NONE);
         self.mark.digest = self.mark.digest.wrapping_add(meta::fingerprint(
             record.local,
             record.incarnation,
@@ -272,9 +291,11 @@ impl Rounds {
                 meta::put_hard(batch, local, group.hard)?;
             }
             if dirty.snapshot_meta {
+                let (base, state_epoch) = (group.log.base(), group.state_epoch);
+                group.configs.compact_to(base.index);
                 let snapshot =
-                    meta::SnapshotMeta { base: group.log.base(), state_epoch: group.state_epoch };
-                meta::put_snapshot(batch, local, snapshot)?;
+                    meta::SnapshotMeta { base, state_epoch, configs: group.configs.clone() };
+                meta::put_snapshot(batch, local, &snapshot)?;
             }
             if group.log.has_leftovers() {
                 self.leftovers.insert(local);
@@ -301,6 +322,21 @@ fn fingerprint_change(
 }
 
 impl Group {
+    /// Configurations come and go in the same batch as their entries.
+    fn follow_configs(&mut self, truncate_from: Option<Index>, append: Option<&Append>) {
+        if let Some(from) = truncate_from.filter(|_| !self.configs.is_empty()) {
+            self.configs.truncate_from(from);
+            self.dirty.snapshot_meta = true;
+        }
+        let entries = append.into_iter().flat_map(|it| (it.first.0..).map(Index).zip(&it.entries));
+        let appended: Configs = entries
+            .filter(|(_, entry)| entry.kind == EntryKind::Config)
+            .filter_map(|(index, entry)| Some((index, Config::from_payload(&entry.payload)?)))
+            .collect();
+        self.dirty.snapshot_meta |= !appended.is_empty();
+        self.configs.append(&appended);
+    }
+
     fn set_hard(&mut self, hard: Option<HardState>) {
         if let Some(hard) = hard {
             self.dirty.hard |= hard != self.hard;

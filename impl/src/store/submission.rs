@@ -2,7 +2,10 @@
 
 use super::{entry::Entry, prefix::Local, registry::Change};
 use bytes::Bytes;
-use roadstead_spec::{EntryId, Incarnation, Index, raft::HardState};
+use roadstead_spec::{
+    EntryId, Incarnation, Index,
+    raft::{Configs, HardState},
+};
 
 /// One durable step of one group. Steps of a group are applied in the order in which they were
 /// submitted.
@@ -40,6 +43,8 @@ pub enum Write {
         at: EntryId,
         /// Whether entries behind `at` stay.
         keep_suffix: bool,
+        /// The configuration at `at`.
+        configs: Configs,
         /// Epoch of the state database under which the group's data lies from now on; larger than
         /// before.
         state_epoch: u64,

@@ -173,6 +173,8 @@ impl Node {
             idle_seconds: 0.0,
             unavailable: None,
             equivocations: Vec::new(),
+            configuration: None,
+            last_epoch: 0,
         }
     }
 }

@@ -86,7 +86,12 @@ pub(crate) fn append_from_the_start(from: u32, to: u32, terms: &[u64]) -> Vec<u8
         }
     }
     let last = Index(terms.len() as u64);
-    let slice = Slice { prev: EntryId::default(), runs: runs.into_iter().collect(), last };
+    let slice = Slice {
+        prev: EntryId::default(),
+        runs: runs.into_iter().collect(),
+        last,
+        configs: Default::default(),
+    };
     let message = Message::AppendEntries {
         term: Term(*terms.last().unwrap()),
         slice,

@@ -283,11 +283,11 @@ async fn a_client_that_stalls_is_let_go(protocol: Protocol) {
 async fn what_is_not_served_says_so(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;
     let channel = cluster.channel(NODES[0]).await;
-    let added =
-        ClusterClient::new(channel.clone()).member_add(pb::MemberAddRequest::default()).await;
+    let downgraded =
+        MaintenanceClient::new(channel.clone()).downgrade(pb::DowngradeRequest::default()).await;
     assert_eq!(
-        refusal(added),
-        "Unimplemented roadstead does not serve etcdserverpb.Cluster/MemberAdd"
+        refusal(downgraded),
+        "Unimplemented roadstead does not serve etcdserverpb.Maintenance/Downgrade"
     );
     let mut auth = AuthClient::new(channel.clone());
     let not_enabled = "FailedPrecondition etcdserver: authentication is not enabled";

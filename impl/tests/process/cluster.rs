@@ -196,6 +196,19 @@ impl Cluster {
         self.wait_for_leaders();
     }
 
+    /// One more node, not started, that knows the others and has no group.
+    pub(crate) fn add_node(&mut self, extra: &str) -> u32 {
+        let id = self.nodes.len() as u32 + 1;
+        let (endpoint, folder) =
+            (free_endpoint(), self.nodes[0].folder.with_file_name(format!("n{id}")));
+        let node = Node { id, endpoint, folder, around: Around::default(), process: None };
+        let peers: Vec<_> = (1..).zip(self.endpoints()).collect();
+        fs::create_dir(&node.folder).unwrap();
+        fs::write(node.config(), config(&node, &peers, &[], &[], extra)).unwrap();
+        self.nodes.push(node);
+        id
+    }
+
     /// SIGKILL to every node.
     pub(crate) fn kill_all(&mut self) {
         self.nodes.iter_mut().for_each(Node::kill);

@@ -112,7 +112,14 @@ impl Model {
             }
         }
         let last = Index(self.last());
-        Recovered { hard: self.hard, base: self.base, runs, last, kept: Kept::default() }
+        Recovered {
+            hard: self.hard,
+            base: self.base,
+            runs,
+            last,
+            kept: Kept::default(),
+            configs: Default::default(),
+        }
     }
 
     /// What a store holds of the group, payloads checked.

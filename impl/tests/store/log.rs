@@ -118,7 +118,13 @@ impl Model {
                     EntryId { term: Term(self.last_term().0 + 1), index: self.last().plus(ahead) };
                 self.epoch += 1;
                 (self.base, self.entries, self.hard) = (at, Vec::new(), hard(at.term.0, 3));
-                Write::Install { hard: self.hard, at, keep_suffix: false, state_epoch: self.epoch }
+                Write::Install {
+                    hard: self.hard,
+                    at,
+                    keep_suffix: false,
+                    state_epoch: self.epoch,
+                    configs: Default::default(),
+                }
             }
             Step::InstallWithin { keep } => {
                 let index = self.compact(keep);
@@ -128,6 +134,7 @@ impl Model {
                     at: self.id_of(index),
                     keep_suffix: true,
                     state_epoch: self.epoch,
+                    configs: Default::default(),
                 }
             }
             Step::Vote { by } => {
@@ -171,6 +178,7 @@ impl Model {
             runs: self.runs(),
             last: self.last(),
             kept: Kept::default(),
+            configs: Default::default(),
         };
         assert_eq!(group.log.as_ref().unwrap(), &expected);
         assert_eq!(group.state_epoch, self.epoch);
@@ -278,6 +286,7 @@ fn a_large_compaction_is_spread_over_rounds() {
         runs: Vec::new(),
         last: Index(3000),
         kept: Kept::default(),
+        configs: Default::default(),
     };
     assert_eq!(store.groups[0].log.as_ref().unwrap(), &empty);
     // Rounds of another group finish the work.
@@ -311,12 +320,14 @@ fn a_gap_is_refused() {
             at: EntryId { term: Term(1), index: Index(9) },
             keep_suffix: false,
             state_epoch: 1,
+            configs: Default::default(),
         },
         Write::Install {
             hard: hard(1, 1),
             at: EntryId { term: Term(1), index: Index(9) },
             keep_suffix: true,
             state_epoch: 2,
+            configs: Default::default(),
         },
     ];
     for write in cases {

@@ -77,6 +77,17 @@ pub enum Action {
         /// Who is to lead.
         to: u8,
     },
+    /// An operator asks a leader for other members.
+    Change {
+        /// The leader.
+        member: u8,
+        /// Which of the scope's goals.
+        goal: u8,
+        /// The operator has not seen the newest configuration.
+        late: bool,
+    },
+    /// A member's log and state machine are deleted.
+    Delete(u8),
     /// A message of a stranger arrives.
     Stranger {
         /// Who gets it.
@@ -151,7 +162,7 @@ impl Action {
             // With a kind of its own for transfers, every walk of before would be another one.
             Self::Campaign { .. } | Self::Transfer { .. } => 5,
             Self::Heartbeat(_) => 6,
-            Self::Propose(_) => 7,
+            Self::Propose(_) | Self::Change { .. } => 7,
             Self::Read(_) => 8,
             Self::Sync(_) => 9,
             Self::Apply(_) => 10,
@@ -163,7 +174,7 @@ impl Action {
             Self::DiskStalled(_) => 16,
             Self::Stranger { .. } => 17,
             Self::Liveness { .. } => 18,
-            Self::Lose { .. } => 19,
+            Self::Lose { .. } | Self::Delete(_) => 19,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What a configuration allows.
 
-use super::{Budget, group};
+use super::{Budget, group, members::Changes};
 use roadstead_spec::{
     NodeId, Term,
     raft::{Limits, Params},
@@ -9,8 +9,10 @@ use roadstead_spec::{
 /// Size, limits and budgets of a model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// How many members; all vote.
+    /// How many members; all vote, unless `changes` says otherwise.
     pub voters: u8,
+    /// How the members change, if they do.
+    pub changes: Option<Changes>,
     /// The group's limits.
     pub limits: Limits,
     /// What may happen how often.
@@ -70,6 +72,7 @@ impl Bounds {
     /// change.
     pub const SMALL: Self = Self {
         voters: 3,
+        changes: None,
         limits: TIGHT,
         budget: Budget {
             timeouts: 0,
@@ -84,6 +87,8 @@ impl Bounds {
             strangers: 0,
             losses: 0,
             transfers: 0,
+            changes: 0,
+            deletions: 0,
             liveness: 0,
         },
         in_flight: 3,
@@ -101,7 +106,8 @@ impl Bounds {
     /// # Panics
     /// When the bounds name no group.
     pub fn params(&self) -> Params {
-        let voters: Vec<NodeId> = (0..usize::from(self.voters)).map(group::id_at).collect();
+        let founders = self.changes.map_or(self.voters, |changes| changes.founders);
+        let voters: Vec<NodeId> = (0..usize::from(founders)).map(group::id_at).collect();
         Params::new(&voters, self.limits)
             .expect("a configuration names 1 to 7 voters and limits above 0")
     }

@@ -1,7 +1,7 @@
 //! What is searched of this model, and how its bugs are hunted.
 
 use super::{
-    Checker, RaftModel, coverage,
+    Checker, RaftModel, coverage, members,
     mutants::{self, Bug, Hunt},
     scopes::*,
 };
@@ -45,6 +45,9 @@ fn configurations(entry: &mut ModelEntry) {
     exhaust("raft-lost", Tier::Quick, LOST, 20_123, 22);
     exhaust("raft-lost-entry", Tier::Ci, LOST_ENTRY, 111_524, 32);
     exhaust("raft-transfers", Tier::Quick, TRANSFERS, 47_622, 33);
+    exhaust("raft-members-replace", Tier::Ci, members::REPLACE, 1, 1);
+    exhaust("raft-members-shrink", Tier::Ci, members::SHRINK, 1, 1);
+    exhaust("raft-members-delete", Tier::Ci, members::DELETE, 1, 1);
     // Too large to be exhausted in a night: all states up to some depth.
     let mut shallow = |name, scope: Scope, millions: u64| {
         entry
@@ -79,6 +82,10 @@ fn swarms(entry: &mut ModelEntry) {
     walk("raft-walk-lost-5", Tier::Ci, LOST_WIDE_5, 4);
     walk("raft-walk-transfers", Tier::Ci, TRANSFERS_WIDE, 8);
     walk("raft-walk-transfers-5", Tier::Ci, TRANSFERS_WIDE_5, 4);
+    walk("raft-walk-members", Tier::Ci, members::MANY, 2);
+    walk("raft-walk-members-grow", Tier::Ci, members::GROW, 2);
+    walk("raft-walk-members-lost", Tier::Ci, members::FORGOTTEN, 2);
+    walk("raft-walk-members-late", Tier::Ci, members::WIDE, 2);
     walk("raft-walk-3-long", Tier::Nightly, WIDE_3, 1_000);
     walk("raft-walk-5-long", Tier::Nightly, STEPS_5, 500);
     // Whether an order explains a history takes time that grows exponentially with it: some

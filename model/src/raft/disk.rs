@@ -7,7 +7,7 @@
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     outbox::Write,
-    raft::{HardState, LogShape, Run, TermAt},
+    raft::{Configs, HardState, LogShape, Run, TermAt},
 };
 use std::collections::VecDeque;
 
@@ -82,6 +82,8 @@ impl Disk {
         let runs = self.log.runs().iter().copied().filter(|run| run.first <= kept).collect();
         let log =
             LogShape::from_runs(self.log.base(), runs, kept).unwrap_or_else(|_| self.log.clone());
+        let configs = self.log.configs().within(..=log.last());
+        let log = log.with_configs(configs);
         Self {
             hard: HardState::new(log.last_id().term.max(first_term), None).forgotten(),
             log,
@@ -116,13 +118,15 @@ impl Disk {
                 };
                 if let Some(cut) = cut {
                     let end = append.as_ref().map_or(cut.prev(), |append| append.last);
-                    self.log = rewritten(&self.log, cut, runs, end);
+                    let mut configs = self.log.configs().within(..cut);
+                    append.iter().for_each(|append| configs.append(&append.configs));
+                    self.log = rewritten(&self.log, cut, runs, end).with_configs(configs);
                 }
                 truncate_from.is_some()
             }
-            Change::Whole(Write::InstallSnapshot { hard, at, keep_suffix }) => {
+            Change::Whole(Write::InstallSnapshot { hard, at, keep_suffix, configs }) => {
                 self.hard = *hard;
-                self.reset(*at, *keep_suffix);
+                self.reset(*at, *keep_suffix, configs.clone());
                 self.snapshot = *at;
                 self.data = at.index;
                 true
@@ -140,7 +144,7 @@ impl Disk {
                 false
             }
             Change::Reset { at, keep_suffix, named } => {
-                self.reset(*at, *keep_suffix);
+                self.reset(*at, *keep_suffix, Configs::NONE);
                 if *named {
                     self.snapshot = *at;
                 }
@@ -156,11 +160,11 @@ impl Disk {
         self.data = data;
     }
 
-    fn reset(&mut self, at: EntryId, keep_suffix: bool) {
+    fn reset(&mut self, at: EntryId, keep_suffix: bool, configs: Configs) {
         self.log = if keep_suffix && at.index <= self.log.last() {
             compacted(&self.log, at.index)
         } else {
-            LogShape::new(at)
+            LogShape::new(at).with_configs(configs)
         };
     }
 }
@@ -187,8 +191,10 @@ fn compacted(log: &LogShape, through: Index) -> LogShape {
         Some(run) if through < log.last() => run.first = run.first.max(first),
         _ => runs.clear(),
     }
+    let mut configs = log.configs().clone();
+    configs.compact_to(through);
     LogShape::from_runs(EntryId { term, index: through }, runs, log.last())
-        .unwrap_or_else(|_| log.clone())
+        .map_or_else(|_| log.clone(), |log| log.with_configs(configs))
 }
 
 #[cfg(test)]

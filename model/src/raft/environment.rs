@@ -8,7 +8,7 @@ use super::disk::{Change, Disk, Job, Jobs};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Write,
-    raft::{State, Unrecoverable, recover},
+    raft::{HardState, State, Unrecoverable, recover},
 };
 
 /// How a write is handed to the disk: appends jobs, the last of which reports.
@@ -40,6 +40,8 @@ pub struct Environment {
     pub streams: fn(&Disk) -> Option<EntryId>,
     /// DUTY-6: messages of another group, or of another incarnation of this one, are kept away.
     pub lets_strangers_in: bool,
+    /// What stays of a member whose log, which ends with this entry, is deleted.
+    pub keeps: fn(HardState, EntryId) -> HardState,
     /// Copies of requests for votes go to their sender too. Harmless.
     pub asks_itself: bool,
 }
@@ -81,6 +83,7 @@ impl Environment {
         answers: Answers::ByEntry,
         streams: newest_snapshot,
         lets_strangers_in: false,
+        keeps: HardState::without_log,
         asks_itself: false,
     };
 }

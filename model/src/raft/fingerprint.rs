@@ -69,9 +69,9 @@ pub fn hash_in_order(group: &Group, order: &[usize]) -> u64 {
             .iter()
             .fold(0, |sum: u64, packet| sum.wrapping_add(mix(packet.hash_under(&names), FROM))),
     );
-    let History { leaders, committed, refused, clients } = history;
+    let History { leaders, committed, committed_under, refused, clients } = history;
     leaders.hash(&mut naming);
-    committed.hash(&mut naming);
+    (committed, committed_under).hash(&mut naming);
     refused.hash(&mut naming);
     clients.hash(&mut naming);
     budget.hash(&mut naming);
@@ -156,8 +156,8 @@ fn hash_state(state: &State, naming: &mut Naming<'_>, names: &Names) {
         Role::PreCandidate { granted } => (2_u8, sum_of_set(granted, names)).hash(naming),
         Role::Candidate { granted } => (3_u8, sum_of_set(granted, names)).hash(naming),
         Role::Recovering(recovering) => {
-            let Recovering { nonce, answered, term, last } = &**recovering;
-            (5_u8, nonce, sum_of_set(answered, names), term, last).hash(naming);
+            let Recovering { nonce, answered, term, last, roster } = &**recovering;
+            (5_u8, nonce, sum_of_set(answered, names), term, last, roster).hash(naming);
         }
         Role::Leader(leader) => {
             let Leader { opened_at, durable, peers, round, reads, heir } = &**leader;

@@ -151,6 +151,10 @@ pub struct Budget {
     pub losses: u8,
     /// Transfers of the lead.
     pub transfers: u8,
+    /// Changes of the members that begin.
+    pub changes: u8,
+    /// Members whose data is deleted.
+    pub deletions: u8,
     /// Ends of all faults, after which the group must recover.
     pub liveness: u8,
 }

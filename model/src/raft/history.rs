@@ -2,7 +2,7 @@
 //! invariants of whole histories need.
 
 use super::clients::Clients;
-use roadstead_spec::{EntryId, Index, NodeId, Term};
+use roadstead_spec::{EntryId, Index, NodeId, Term, raft::Config};
 
 /// An observer's memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -11,6 +11,8 @@ pub struct History {
     pub leaders: Vec<(Term, NodeId)>,
     /// By index, the first at place 0: what was committed there.
     pub committed: Vec<Committed>,
+    /// Who committed the last of them; `None`: the founders.
+    pub committed_under: Option<Config>,
     /// Entries whose client was told that nothing happened.
     pub refused: Vec<EntryId>,
     /// What clients asked and were told, in configurations that keep it.

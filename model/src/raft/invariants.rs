@@ -5,7 +5,7 @@ use roadstead_spec::invariants::ALL;
 
 /// Invariants of whole histories and of disks. Those that have the id of a local invariant say the
 /// same over all time, or of the disk instead of the memory.
-pub const OF_HISTORIES: [Invariant; 13] = [
+pub const OF_HISTORIES: [Invariant; 14] = [
     Invariant {
         id: "I-R4",
         statement: "a leader has every entry that was committed in an earlier term",
@@ -68,6 +68,11 @@ pub const OF_HISTORIES: [Invariant; 13] = [
         statement: "when faults stop, everybody soon applies what is committed, by log or by \
             snapshot",
         source: "Raft paper §5.3 and §7",
+    },
+    Invariant {
+        id: "I-V4",
+        statement: "when faults stop, a change of the members soon reaches its goal",
+        source: "Dissertation §4.3",
     },
     Invariant {
         id: "I-V9",

@@ -12,7 +12,7 @@
 use super::{
     Group, NOBODY, Packet,
     fingerprint::MEMBERS_MAX,
-    group::{id_at, place_of},
+    group::{Live, id_at, place_of},
     names::mix,
     properties::holds,
     sometimes::Reached,
@@ -21,7 +21,7 @@ use super::{
 use roadstead_spec::{
     Index,
     invariants::Broken,
-    raft::{Event, Flow, Role},
+    raft::{Event, Flow, Part, Role},
 };
 
 /// Rounds within which the group must have recovered.
@@ -71,6 +71,11 @@ impl Turn<'_> {
                 return Ok(());
             }
         }
+        if self.model.bounds.changes.is_some() {
+            let Some(remaining) = self.finish_change(&mut quiet)? else { return Ok(()) };
+            quiet.checked &= remaining;
+        }
+        let checked = quiet.checked;
         let mut target: Option<Index> = None;
         for round in 0..ROUNDS_MAX {
             self.round(&mut quiet, round)?;
@@ -94,6 +99,29 @@ impl Turn<'_> {
             }
         }
         self.verdict(checked, target)
+    }
+
+    /// I-V4: runs until a leader has no change under way, and returns its members. `None`: nothing
+    /// is promised, since the one who stays away is needed.
+    fn finish_change(&mut self, quiet: &mut Quiet) -> Result<Option<u8>, Broken> {
+        let (params, checked) = (&self.model.params, quiet.checked);
+        let is_there = |id| checked >> place_of(id) & 1 == 1;
+        for round in 0..ROUNDS_MAX {
+            self.round(quiet, round)?;
+            for Live { state, .. } in members(checked).filter_map(|at| self.group.live(at)) {
+                let config = params.config(&state.log);
+                let waits = config.iter().any(|(id, part)| part == Part::Rising && !is_there(id));
+                if waits || !config.is_quorum(is_there) {
+                    return Ok(None);
+                }
+                let remaining = config.members().fold(0, |all, id| all | 1 << place_of(id));
+                let leads = self.undisputed(remaining & checked) == Some(place_of(state.id));
+                if leads && !state.is_changing() && state.commit == state.log.last() {
+                    return Ok(Some(remaining));
+                }
+            }
+        }
+        holds("I-V4", false, || describe(self.group, checked)).map(|()| None)
     }
 
     fn takes_writes(&self, leader: usize) -> bool {
@@ -203,7 +231,7 @@ impl Turn<'_> {
         })
     }
 
-    fn work(&mut self, at: usize) -> Result<(), Broken> {
+    pub(super) fn work(&mut self, at: usize) -> Result<(), Broken> {
         while self.group.live(at).is_some_and(|live| !live.jobs.is_empty()) {
             self.sync_one(at)?;
         }

@@ -22,6 +22,7 @@ pub mod group;
 pub mod history;
 pub mod invariants;
 mod liveness;
+pub mod members;
 pub mod mutants;
 pub mod names;
 pub mod network;
@@ -119,12 +120,18 @@ impl Model for RaftModel {
         });
         let clients = self.bounds.histories.then(Box::default);
         let history = History { clients, ..History::default() };
-        Group {
+        let mut group = Group {
             members: members.collect(),
             network: Network::default(),
             history,
             budget: self.bounds.budget,
+        };
+        if self.bounds.changes.is_some() {
+            let settled =
+                turn::Turn::new(self, &mut group, &mut Seen::default()).settle_first_leader();
+            settled.expect("no mutant of these scopes fails in the first election");
         }
+        group
     }
 
     fn actions(&self, state: &Group, out: &mut Vec<Action>) {
@@ -140,7 +147,10 @@ impl Model for RaftModel {
     }
 
     fn fingerprint(&self, state: &Group) -> u64 {
-        fingerprint::fingerprint(state)
+        match self.bounds.changes {
+            None => fingerprint::fingerprint(state),
+            Some(_) => fingerprint::hash_in_order(state, &Vec::from_iter(0..state.members.len())),
+        }
     }
 
     fn invariants(&self) -> &'static [Invariant] {

@@ -1,7 +1,10 @@
 //! What is on its way between members: a multiset, from which anything may arrive next.
 
 use super::names::{self, Names};
-use roadstead_spec::{EntryId, NodeId, Term, raft::Message};
+use roadstead_spec::{
+    EntryId, NodeId, Term,
+    raft::{Configs, Message},
+};
 
 /// Something on its way.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -27,6 +30,8 @@ pub enum Body {
         term: Term,
         /// Its last entry.
         at: EntryId,
+        /// The configuration there.
+        configs: Configs,
     },
 }
 

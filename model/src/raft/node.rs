@@ -114,8 +114,14 @@ impl Turn<'_> {
         if !may_lose {
             return Ok(());
         }
+        let config = self.group.history.committed_under.as_ref();
+        let config = config.unwrap_or(self.model.params.founders());
         for (index, Committed { term, .. }) in (1..).map(Index).zip(&self.group.history.committed) {
-            properties::committed_is_durable(&self.group.members, EntryId { term: *term, index })?;
+            properties::committed_is_durable(
+                &self.group.members,
+                config,
+                EntryId { term: *term, index },
+            )?;
         }
         Ok(())
     }
@@ -247,7 +253,8 @@ impl Turn<'_> {
                 format!("{from} has a snapshot through {last}, and a log behind {least}")
             })?;
         }
-        self.send(at, to, Body::Snapshot { term, at: last })
+        let configs = member.disk.log.configs().of_snapshot(last.index);
+        self.send(at, to, Body::Snapshot { term, at: last, configs })
     }
 
     /// A client writes.
@@ -375,6 +382,11 @@ impl Turn<'_> {
         Reached::StrangerHeard.note(self.seen);
         let is_member = place_of(from) < self.group.members.len();
         if is_member && !self.model.build.environment.lets_strangers_in {
+            return Ok(());
+        }
+        // Only a member asks for votes, so an outsider must be one that the receiver does not know yet.
+        let asks = matches!(message, Message::RequestVote { .. });
+        if asks && !is_member && self.model.bounds.changes.is_none() {
             return Ok(());
         }
         self.happen(place_of(to), Event::Receive { from, message })

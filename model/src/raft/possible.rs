@@ -66,6 +66,13 @@ fn of_member(
     let recovers = matches!(live.state.role, Role::Recovering(_));
     if budget.timeouts > 0 && !recovers {
         match (bounds.pre_votes, leads) {
+            // Everybody is asked: who counts depends on its configuration.
+            (PreVotes::AtOnce, None) if bounds.changes.is_some() => {
+                out.push(Action::Campaign {
+                    member,
+                    with: ((1 << bounds.voters) - 1) & !(1 << member),
+                });
+            }
             (PreVotes::AtOnce, None) => out.extend(
                 quorums(bounds.voters, member).map(|with| Action::Campaign { member, with }),
             ),
@@ -101,6 +108,7 @@ fn of_member(
     if budget.strangers > 0 {
         of_strangers(bounds, member, live, out);
     }
+    bounds.changes.iter().for_each(|changes| changes.actions(group, member, live, out));
     let Some(leader) = leads else { return };
     if budget.heartbeats > 0 {
         out.push(Action::Heartbeat(member));
@@ -188,6 +196,12 @@ pub(super) fn take(
                 .restart(at.into())
                 .map(|started| if started { Moved::Yes } else { Moved::No });
         }
+        Action::Change { member, goal, late } => {
+            let begun = turn.change(member.into(), goal, late)?;
+            group.budget.changes -= u8::from(begun);
+            return Ok(if begun { Moved::Yes } else { Moved::No });
+        }
+        Action::Delete(at) => turn.delete(at.into()),
         Action::Lose { member, kept } => turn.lose(member.into(), kept),
         Action::Checkpoint(at) => turn.checkpoint(at.into()),
         Action::SnapshotFailed { member, to } => {
@@ -223,7 +237,9 @@ fn spend(group: &mut Group, action: Action) {
         Action::Liveness { .. } => &mut budget.liveness,
         Action::Lose { .. } => &mut budget.losses,
         Action::Transfer { .. } => &mut budget.transfers,
+        Action::Delete(_) => &mut budget.deletions,
         Action::Deliver(_)
+        | Action::Change { .. }
         | Action::MinimumTimeout(_)
         | Action::Sync(_)
         | Action::Apply(_)

@@ -3,13 +3,13 @@
 
 use super::{
     disk::Disk,
-    group::{Live, Member},
+    group::{Live, Member, place_of},
     history::{Committed, History},
 };
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     invariants::Broken,
-    raft::{HardState, LogShape, Message, ReadId, State, TermAt},
+    raft::{Config, HardState, LogShape, Message, ReadId, State, TermAt},
 };
 
 /// Shorthand: the invariant holds, or these values break it.
@@ -63,15 +63,20 @@ pub fn committed_is_unique(
 }
 
 /// I-R6, Raft paper §5.3: what was committed is on a quorum of disks.
-pub fn committed_is_durable(members: &[Member], entry: EntryId) -> Result<(), Broken> {
+pub fn committed_is_durable(
+    members: &[Member],
+    config: &Config,
+    entry: EntryId,
+) -> Result<(), Broken> {
     // A copy that was lost was there; the member that lost it knows, and lets nobody lead who lacks
     // it.
-    let copies = members
-        .iter()
-        .filter(|member| member.disk.holds(entry) || member.disk.lacks_what_it_held())
-        .count();
-    holds("I-R6", 2 * copies > members.len(), || {
-        format!("{entry} is committed, and on {copies} of {} disks", members.len())
+    let has = |id| {
+        let disk = &members[place_of(id)].disk;
+        disk.holds(entry) || disk.lacks_what_it_held()
+    };
+    holds("I-R6", config.is_quorum(has), || {
+        let copies = config.voters().filter(|id| has(*id)).count();
+        format!("{entry} is committed, and on {copies} of {} disks", config.voters().count())
     })
 }
 

@@ -260,6 +260,8 @@ const WIDE_BUDGET: Budget = Budget {
     strangers: 1,
     losses: 0,
     transfers: 0,
+    changes: 0,
+    deletions: 0,
     liveness: 1,
 };
 

@@ -61,12 +61,18 @@ sometimes! {
     LogCut: "a log is compacted", ["I-N3"];
     DataLost: "a disk is replaced by an older copy", ["I-R1", "I-R4"];
     DataLostBack: "a member whose disk was replaced has heard all others", ["I-R1", "I-R4"];
-    StrangerHeard: "a stranger's message arrives", ["I-R9c"];
+    StrangerHeard: "a stranger's message arrives", ["I-R9b"];
     HeirTold: "an heir is told to campaign", ["I-R25"];
     HeirCampaigns: "an heir campaigns because it was told to", ["I-R25"];
     HeirTooLate: "a member is told to campaign, and does not any more", ["I-R25"];
     HeirWaits: "a write is refused because the leader has an heir", ["I-R26"];
     HeirGivenUp: "an heir does not take over, and its leader goes on", ["I-R26", "I-V2"];
+    Changed: "a joint configuration is left", ["I-C1", "I-C2", "I-C3", "I-V4"];
+    ElectedJoint: "a leader is elected under a joint configuration", ["I-C5"];
+    Retired: "a leader steps down because it was removed", ["I-C6"];
+    ConfigUndone: "a configuration is truncated", ["I-C4"];
+    ConfigInstalled: "a snapshot brings a configuration", ["I-C4"];
+    Deleted: "a member's data is deleted", ["I-R1", "I-R4"];
     Live: "faults stop, and the group recovers", ["I-V9", "I-V1", "I-V2", "I-V3"];
     LiveWithout: "faults stop but for one member, and the others recover", ["I-V1", "I-V2", "I-V3"];
 }
@@ -83,8 +89,22 @@ impl Reached {
     }
 }
 
+fn of_members(step: &Transition<'_>, seen: &mut Seen) {
+    let Transition { params, before, event, after, .. } = step;
+    let (was_at, is_at) = (before.log.configured_at(), after.log.configured_at());
+    let was_joint = params.config(&before.log).is_joint();
+    let (led, leads) = (before.as_leader().is_some(), after.as_leader().is_some());
+    Reached::Changed.note_if(seen, was_joint && leads && is_at > was_at);
+    Reached::ElectedJoint.note_if(seen, was_joint && leads && !led);
+    Reached::Retired.note_if(seen, matches!(event, Event::Advance) && led && !leads);
+    Reached::ConfigUndone.note_if(seen, is_at < was_at);
+    let is_snapshot = matches!(event, Event::SnapshotReceived { .. });
+    Reached::ConfigInstalled.note_if(seen, is_snapshot && is_at > was_at);
+}
+
 /// What one step of a core shows.
 pub fn of_step(step: &Transition<'_>, seen: &mut Seen) {
+    of_members(step, seen);
     let Transition { before, event, after, effects, .. } = step;
     for effect in *effects {
         match effect {

@@ -83,6 +83,12 @@ fn said(before: &Group, action: Action) -> String {
         Action::Transfer { member, to } => {
             format!("{} is to pass the lead on to {}", id(member), id(to))
         }
+        Action::Change { member, goal, late } => format!(
+            "{} is asked for goal {goal}{}",
+            id(member),
+            if late { ", on an old configuration" } else { "" }
+        ),
+        Action::Delete(at) => format!("{}'s data is deleted", id(at)),
         Action::Stranger { to, from: OUTSIDER, says } => {
             format!("a node outside of the group says to {}: {says:?}", id(to))
         }
@@ -106,6 +112,10 @@ fn changes(old: &Member, new: &Member) -> Vec<String> {
         (Some(_), None) => changes.push("is down".to_owned()),
         (None, Some(live)) => changes.push(format!("is up, {}", life_text(live))),
         (None, None) => {}
+    }
+    let newest = new.disk.log.configs().newest();
+    if let Some((index, config)) = newest.filter(|_| newest != old.disk.log.configs().newest()) {
+        changes.push(format!("has the members [{config}] at {index}"));
     }
     if new.boot != old.boot {
         changes.extend(new.live.as_deref().map(|live| format!("starts anew: {}", life_text(live))));
@@ -206,7 +216,7 @@ fn slice_text(slice: &Slice) -> String {
 fn packet_text(packet: &Packet) -> String {
     let Packet { from, to, body, .. } = packet;
     let text = match body {
-        Body::Snapshot { term, at } => format!("a snapshot through {at}, term {term}"),
+        Body::Snapshot { term, at, .. } => format!("a snapshot through {at}, term {term}"),
         Body::Message(message) => match message {
             Message::PreVote { term, last } => format!("PreVote of term {term}, last {last}"),
             Message::PreVoteResponse { term, granted } => {
@@ -234,7 +244,7 @@ fn packet_text(packet: &Packet) -> String {
                 format!("ReadIndex {}.{} of term {term}", id.node, id.number)
             }
             Message::Recovery { nonce } => format!("Recovery {nonce}"),
-            Message::RecoveryResponse { nonce, term, last } => {
+            Message::RecoveryResponse { nonce, term, last, .. } => {
                 format!("\"I am in term {term} and hold {last}\", Recovery {nonce}")
             }
             Message::TimeoutNow { term, last } => {

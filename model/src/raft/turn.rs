@@ -96,7 +96,11 @@ impl<'a> Turn<'a> {
         let mut out = Vec::with_capacity(effects.len());
         (self.model.build.accept)(&mut live.outbox, &mut effects, &mut out);
         self.observe(at, &before, &event)?;
-        self.carry_out(at, out)
+        self.carry_out(at, out)?;
+        if event != Event::Advance && self.group.live(at).is_some_and(|it| it.state.is_changing()) {
+            return self.event(at, Event::Advance);
+        }
+        Ok(())
     }
 
     /// What an outside observer notes and checks after a step.
@@ -132,12 +136,17 @@ impl<'a> Turn<'a> {
             properties::committed_is_unique(history.committed_at(index), entry, state.id)?;
             if index == history.committed_through().next() {
                 news = true;
+                history.committed_under = state.log.configs().newest().map(|(_, it)| it.clone());
                 history.committed.push(Committed { term, by: state.hard.term });
                 holds("I-L4", !history.refused.contains(&entry), || {
                     format!("{entry} is committed; its client was told that it was not")
                 })?;
                 if judges_all {
-                    properties::committed_is_durable(members, entry)?;
+                    properties::committed_is_durable(
+                        members,
+                        self.model.params.config(&state.log),
+                        entry,
+                    )?;
                 }
                 Reached::Committed.note(self.seen);
                 Reached::CommittedAgain.note_if(
@@ -217,8 +226,8 @@ impl<'a> Turn<'a> {
         let at = place_of(to);
         match body {
             Body::Message(message) => self.happen(at, Event::Receive { from, message }),
-            Body::Snapshot { term, at: last } => {
-                self.happen(at, Event::SnapshotReceived { from, term, at: last })
+            Body::Snapshot { term, at: last, configs } => {
+                self.happen(at, Event::SnapshotReceived { from, term, at: last, configs })
             }
         }
     }

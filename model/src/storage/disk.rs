@@ -144,7 +144,7 @@ pub(super) fn changes(write: &Write, epoch: u8) -> Vec<Change> {
             });
             truncate.into_iter().chain(append).chain(hard.map(Change::Hard)).collect()
         }
-        Write::InstallSnapshot { hard, at, keep_suffix } => {
+        Write::InstallSnapshot { hard, at, keep_suffix, .. } => {
             vec![
                 Change::Base { at: *at, keep: *keep_suffix },
                 Change::Epoch(epoch),

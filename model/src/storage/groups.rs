@@ -209,7 +209,13 @@ impl Storage {
         self.drive(
             state,
             local,
-            vec![Effect::InstallSnapshot { hard, at, keep_suffix, mark }],
+            vec![Effect::InstallSnapshot {
+                hard,
+                at,
+                keep_suffix,
+                mark,
+                configs: Default::default(),
+            }],
             seen,
         )
     }
@@ -257,7 +263,12 @@ pub(super) fn acknowledge(entry: EntryId) -> Effect {
 
 pub(super) fn one_entry(entry: EntryId) -> Append {
     let run = Run { term: entry.term, first: entry.index };
-    Append { runs: std::iter::once(run).collect(), last: entry.index, origin: Origin::Received }
+    Append {
+        runs: std::iter::once(run).collect(),
+        last: entry.index,
+        origin: Origin::Received,
+        configs: Default::default(),
+    }
 }
 
 pub(super) fn compact(state: &mut State, local: u8, through: Index) {

@@ -160,6 +160,6 @@ fn a_liveness_elects_commits_and_applies() {
 fn every_size_has_its_members() {
     for voters in 1..=7 {
         let model = RaftModel::new(Bounds { voters, ..Bounds::SMALL });
-        assert!(model.params().voters().iter().eq((0..voters.into()).map(id_at)));
+        assert!(model.params().founders().voters().eq((0..voters.into()).map(id_at)));
     }
 }

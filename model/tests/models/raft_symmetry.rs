@@ -38,6 +38,7 @@ fn mirror_of(action: Action, group: &Group, mirror: &Group, permutation: &Permut
         mirrored(group.network.get(place.into()).expect("possible"), &names_of(permutation), mirror)
     };
     match action {
+        Action::Change { .. } | Action::Delete(_) => unreachable!("such scopes have no symmetry"),
         Action::Deliver(packet) => Action::Deliver(place(packet)),
         Action::Duplicate(packet) => Action::Duplicate(place(packet)),
         Action::Drop(packet) => Action::Drop(place(packet)),

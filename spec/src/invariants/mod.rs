@@ -5,14 +5,19 @@
 //! checker it would kill the thread and lose the path. Invariants of whole histories (one leader
 //! per term ever, linearizability) belong to those who hold a history.
 
+mod members;
 mod pair;
 mod state;
 mod transition;
 
+pub use members::{
+    both_sides_elect, changes_follow_their_request, configurations_match, one_change_at_a_time,
+    quorums_overlap, removed_leaders_step_down,
+};
 pub use pair::{election_safety, log_matching, match_is_truthful, state_machine_safety};
 pub use state::{
     applied_before_committed_before_last, election_is_own, log_is_well_formed,
-    progress_is_in_bounds, reads_are_ordered, terms_are_ordered, votes_go_to_voters,
+    progress_is_in_bounds, reads_are_ordered, terms_are_ordered,
 };
 pub use transition::{
     commit_only_own_term_by_quorum, committed_survives, disk_follows_state,
@@ -259,12 +264,6 @@ pub const ALL: &[Invariant] = &[
         check: Check::State(election_is_own),
     },
     Invariant {
-        id: "I-R9c",
-        statement: "a vote is given to a voter of the group",
-        source: "Raft paper §6",
-        check: Check::State(votes_go_to_voters),
-    },
-    Invariant {
         id: "I-R22",
         statement: "a word of the current leader restarts the election timer, whether or not its \
             entries fit",
@@ -317,6 +316,42 @@ pub const ALL: &[Invariant] = &[
             the next round",
         source: "Dissertation §6.4",
         check: Check::State(reads_are_ordered),
+    },
+    Invariant {
+        id: "I-C1",
+        statement: "the quorums of two configurations in a row overlap",
+        source: "Dissertation §4.1 and §4.3",
+        check: Check::Transition(quorums_overlap),
+    },
+    Invariant {
+        id: "I-C2",
+        statement: "a configuration follows a committed one, and a committed entry of its term",
+        source: "Dissertation §4.1; Ongaro 2015",
+        check: Check::Transition(one_change_at_a_time),
+    },
+    Invariant {
+        id: "I-C3",
+        statement: "a change begins where its request says, and keeps its goal",
+        source: "Dissertation §4.3",
+        check: Check::Transition(changes_follow_their_request),
+    },
+    Invariant {
+        id: "I-C4",
+        statement: "logs that hold the same entry have the same configuration there",
+        source: "Raft paper §6 and §7",
+        check: Check::Pair(configurations_match),
+    },
+    Invariant {
+        id: "I-C5",
+        statement: "after a change, a leader is elected by a majority of each side",
+        source: "Raft paper §6",
+        check: Check::Transition(both_sides_elect),
+    },
+    Invariant {
+        id: "I-C6",
+        statement: "a leader that has committed the loss of its vote steps down",
+        source: "Dissertation §4.2.2",
+        check: Check::Transition(removed_leaders_step_down),
     },
 ];
 

@@ -77,7 +77,7 @@ fn first_difference(one: &State, other: &State, through: Index) -> Option<Index>
 }
 
 /// The last index where both logs have an entry of the same term.
-fn last_agreement(one: &State, other: &State) -> Option<Index> {
+pub(super) fn last_agreement(one: &State, other: &State) -> Option<Index> {
     one.log.runs().iter().rev().find_map(|run| {
         let end = end_of_run(one, run.term).min(end_of_run(other, run.term));
         let shared = EntryId { term: run.term, index: end };

@@ -17,7 +17,8 @@ pub fn applied_before_committed_before_last(_: &Params, state: &State) -> Result
 /// last index.
 pub fn log_is_well_formed(_: &Params, state: &State) -> Result<(), Broken> {
     let rebuilt =
-        LogShape::from_runs(state.log.base(), state.log.runs().to_vec(), state.log.last());
+        LogShape::from_runs(state.log.base(), state.log.runs().to_vec(), state.log.last())
+            .map(|log| log.with_configs(state.log.configs().clone()));
     holds("I-N3", rebuilt.as_ref() == Ok(&state.log), || {
         format!("{:?} of {:?}", rebuilt, state.log)
     })
@@ -46,26 +47,18 @@ pub fn terms_are_ordered(_: &Params, state: &State) -> Result<(), Broken> {
 /// voters.
 pub fn election_is_own(params: &Params, state: &State) -> Result<(), Broken> {
     let own_vote = state.hard.vote == Some(state.id) && state.hard.term > Term(0);
+    let counts = |id| id == state.id || params.config(&state.log).is_voter(id);
     let fact = match &state.role {
         Role::Follower { leader, .. } => *leader != Some(state.id),
         Role::Recovering(recovering) => !recovering.answered.contains(state.id),
-        Role::PreCandidate { granted } => granted.iter().all(|id| params.voters().contains(id)),
-        Role::Candidate { granted } => {
-            own_vote && granted.iter().all(|id| params.voters().contains(id))
-        }
+        Role::PreCandidate { granted } => granted.iter().all(counts),
+        Role::Candidate { granted } => own_vote && granted.iter().all(counts),
         Role::Leader(_) => own_vote,
     };
     holds("I-R9b", fact, || format!("{:?} of node {} with {:?}", state.role, state.id, state.hard))
 }
 
-/// I-R9c, Raft paper §6: a vote is given to a voter of the group.
-pub fn votes_go_to_voters(params: &Params, state: &State) -> Result<(), Broken> {
-    holds("I-R9c", state.hard.vote.is_none_or(|vote| params.voters().contains(vote)), || {
-        format!("{:?} of node {}", state.hard, state.id)
-    })
-}
-
-/// I-R11, Raft paper fig. 2: `matched < next <= last + 1` for every peer; every other voter is a
+/// I-R11, Raft paper fig. 2: `matched < next <= last + 1` for every peer; every other member is a
 /// peer.
 pub fn progress_is_in_bounds(params: &Params, state: &State) -> Result<(), Broken> {
     let Some(leader) = state.as_leader() else { return Ok(()) };
@@ -74,7 +67,7 @@ pub fn progress_is_in_bounds(params: &Params, state: &State) -> Result<(), Broke
         .peers
         .iter()
         .map(|(id, _)| id)
-        .eq(params.voters().iter().filter(|&id| id != state.id));
+        .eq(params.config(&state.log).members().filter(|&id| id != state.id));
     let bounds = leader.peers.iter().all(|(_, peer)| {
         peer.matched < peer.next
             && peer.matched <= last

@@ -3,7 +3,7 @@
 use super::{Broken, Transition, holds, pair::named_term};
 use crate::{
     Index,
-    raft::{Effect, Event, Gate, LogShape, Message, Role, State, TermAt},
+    raft::{Configs, Effect, Event, Gate, LogShape, Message, Role, State, TermAt},
 };
 use alloc::{format, vec::Vec};
 
@@ -79,10 +79,9 @@ pub fn vote_is_kept(transition: &Transition<'_>) -> Result<(), Broken> {
 pub fn matches_grow(transition: &Transition<'_>) -> Result<(), Broken> {
     let Transition { before, after, .. } = transition;
     let (Some(old), Some(new)) = (before.as_leader(), after.as_leader()) else { return Ok(()) };
-    let peers = old.peers.iter().zip(new.peers.iter());
-    let grow = peers
-        .into_iter()
-        .all(|((_, old), (_, new))| old.matched <= new.matched && old.round <= new.round);
+    let grow = old.peers.iter().all(|(id, old)| {
+        new.peers.get(id).is_none_or(|new| old.matched <= new.matched && old.round <= new.round)
+    });
     let fact = before.hard.term != after.hard.term
         || (grow && old.durable <= new.durable && old.round <= new.round);
     holds("I-R11b", fact, || format!("{old:?} became {new:?}"))
@@ -94,10 +93,11 @@ pub fn commit_only_own_term_by_quorum(transition: &Transition<'_>) -> Result<(),
     let Some(leader) = after.as_leader().filter(|_| after.commit > before.commit) else {
         return Ok(());
     };
-    let peers = leader.peers.iter().filter(|(_, peer)| peer.matched >= after.commit).count();
-    let copies = peers + usize::from(leader.durable >= after.commit);
+    let config = params.config(&after.log);
+    let has = |id| leader.peers.get(id).map_or(leader.durable, |it| it.matched) >= after.commit;
     let own_term = after.log.term_at(after.commit) == TermAt::Known(after.hard.term);
-    holds("I-R13", own_term && 2 * copies > params.voters().len(), || {
+    holds("I-R13", own_term && config.is_quorum(has), || {
+        let copies = config.voters().filter(|id| has(*id)).count();
         format!(
             "commit {} in term {} with {copies} copies: {:?}",
             after.commit, after.hard.term, after.log
@@ -239,10 +239,31 @@ pub fn disk_follows_state(transition: &Transition<'_>) -> Result<(), Broken> {
     } else if let Some(first) = log.first_mut() {
         first.first = first.first.max(base.index.next());
     }
-    let written = LogShape::from_runs(base, log, last);
+    let written = LogShape::from_runs(base, log, last)
+        .map(|log| log.with_configs(written_configs(transition)));
     holds("I-R19b", hard == after.hard && written.as_ref() == Ok(&after.log), || {
         format!("written {hard:?} {written:?}, state {:?} {:?}", after.hard, after.log)
     })
+}
+
+/// The configurations on the disk after the writes of a step.
+fn written_configs(transition: &Transition<'_>) -> Configs {
+    let mut written = transition.before.log.configs().clone();
+    for effect in transition.effects {
+        match effect {
+            Effect::Persist { truncate_from, append, .. } => {
+                truncate_from.iter().for_each(|from| written.truncate_from(*from));
+                append.iter().for_each(|append| written.append(&append.configs));
+            }
+            Effect::InstallSnapshot { keep_suffix: false, configs, .. } => {
+                written = configs.clone()
+            }
+            Effect::InstallSnapshot { at, .. } => written.compact_to(at.index),
+            Effect::Compact { through } => written.compact_to(*through),
+            _ => {}
+        }
+    }
+    written
 }
 
 /// I-R20, dissertation §9.6: a pre-vote request changes nothing at its receiver.
@@ -268,7 +289,7 @@ pub fn leader_with_followers_is_not_disrupted(transition: &Transition<'_>) -> Re
 /// I-R22, Raft paper §5.2: a word of the current leader restarts the election timer, whether or not
 /// its entries fit.
 pub fn leader_restarts_the_timer(transition: &Transition<'_>) -> Result<(), Broken> {
-    let Transition { params, event, after, effects, .. } = transition;
+    let Transition { event, after, effects, .. } = transition;
     let follows = match (event, &after.role) {
         (
             Event::Receive { from, message: Message::AppendEntries { term, slice, .. } },
@@ -276,7 +297,7 @@ pub fn leader_restarts_the_timer(transition: &Transition<'_>) -> Result<(), Brok
         ) => {
             let is_word =
                 *term == after.hard.term && slice.is_valid() && slice.last_id().term <= *term;
-            is_word && *leader == Some(*from) && params.voters().contains(*from)
+            is_word && *leader == Some(*from)
         }
         _ => false,
     };
@@ -293,9 +314,11 @@ pub fn leader_hears_a_quorum(transition: &Transition<'_>) -> Result<(), Broken> 
     else {
         return Ok(());
     };
-    let heard = 1 + leader.peers.iter().filter(|(_, peer)| peer.heard).count();
-    holds("I-R24", 2 * heard > params.voters().len(), || {
-        format!("{} goes on with {heard} of {} voters", after.id, params.voters().len())
+    let config = params.config(&before.log);
+    let heard = |id| leader.peers.get(id).is_none_or(|peer| peer.heard);
+    holds("I-R24", config.is_quorum(heard), || {
+        let heard = config.voters().filter(|id| heard(*id)).count();
+        format!("{} goes on with {heard} of {} voters", after.id, config.voters().count())
     })
 }
 
@@ -307,10 +330,11 @@ pub fn heirs_hold_the_log(transition: &Transition<'_>) -> Result<(), Broken> {
         let Effect::Send { to, message: Message::TimeoutNow { last, .. }, .. } = effect else {
             continue;
         };
-        let heir = after
-            .as_leader()
-            .filter(|leader| leader.heir == Some(*to))
-            .and_then(|leader| leader.peers.get(*to));
+        let leader = match event {
+            Event::Advance => before.as_leader(), // it has lost its vote, and steps down
+            _ => after.as_leader().filter(|leader| leader.heir == Some(*to)),
+        };
+        let heir = leader.and_then(|leader| leader.peers.get(*to));
         let whole = heir.is_some_and(|heir| heir.matched == last.index);
         holds("I-R25", whole && *last == after.log.last_id(), || {
             format!("{to} is told to campaign with a log through {last}; known is {heir:?}")
@@ -382,10 +406,9 @@ pub fn reads_are_confirmed(transition: &Transition<'_>) -> Result<(), Broken> {
                 .map_or(before.as_leader().map_or(0, |leader| leader.round.0) + 1, |read| {
                     read.round.0
                 });
-            let confirmed =
-                1 + leader.peers.iter().filter(|(_, peer)| peer.round.0 >= round).count();
+            let confirmed = |id| leader.peers.get(id).is_none_or(|peer| peer.round.0 >= round);
             let arrived = waited.map_or(before.commit, |read| read.index);
-            2 * confirmed > params.voters().len()
+            params.config(&after.log).is_quorum(confirmed)
                 && after.commit >= leader.opened_at
                 && index >= arrived.max(leader.opened_at)
         });

@@ -1,6 +1,6 @@
 //! What the outbox lets out.
 
-use crate::raft::{Append, HardState, Invariant, Mark, Message, ReadId, Refused};
+use crate::raft::{Append, Configs, HardState, Invariant, Mark, Message, ReadId, Refused};
 use crate::{EntryId, Index, NodeId};
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -54,6 +54,8 @@ pub enum Write {
         at: EntryId,
         /// Whether the log keeps its entries behind `at`, or is emptied.
         keep_suffix: bool,
+        /// The configuration at `at`; none if the members never changed.
+        configs: Configs,
     },
 }
 

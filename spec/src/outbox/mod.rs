@@ -247,11 +247,15 @@ impl<M> Outbox<M> {
                     out,
                 );
             }
-            Effect::InstallSnapshot { hard, at, keep_suffix, mark } => {
+            Effect::InstallSnapshot { hard, at, keep_suffix, configs, mark } => {
                 // Nothing is applied until the snapshot is in place: what was committed before it
                 // lies within it.
                 let pending = Pending { mark, untouched: Index(0), installs: Some(at) };
-                self.issue::<R>(Write::InstallSnapshot { hard, at, keep_suffix }, pending, out);
+                self.issue::<R>(
+                    Write::InstallSnapshot { hard, at, keep_suffix, configs },
+                    pending,
+                    out,
+                );
             }
             Effect::Send { to, message, gate } => match R::send_after(gate, tickets) {
                 after if after <= self.durable => {

@@ -1,6 +1,7 @@
 //! Everything to be done leaves here.
 
 use super::{
+    configs::Configs,
     log::{Run, SLICE_RUNS_MAX},
     message::{Message, ReadId},
 };
@@ -37,6 +38,20 @@ impl HardState {
     pub const fn forgotten(self) -> Self {
         Self { held: Self::UNKNOWN, ..self }
     }
+
+    /// What must stay of a member whose log, which ends with `last`, is deleted. It votes as if it
+    /// still had that log. In the next term no leader counts what it has acknowledged.
+    #[must_use]
+    pub fn without_log(self, last: EntryId) -> Self {
+        Self { term: self.term.next(), vote: None, held: self.held.max(last) }
+    }
+
+    /// The same of a member without a log that joins. It does not campaign before its log is as
+    /// new as an entry from the time of its invitation: so never under a configuration of the past.
+    #[must_use]
+    pub fn invited(self, floor: EntryId) -> Self {
+        Self { held: self.held.max(floor), ..self }
+    }
 }
 
 /// What a completed persist reports: the term in which it was issued and the last index of the log
@@ -61,6 +76,8 @@ pub enum Origin {
     /// The payloads that came with the AppendEntries just stepped; the entry at index i is number
     /// `i - slice.prev.index - 1` of them.
     Received,
+    /// The one entry is the configuration in [`Append::configs`].
+    Config,
 }
 
 /// Consecutive entries to write.
@@ -72,6 +89,8 @@ pub struct Append {
     pub last: Index,
     /// Where their bytes come from.
     pub origin: Origin,
+    /// Those of them that are configurations.
+    pub configs: Configs,
 }
 
 /// When a send may leave.
@@ -131,6 +150,8 @@ pub enum Effect<M = Message> {
         at: EntryId,
         /// Whether the log keeps its entries behind `at` (they match the snapshot), or is emptied.
         keep_suffix: bool,
+        /// The configuration at `at`; none if the members never changed.
+        configs: Configs,
         /// Report this when done.
         mark: Mark,
     },

@@ -11,22 +11,24 @@
 //! A leader's heir goes from Follower to Candidate at once: see `transfer.rs`.
 
 use super::{
+    configs::Configs,
     effect::{Append, Effect, Gate, HardState, Origin},
     log::Run,
     message::{Message, Round},
     params::NodeSet,
     rules::Rules,
-    state::{Flow, Leader, Peers, Progress, Role},
+    state::{Leader, Peers, Progress, Role},
     step::Step,
 };
-use crate::{EntryId, Index, NodeId, Term};
+use crate::{EntryId, NodeId, Term};
 use alloc::{boxed::Box, collections::VecDeque};
 
 impl<R: Rules> Step<'_, R> {
     /// A leader checks that it still hears a quorum; everybody else asks whether it could win.
     pub(super) fn election_timeout(&mut self) {
+        let config = R::config_in_force(self.params, &self.state.log, self.state.commit);
         if let Role::Leader(leader) = &mut self.state.role {
-            if R::still_leads(self.params, leader) {
+            if R::still_leads(config, leader) {
                 leader.peers.iter_mut().for_each(|(_, progress)| progress.heard = false);
                 leader.heir = R::heir_after_timeout(leader.heir);
                 self.out.push(Effect::ResetElectionTimer);
@@ -41,13 +43,13 @@ impl<R: Rules> Step<'_, R> {
         self.out.push(Effect::ResetElectionTimer);
         let granted = NodeSet::of(self.state.id);
         let next = self.state.hard.term.next();
-        if !self.is_voter()
+        if !R::is_eligible(self.params, self.state)
             || next == self.state.hard.term
             || !R::may_campaign(self.state.hard, &self.state.log)
         {
             return;
         }
-        if R::elects(self.params, &granted) {
+        if R::elects(self.config(), &granted) {
             self.campaign();
             return;
         }
@@ -79,12 +81,14 @@ impl<R: Rules> Step<'_, R> {
     }
 
     pub(super) fn on_pre_vote_response(&mut self, from: NodeId, term: Term, granted: bool) {
+        let config = R::config_in_force(self.params, &self.state.log, self.state.commit);
         let asked = self.state.hard.term.next();
         if let Role::PreCandidate { granted: votes } = &mut self.state.role
+            && R::has_a_vote(config, from)
             && R::counts_vote(asked, term, granted)
         {
             votes.insert(from);
-            if R::elects(self.params, votes) {
+            if R::elects(config, votes) {
                 self.campaign();
             }
         }
@@ -97,7 +101,7 @@ impl<R: Rules> Step<'_, R> {
             HardState { term: self.state.hard.term.next(), vote: Some(id), ..self.state.hard };
         self.hard_changed = true;
         let granted = NodeSet::of(id);
-        let elected = R::elects(self.params, &granted);
+        let elected = R::elects(self.config(), &granted);
         self.state.role = Role::Candidate { granted };
         if elected {
             self.become_leader();
@@ -127,12 +131,14 @@ impl<R: Rules> Step<'_, R> {
     }
 
     pub(super) fn on_request_vote_response(&mut self, from: NodeId, term: Term, granted: bool) {
+        let config = R::config_in_force(self.params, &self.state.log, self.state.commit);
         let asked = self.state.hard.term;
         if let Role::Candidate { granted: votes } = &mut self.state.role
+            && R::has_a_vote(config, from)
             && R::counts_vote(asked, term, granted)
         {
             votes.insert(from);
-            if R::elects(self.params, votes) {
+            if R::elects(config, votes) {
                 self.become_leader();
             }
         }
@@ -141,28 +147,23 @@ impl<R: Rules> Step<'_, R> {
     /// Opens the term with an entry of its own and tells everybody.
     fn become_leader(&mut self) {
         let last = self.state.log.last();
-        let progress = Progress {
-            matched: Index(0),
-            next: last.next(),
-            round: Round(0),
-            heard: false,
-            flow: Flow::Probe { sent: false },
-        };
+        let (config, progress) =
+            (self.params.config(&self.state.log), Progress::unknown(&self.state.log));
         self.state.role = Role::Leader(Box::new(Leader {
             opened_at: last.next(),
             durable: R::durable_at_start(&self.state.log),
-            peers: Peers::new(self.params, self.state.id, progress),
+            peers: Peers::default().of(config, self.state.id, progress),
             round: Round(0),
             reads: VecDeque::new(),
             heir: None,
         }));
         self.out.push(Effect::ResetElectionTimer);
-        self.append_own(R::opening_entries(), Origin::Noop);
+        self.append_own(R::opening_entries(), Origin::Noop, Configs::NONE);
         self.replicate_to_all(true);
     }
 
     /// Appends entries of the own term, as a leader.
-    pub(super) fn append_own(&mut self, count: u64, origin: Origin) {
+    pub(super) fn append_own(&mut self, count: u64, origin: Origin, configs: Configs) {
         let (term, before) = (self.state.hard.term, self.state.log.last());
         self.state.log.append(term, count);
         let last = self.state.log.last();
@@ -173,6 +174,7 @@ impl<R: Rules> Step<'_, R> {
             leader.durable = R::durable_after_append(leader.durable, last);
         }
         let runs = [Run { term, first: before.next() }].into_iter().collect();
-        self.persist(None, Append { runs, last, origin });
+        self.state.log.append_configs(&configs);
+        self.persist(None, Append { runs, last, origin, configs });
     }
 }

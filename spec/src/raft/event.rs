@@ -1,7 +1,8 @@
 //! Everything nondeterministic arrives here.
 
-use super::{effect::Mark, message::Message, message::ReadId};
+use super::{config::Goal, configs::Configs, effect::Mark, message::Message, message::ReadId};
 use crate::{EntryId, Index, NodeId, Term};
+use alloc::boxed::Box;
 use serde::{Deserialize, Serialize};
 
 /// An input of the transition function. The driver owns clock, randomness, disk and network, and
@@ -69,6 +70,8 @@ pub enum Event {
         term: Term,
         /// Last entry that the snapshot covers.
         at: EntryId,
+        /// The configuration there; none if the members never changed.
+        configs: Configs,
     },
     /// Sending a snapshot to this peer failed, or was not answered for too long after its end.
     SnapshotFailed {
@@ -88,4 +91,13 @@ pub enum Event {
         /// Which member.
         to: NodeId,
     },
+    /// The members are to change. Nothing happens where [`super::Rules::first_config`] refuses.
+    Change {
+        /// Index of the configuration that the asker has seen; 0: the founders.
+        on: Index,
+        /// The members that are wanted.
+        goal: Box<Goal>,
+    },
+    /// A leader takes the next step of a change, if one is due: see [`super::State::is_changing`].
+    Advance,
 }

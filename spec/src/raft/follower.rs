@@ -58,7 +58,10 @@ impl<R: Rules> Step<'_, R> {
         }
         let runs = slice.runs_after(first.prev());
         self.state.log.append_runs(&runs, slice.last);
-        self.persist(truncate_from, Append { runs, last: slice.last, origin: Origin::Received });
+        let configs = slice.configs.within(first..);
+        self.state.log.append_configs(&configs);
+        let append = Append { runs, last: slice.last, origin: Origin::Received, configs };
+        self.persist(truncate_from, append);
     }
 
     fn refuse_append(&mut self, from: NodeId, prev: EntryId, round: Round) {

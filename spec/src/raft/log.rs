@@ -1,10 +1,11 @@
-//! The log's shape: which terms lie where, never a payload.
+//! The log's shape: which terms and configurations lie where, never a payload.
 //!
 //! ```text
 //! 0 < … base.index | base.index + 1 = runs[0].first … runs[1].first … last
 //!      (snapshot)  |  runs[0].term                <   runs[1].term
 //! ```
 
+use super::configs::Configs;
 use crate::{EntryId, Index, Term};
 use alloc::vec::Vec;
 use arrayvec::ArrayVec;
@@ -44,17 +45,19 @@ pub struct Slice {
     pub runs: ArrayVec<Run, SLICE_RUNS_MAX>,
     /// Index of the last entry; `prev.index` if there is none.
     pub last: Index,
+    /// Those entries that are configurations.
+    pub configs: Configs,
 }
 
 impl Slice {
     /// No entries: a heartbeat, or a probe whether `prev` matches.
     pub fn empty(prev: EntryId) -> Self {
-        Self { prev, runs: ArrayVec::new(), last: prev.index }
+        Self { prev, runs: ArrayVec::new(), last: prev.index, configs: Configs::NONE }
     }
 
     /// Whether the invariant of the type holds.
     pub fn is_valid(&self) -> bool {
-        if self.last > INDEX_MAX {
+        if self.last > INDEX_MAX || !self.configs.lie_in(self.prev.index.next()..=self.last) {
             return false;
         }
         let Some(first) = self.runs.first() else {
@@ -104,8 +107,18 @@ impl Slice {
         let prev = EntryId { term: self.term_of(through)?, index: through };
         let front = self.runs.iter().copied().take_while(|run| run.first <= through).collect();
         Some((
-            Self { prev: self.prev, runs: front, last: through },
-            Self { prev, runs: runs_after(&self.runs, through), last: self.last },
+            Self {
+                prev: self.prev,
+                runs: front,
+                last: through,
+                configs: self.configs.within(..=through),
+            },
+            Self {
+                prev,
+                runs: runs_after(&self.runs, through),
+                last: self.last,
+                configs: self.configs.within(through.next()..),
+            },
         ))
     }
 
@@ -143,12 +156,13 @@ pub struct LogShape {
     base: EntryId,
     runs: Vec<Run>,
     last: Index,
+    configs: Configs,
 }
 
 impl LogShape {
     /// An empty log behind a snapshot; `EntryId::default()` is the log of a new group.
     pub fn new(base: EntryId) -> Self {
-        Self { base, runs: Vec::new(), last: base.index }
+        Self { base, runs: Vec::new(), last: base.index, configs: Configs::NONE }
     }
 
     /// A log as the disk holds it.
@@ -184,7 +198,23 @@ impl LogShape {
         if before.first > last {
             return Err(BadShape::EndsBeforeRun { run: before, last });
         }
-        Ok(Self { base, runs, last })
+        Ok(Self { base, runs, last, configs: Configs::NONE })
+    }
+
+    /// The same log with these configurations.
+    #[must_use]
+    pub fn with_configs(self, configs: Configs) -> Self {
+        Self { configs, ..self }
+    }
+
+    /// The configuration at the base, unless it is the founders', and those behind it.
+    pub fn configs(&self) -> &Configs {
+        &self.configs
+    }
+
+    /// Index of the newest configuration; 0 if the members never changed.
+    pub fn configured_at(&self) -> Index {
+        self.configs.newest().map_or(Index(0), |(index, _)| index)
     }
 
     /// Last entry that the snapshot covers; `(0, 0)` for a log from the beginning.
@@ -247,7 +277,7 @@ impl LogShape {
                 break;
             }
         }
-        Some(Slice { prev, runs, last })
+        Some(Slice { prev, runs, last, configs: self.configs.within(first..=last) })
     }
 
     /// Where the run that holds `index` (behind base, at or before last) lies in `runs`.
@@ -288,11 +318,17 @@ impl LogShape {
         self.last = self.last.max(last);
     }
 
+    /// Says which of the entries just appended are configurations.
+    pub(crate) fn append_configs(&mut self, configs: &Configs) {
+        self.configs.append(configs);
+    }
+
     /// Deletes the entries from `index` on; what the snapshot covers stays.
     pub(crate) fn truncate_from(&mut self, index: Index) {
         let keep = self.runs.partition_point(|run| run.first < index);
         self.runs.truncate(keep);
         self.last = self.last.min(index.prev()).max(self.base.index);
+        self.configs.truncate_from(self.last.next());
     }
 
     /// Moves the base up to an entry of the log.
@@ -311,6 +347,7 @@ impl LogShape {
             }
         }
         self.base = EntryId { term, index: through };
+        self.configs.compact_to(through);
     }
 }
 

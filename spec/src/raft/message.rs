@@ -1,7 +1,10 @@
 //! What nodes say to each other about one group. The group itself is not named here: it lives in
 //! the frame header.
 
-use super::log::{Run, Slice};
+use super::{
+    log::{Run, Slice},
+    recovery::Roster,
+};
 use crate::{EntryId, Index, NodeId, Term};
 use alloc::boxed::Box;
 use arrayvec::ArrayVec;
@@ -130,6 +133,8 @@ pub enum Message {
         term: Term,
         /// The newest entry that the answerer holds, or may have held.
         last: EntryId,
+        /// Who else must be asked; `None` if the answerer knows of no change of the members.
+        roster: Option<Roster>,
     },
     /// A leader asks its heir to campaign at once. Dissertation §3.10.
     TimeoutNow {

@@ -9,6 +9,8 @@
 //! Practice" (2014): "dissertation".
 
 mod catch_up;
+mod config;
+mod configs;
 mod effect;
 mod election;
 mod event;
@@ -16,6 +18,7 @@ mod follower;
 mod log;
 #[cfg(test)]
 mod log_tests;
+mod membership;
 mod message;
 mod params;
 mod read;
@@ -28,12 +31,16 @@ mod state;
 mod step;
 mod transfer;
 
+pub use config::{After, BadConfig, Config, Goal, MEMBERS_MAX, Part, Side};
+pub use configs::Configs;
 pub use effect::{Append, Effect, Gate, HardState, Invariant, Mark, Origin, Refused};
 pub use event::Event;
 pub use log::{BadShape, INDEX_MAX, LogShape, Run, SLICE_RUNS_MAX, Slice, TermAt};
+pub use membership::Unchanged;
 pub use message::{BEHIND_RUNS_DENSE, BEHIND_RUNS_MAX, Behind, Message, ReadId, Round};
 pub use params::{BadParams, Limits, NodeSet, Params, VOTERS_MAX};
 pub use recover::{Unrecoverable, recover};
+pub use recovery::Roster;
 pub use rules::{Paper, Rules};
 pub use state::{Flow, Leader, Peers, PendingRead, Progress, Recovering, Role, State};
 pub use step::{step, step_with};

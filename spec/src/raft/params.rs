@@ -1,17 +1,32 @@
-//! What a group is told from outside and never changes by itself: its voters and its limits.
+//! What a group is told from outside and never changes by itself: its founders and its limits.
 
-use crate::NodeId;
-use arrayvec::ArrayVec;
+use super::{config::Config, log::LogShape};
+use crate::{Index, NodeId};
+use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
 /// Most voters of a group. Seven survive three failures; more only slow every commit down.
 pub const VOTERS_MAX: usize = 7;
 
-/// A small sorted set of nodes without an allocation.
+/// A small sorted set of nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct NodeSet(ArrayVec<NodeId, VOTERS_MAX>);
+#[serde(from = "Vec<NodeId>")]
+pub struct NodeSet(Vec<NodeId>);
+
+impl From<Vec<NodeId>> for NodeSet {
+    fn from(mut ids: Vec<NodeId>) -> Self {
+        ids.sort_unstable();
+        ids.dedup();
+        Self(ids)
+    }
+}
+
+impl FromIterator<NodeId> for NodeSet {
+    fn from_iter<I: IntoIterator<Item = NodeId>>(ids: I) -> Self {
+        Vec::from_iter(ids).into()
+    }
+}
 
 impl NodeSet {
     /// The empty set.
@@ -26,13 +41,9 @@ impl NodeSet {
         set
     }
 
-    /// Adds a node. False when it was there already, or when the set is full ([`VOTERS_MAX`]) and
-    /// stays as it is.
+    /// Adds a node. False when it was there already.
     pub fn insert(&mut self, id: NodeId) -> bool {
-        match self.0.binary_search(&id) {
-            Ok(_) => false,
-            Err(at) => self.0.try_insert(at, id).is_ok(),
-        }
+        self.0.binary_search(&id).map_err(|at| self.0.insert(at, id)).is_err()
     }
 
     /// Whether the node is in the set.
@@ -96,12 +107,12 @@ impl Default for Limits {
 /// What [`super::step()`] is told besides the event. Validated once, by [`Params::new`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Params {
-    voters: NodeSet,
+    founders: Config,
     limits: Limits,
 }
 
 impl Params {
-    /// A group of these voters, in any order.
+    /// A group that is founded by these voters, in any order.
     ///
     /// # Errors
     /// When there are none or more than [`VOTERS_MAX`], when an id is invalid or named twice, or
@@ -134,12 +145,22 @@ impl Params {
                 transfer: limits.keep_entries_transfer,
             });
         }
-        Ok(Self { voters: set, limits })
+        Ok(Self { founders: Config::founding(&set), limits })
     }
 
-    /// The nodes whose votes and copies count.
-    pub fn voters(&self) -> &NodeSet {
-        &self.voters
+    /// The configuration before the first change.
+    pub fn founders(&self) -> &Config {
+        &self.founders
+    }
+
+    /// The newest configuration of a log.
+    pub fn config<'a>(&'a self, log: &'a LogShape) -> &'a Config {
+        self.config_at(log, log.last())
+    }
+
+    /// The configuration at an index of a log, which is not below its base.
+    pub fn config_at<'a>(&'a self, log: &'a LogShape, index: Index) -> &'a Config {
+        log.configs().at(index).map_or(&self.founders, |(_, config)| config)
     }
 
     /// The bounds.
@@ -215,8 +236,11 @@ mod tests {
     use alloc::string::ToString;
 
     fn check(voters: &[u32], limits: Limits, expected: Result<usize, BadParams>) {
-        let voters: ArrayVec<NodeId, 16> = voters.iter().map(|&id| NodeId(id)).collect();
-        assert_eq!(Params::new(&voters, limits).map(|params| params.voters().len()), expected);
+        let voters: Vec<NodeId> = voters.iter().map(|&id| NodeId(id)).collect();
+        assert_eq!(
+            Params::new(&voters, limits).map(|params| params.founders().iter().len()),
+            expected
+        );
     }
 
     #[test]
@@ -253,14 +277,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_set_is_sorted_and_bounded() {
+    fn a_node_set_is_sorted() {
         assert!(NodeSet::new().is_empty() && !NodeSet::of(NodeId(5)).is_empty());
         let mut set = NodeSet::of(NodeId(5));
         assert!(set.insert(NodeId(2)) && !set.insert(NodeId(5)));
         for id in 10..15 {
             assert!(set.insert(NodeId(id)));
         }
-        assert!(!set.insert(NodeId(99)), "the eighth is refused");
         assert!(set.iter().is_sorted() && set.len() == VOTERS_MAX);
     }
 }

@@ -52,11 +52,14 @@ impl<R: Rules> Step<'_, R> {
 
     /// Queues a read behind the next round, and starts that if none is running.
     fn confirm(&mut self, id: ReadId) {
-        let State { commit, role: Role::Leader(leader), .. } = &mut *self.state else { return };
+        let State { log, commit, role: Role::Leader(leader), .. } = &mut *self.state else {
+            return;
+        };
         if leader.reads.len() >= self.params.limits().reads_max as usize {
             return self.refuse_read(id);
         }
-        let is_idle = R::confirmed_round(self.params, leader) >= leader.round;
+        let config = R::config_in_force(self.params, log, *commit);
+        let is_idle = R::confirmed_round(config, leader) >= leader.round;
         let round = R::read_round(leader);
         leader.reads.push_back(PendingRead { id, index: *commit, round });
         if is_idle {
@@ -68,13 +71,15 @@ impl<R: Rules> Step<'_, R> {
 
     /// Answers what is confirmed, and starts the round that the rest waits for.
     pub(super) fn release_reads(&mut self) {
-        let State { id, hard, commit, role: Role::Leader(leader), .. } = &mut *self.state else {
+        let State { id, hard, log, commit, role: Role::Leader(leader), .. } = &mut *self.state
+        else {
             return;
         };
         if leader.reads.is_empty() {
             return;
         }
-        let confirmed = R::confirmed_round(self.params, leader);
+        let config = R::config_in_force(self.params, log, *commit);
+        let confirmed = R::confirmed_round(config, leader);
         if R::may_answer_reads(leader, *commit) {
             while let Some(read) = leader.reads.pop_front_if(|read| read.round <= confirmed) {
                 let index = R::read_index(leader, &read);
@@ -95,7 +100,12 @@ impl<R: Rules> Step<'_, R> {
             && let Some(round) = waits_for.filter(|round| *round > leader.round)
         {
             leader.round = round;
+            // The other voters may have been removed while reads waited.
+            let is_alone = config.voters().eq([*id]);
             self.replicate_to_all(true);
+            if is_alone {
+                self.release_reads();
+            }
         }
     }
 

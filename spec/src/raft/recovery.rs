@@ -19,52 +19,118 @@
 //! A quorum of the others is not enough: the one who got the forgotten vote may be the one who was
 //! not asked. The question and its nonce are those of Viewstamped Replication (Liskov and Cowling,
 //! "Viewstamped Replication Revisited", 2012, §4.3).
+//!
+//! It may have forgotten changes of the members, too. So each answer names the members that the
+//! answerer knows ([`Roster`]), and those of the latest committed configuration must all answer.
 
 use super::{
     effect::{Effect, Gate, HardState},
     message::Message,
-    params::NodeSet,
+    params::{NodeSet, Params},
     rules::Rules,
-    state::{Recovering, Role},
+    state::{Recovering, Role, State},
     step::Step,
 };
-use crate::{EntryId, NodeId, Term};
+use crate::{EntryId, Index, NodeId, Term};
 use alloc::boxed::Box;
+use serde::{Deserialize, Serialize};
+
+/// Who can still be elected or count for a quorum, as far as somebody knows.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Roster {
+    /// Index of a configuration that is committed; 0: the founders.
+    pub since: Index,
+    /// Its members, and those of configurations that were appended right behind it.
+    pub members: NodeSet,
+}
+
+impl Roster {
+    /// What a member knows; `None` if its log has no change. All configurations but the newest are
+    /// committed (I-C2).
+    pub fn of(params: &Params, state: &State) -> Option<Self> {
+        let (newest_at, newest) = state.log.configs().newest()?;
+        let committed = state.log.configs().at(state.commit.max(newest_at.prev()));
+        let (since, committed) = committed.unwrap_or((Index(0), params.founders()));
+        Some(Self { since, members: committed.members().chain(newest.members()).collect() })
+    }
+
+    /// Adds what another member knows.
+    pub fn merge(known: &mut Option<Self>, other: &Self) {
+        match known {
+            Some(known) if known.since > other.since => {}
+            Some(known) if known.since == other.since => {
+                known.members = known.members.iter().chain(other.members.iter()).collect();
+            }
+            _ => *known = Some(other.clone()),
+        }
+    }
+}
+
+impl Recovering {
+    /// Who must still answer member `id`.
+    pub fn silent(&self, params: &Params, id: NodeId) -> NodeSet {
+        let is_silent = |member: &NodeId| *member != id && !self.answered.contains(*member);
+        match &self.roster {
+            Some(roster) => roster.members.iter().filter(is_silent).collect(),
+            None => params.founders().members().filter(is_silent).collect(),
+        }
+    }
+}
 
 impl<R: Rules> Step<'_, R> {
     /// The disk holds less than this member acknowledged, or may do so.
     pub(super) fn recover(&mut self, nonce: u64) {
         self.become_follower(self.state.hard.term);
         self.set_hard(self.state.hard.forgotten());
-        self.state.role = Role::Recovering(Box::new(Recovering { nonce, ..Recovering::default() }));
+        let roster = Roster::of(self.params, self.state);
+        self.state.role =
+            Role::Recovering(Box::new(Recovering { nonce, roster, ..Recovering::default() }));
         self.persist_term();
         self.ask();
-        self.finish_recovery();
     }
 
-    /// Asks those who have not answered yet; again at each election timeout.
+    /// Asks everybody while somebody is silent, again at each election timeout: those who have
+    /// answered may have removed the silent one since.
     pub(super) fn ask(&mut self) {
         let Role::Recovering(recovering) = &self.state.role else { return };
         self.out.push(Effect::ResetElectionTimer);
         let message = Message::Recovery { nonce: recovering.nonce };
-        for to in self
-            .params
-            .voters()
-            .iter()
-            .filter(|&to| to != self.state.id && !recovering.answered.contains(to))
-        {
+        let silent = recovering.silent(self.params, self.state.id);
+        for to in silent.iter().chain(recovering.answered.iter()) {
             self.out.push(Effect::Send { to, message: message.clone(), gate: Gate::AfterPersist });
         }
     }
 
+    /// All members that this one remembers may be gone. Whoever leads or campaigns knows the others.
+    pub(super) fn ask_newcomer(&mut self, from: NodeId, message: &Message) {
+        if let (
+            Role::Recovering(recovering),
+            Message::AppendEntries { .. } | Message::PreVote { .. },
+        ) = (&self.state.role, message)
+            && recovering.nonce != 0
+            && !recovering.answered.contains(from)
+            && !recovering.silent(self.params, self.state.id).contains(from)
+        {
+            self.send(from, Message::Recovery { nonce: recovering.nonce }, Gate::AfterPersist);
+        }
+    }
+
     /// Another member asks how far it may have been. What this one says must outlive a crash: the
-    /// asker counts on it.
+    /// asker counts on it. One that lacks entries that it held may lack configurations, and says nothing.
     pub(super) fn on_recovery(&mut self, from: NodeId, nonce: u64) {
+        if !R::may_campaign(self.state.hard, &self.state.log) {
+            return;
+        }
         self.persist_term();
         let last = R::newest_held(self.state.hard, &self.state.log);
         self.send(
             from,
-            Message::RecoveryResponse { nonce, term: self.state.hard.term, last },
+            Message::RecoveryResponse {
+                nonce,
+                term: self.state.hard.term,
+                last,
+                roster: Roster::of(self.params, self.state),
+            },
             Gate::AfterPersist,
         );
     }
@@ -75,19 +141,21 @@ impl<R: Rules> Step<'_, R> {
         nonce: u64,
         term: Term,
         last: EntryId,
+        roster: Option<&Roster>,
     ) {
         let Role::Recovering(recovering) = &mut self.state.role else { return };
         if nonce == recovering.nonce {
             recovering.answered.insert(from);
             recovering.term = recovering.term.max(term);
             recovering.last = recovering.last.max(last);
+            roster.into_iter().for_each(|roster| Roster::merge(&mut recovering.roster, roster));
             self.finish_recovery();
         }
     }
 
     fn finish_recovery(&mut self) {
         let Role::Recovering(recovering) = &self.state.role else { return };
-        if !R::has_recovered(self.params, self.state.id, &recovering.answered) {
+        if !R::has_recovered(self.params, self.state.id, recovering) {
             return;
         }
         let hard = R::hard_after_recovery(self.state, recovering);
@@ -101,9 +169,4 @@ impl<R: Rules> Step<'_, R> {
         self.hard_changed |= hard != self.state.hard;
         self.state.hard = hard;
     }
-}
-
-/// Whether every other voter has answered.
-pub(super) fn is_everybody(voters: &NodeSet, id: NodeId, answered: &NodeSet) -> bool {
-    voters.iter().all(|voter| voter == id || answered.contains(voter))
 }

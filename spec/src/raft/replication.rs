@@ -12,6 +12,7 @@
 //! ```
 
 use super::{
+    configs::Configs,
     effect::{Effect, Gate, Invariant, Mark, Origin, Refused},
     log::{LogShape, Slice},
     message::{Behind, Message, Round},
@@ -30,13 +31,14 @@ impl<R: Rules> Step<'_, R> {
             return;
         }
         let takes = self.state.as_leader().map(R::takes_writes);
-        if takes != Some(true) {
+        // A leader that is about to step down would not learn what became of later entries.
+        if takes != Some(true) || !R::stays_leader(self.config(), self.state.id) {
             let heir = self.state.as_leader().and_then(|leader| leader.heir);
             let leader = heir.or(self.state.leader());
             self.out.push(Effect::Refuse { what: Refused::Propose, leader });
             return;
         }
-        self.append_own(u64::from(count), Origin::Proposed);
+        self.append_own(u64::from(count), Origin::Proposed, Configs::NONE);
         self.replicate_to_all(false);
     }
 
@@ -131,7 +133,7 @@ impl<R: Rules> Step<'_, R> {
         let State { hard, log, commit, role: Role::Leader(leader), .. } = &*self.state else {
             return;
         };
-        let index = R::quorum_index(self.params, leader);
+        let index = R::quorum_index(self.config(), leader);
         if index > *commit && R::may_commit(log, hard.term, index) {
             self.commit_through(index);
             self.release_reads();

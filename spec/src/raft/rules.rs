@@ -6,24 +6,36 @@
 
 use super::{
     catch_up,
+    config::{Config, Goal, Side},
+    configs::Configs,
     effect::{Gate, HardState, Mark},
     log::{LogShape, Slice, TermAt},
+    membership::{self, Unchanged},
     message::{Behind, Message, Round},
-    params::{NodeSet, Params},
-    recovery,
+    params::{NodeSet, Params, VOTERS_MAX},
     state::{Flow, Leader, PendingRead, Progress, Recovering, Role, State},
     transfer,
 };
 use crate::{EntryId, Index, NodeId, Term};
+use arrayvec::ArrayVec;
 
 /// The decisions of the papers as default methods: pure functions over what the deciding node
 /// knows.
 pub trait Rules {
     // Terms and members.
 
-    /// Whose messages count: other voters'. Paper §6 ("servers … not in the configuration").
-    fn hears(params: &Params, id: NodeId, from: NodeId) -> bool {
-        from != id && params.voters().contains(from)
+    /// The configuration that decides: the newest in the log, committed or not. Paper §6.
+    fn config_in_force<'a>(params: &'a Params, log: &'a LogShape, _commit: Index) -> &'a Config {
+        params.config(log)
+    }
+
+    /// The highest value that a quorum has reached: a majority of each side. Paper §6.
+    fn agreed<T: Ord + Copy + Default>(config: &Config, of: impl Fn(NodeId) -> T) -> T {
+        let on = |side| {
+            let values: ArrayVec<T, VOTERS_MAX> = config.side(side).map(&of).collect();
+            nth_highest(values.iter().copied(), Self::quorum(values.len()))
+        };
+        if config.is_joint() { on(Side::Old).min(on(Side::New)) } else { on(Side::Old) }
     }
 
     /// How many voters are a majority. Paper §5.2.
@@ -105,10 +117,14 @@ pub trait Rules {
         granted && answered == asked
     }
 
+    /// Whose answers count: not those of learners, nor of strangers. Dissertation §4.2.1.
+    fn has_a_vote(config: &Config, id: NodeId) -> bool {
+        config.is_voter(id)
+    }
+
     /// Whether those who voted elect. Paper §5.2.
-    fn elects(params: &Params, granted: &NodeSet) -> bool {
-        granted.iter().filter(|&id| params.voters().contains(id)).count()
-            >= Self::quorum(params.voters().len())
+    fn elects(config: &Config, granted: &NodeSet) -> bool {
+        Self::agreed(config, |id| granted.contains(id))
     }
 
     /// When RequestVote may leave: not before the own term and vote are durable. A candidate that
@@ -125,9 +141,8 @@ pub trait Rules {
 
     /// Whether a leader goes on after an election timeout: it heard a quorum, itself included.
     /// Dissertation §6.2.
-    fn still_leads(params: &Params, leader: &Leader) -> bool {
-        let heard = leader.peers.iter().filter(|(_, progress)| progress.heard).count() + 1;
-        heard >= Self::quorum(params.voters().len())
+    fn still_leads(config: &Config, leader: &Leader) -> bool {
+        Self::agreed(config, |id| leader.peers.get(id).is_none_or(|peer| peer.heard))
     }
 
     /// Whether a leader steps down when its disk does not answer: it can take part in no decision,
@@ -173,6 +188,66 @@ pub trait Rules {
         None
     }
 
+    // Changes of the members, see `membership.rs`.
+
+    /// Whether a member may append a configuration: it leads, has no heir, and has committed both the
+    /// configuration before and an entry of its term. Dissertation §4.1; Ongaro, "bug in
+    /// single-server membership changes" (raft-dev, 2015).
+    fn may_configure(state: &State) -> bool {
+        state.as_leader().is_some_and(|leader| {
+            leader.heir.is_none() && state.commit >= leader.opened_at.max(state.log.configured_at())
+        })
+    }
+
+    /// The configuration with which a change begins, if `on` is the index of the newest one and that
+    /// is not joint. Dissertation §4.3.
+    ///
+    /// # Errors
+    /// Why it does not begin.
+    fn first_config(
+        params: &Params,
+        state: &State,
+        on: Index,
+        goal: &Goal,
+    ) -> Result<Config, Unchanged> {
+        membership::first_config(params, state, (on, goal), Self::may_configure(state))
+    }
+
+    /// What is appended when `next` is due: that, also if it is joint and only one voter changes.
+    /// Dissertation §4.3.
+    fn appended(_before: &Config, next: Config) -> Config {
+        next
+    }
+
+    /// What a leader knows of a new member: nothing, also if it was one before. Dissertation §4.2.1.
+    fn progress_of_joiner(log: &LogShape) -> Progress {
+        Progress::unknown(log)
+    }
+
+    /// Whether a learner can vote without stalling the group: it holds the newest configuration, and
+    /// one message brings the rest. Dissertation §4.2.1.
+    fn has_caught_up(params: &Params, state: &State, learner: &Progress) -> bool {
+        membership::has_caught_up(params, state, learner)
+    }
+
+    /// Whether a leader goes on when this configuration is committed. Dissertation §4.2.2.
+    fn stays_leader(config: &Config, id: NodeId) -> bool {
+        config.is_voter(id)
+    }
+
+    /// Who campaigns: voters, and who has lost its vote until it knows that to be committed. It may
+    /// be the only one that holds that entry. Dissertation §4.2.2, figure 4.6.
+    fn is_eligible(params: &Params, state: &State) -> bool {
+        let State { id, log, commit, .. } = state;
+        let before = params.config_at(log, log.configured_at().prev().max(*commit));
+        params.config(log).is_voter(*id) || before.is_voter(*id)
+    }
+
+    /// The configuration of a log that a snapshot replaces: the snapshot's, whole. Paper §7.
+    fn configs_after_install(_log: &LogShape, of_snapshot: &Configs) -> Configs {
+        of_snapshot.clone()
+    }
+
     // Members that lost data, see `recovery.rs`.
 
     /// What a member that lost data does not hear before it knows how far it may have been:
@@ -192,9 +267,10 @@ pub trait Rules {
         log.last_id() >= hard.held
     }
 
-    /// Whether enough have answered to know how far a member may have been: every other voter must.
-    fn has_recovered(params: &Params, id: NodeId, answered: &NodeSet) -> bool {
-        recovery::is_everybody(params.voters(), id, answered)
+    /// Whether enough have answered to know how far a member may have been: every other one must.
+    /// One that was alone may have forgotten that it is not any more, so nobody is not enough.
+    fn has_recovered(params: &Params, id: NodeId, recovering: &Recovering) -> bool {
+        !recovering.answered.is_empty() && recovering.silent(params, id).is_empty()
     }
 
     /// Term and vote with which it goes on. If its log reaches as far as anybody's it lost no
@@ -277,9 +353,9 @@ pub trait Rules {
     }
 
     /// The highest index that a quorum holds durably. Paper §5.3.
-    fn quorum_index(params: &Params, leader: &Leader) -> Index {
-        let matched = leader.peers.iter().map(|(_, progress)| progress.matched);
-        nth_highest(matched.chain([leader.durable]), Self::quorum(params.voters().len()))
+    fn quorum_index(config: &Config, leader: &Leader) -> Index {
+        // The one member that is no peer is the leader itself.
+        Self::agreed(config, |id| leader.peers.get(id).map_or(leader.durable, |peer| peer.matched))
     }
 
     /// Whether an index may be committed by counting: only if its entry is of the leader's own
@@ -308,9 +384,8 @@ pub trait Rules {
     }
 
     /// The newest round that a quorum confirmed, the leader included. Dissertation §6.4.
-    fn confirmed_round(params: &Params, leader: &Leader) -> Round {
-        let rounds = leader.peers.iter().map(|(_, progress)| progress.round);
-        nth_highest(rounds.chain([leader.round]), Self::quorum(params.voters().len()))
+    fn confirmed_round(config: &Config, leader: &Leader) -> Round {
+        Self::agreed(config, |id| leader.peers.get(id).map_or(leader.round, |peer| peer.round))
     }
 
     /// Whether the commit index covers everything that older leaders committed. Paper §8.

@@ -2,6 +2,7 @@
 //! dissertation §5.
 
 use super::{
+    configs::Configs,
     effect::Effect,
     log::{INDEX_MAX, LogShape},
     message::{Behind, Round},
@@ -28,12 +29,19 @@ impl<R: Rules> Step<'_, R> {
 
     /// Every chunk of a leader's snapshot is staged: makes it the log's base, in one durable step.
     /// Paper fig. 13.
-    pub(super) fn snapshot_received(&mut self, from: NodeId, term: Term, at: EntryId) {
+    pub(super) fn snapshot_received(
+        &mut self,
+        from: NodeId,
+        term: Term,
+        at: EntryId,
+        configs: &Configs,
+    ) {
         let is_recovering = matches!(self.state.role, Role::Recovering(_));
-        if !R::hears(self.params, self.state.id, from)
+        if from == self.state.id
             || is_recovering
             || at.term > term
             || at.index > INDEX_MAX
+            || !configs.lie_in(..=at.index)
         {
             return;
         }
@@ -50,23 +58,29 @@ impl<R: Rules> Step<'_, R> {
         }
         self.out.push(Effect::ResetElectionTimer);
         if R::installs(self.state, at) {
-            self.install(at);
+            self.install(at, R::configs_after_install(&self.state.log, configs));
         }
         self.answer_append(from, Ok(at.index), Round(0));
     }
 
-    fn install(&mut self, at: EntryId) {
+    fn install(&mut self, at: EntryId, configs: Configs) {
         let keep_suffix = R::keeps_suffix(&self.state.log, at);
         if keep_suffix {
             self.state.log.compact_to(at.index);
         } else {
-            self.state.log = LogShape::new(at);
+            self.state.log = LogShape::new(at).with_configs(configs.clone());
         }
         self.state.commit = at.index;
         self.state.applied = at.index;
         self.hard_changed = false;
         let mark = self.mark();
-        self.out.push(Effect::InstallSnapshot { hard: self.state.hard, at, keep_suffix, mark });
+        self.out.push(Effect::InstallSnapshot {
+            hard: self.state.hard,
+            at,
+            keep_suffix,
+            configs,
+            mark,
+        });
     }
 
     /// The next heartbeat asks the peer where it stands, and its answer may lead to another

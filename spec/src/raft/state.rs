@@ -2,17 +2,18 @@
 //! its variant.
 
 use super::{
+    config::Config,
     effect::HardState,
     log::LogShape,
     message::{ReadId, Round},
-    params::{NodeSet, Params, VOTERS_MAX},
+    params::NodeSet,
+    recovery::Roster,
 };
 use crate::{EntryId, Index, NodeId, Term};
-use alloc::{boxed::Box, collections::VecDeque};
-use arrayvec::ArrayVec;
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-/// One member's state. Changed by [`super::step()`] only; a follower's takes 144 bytes.
+/// One member's state. Changed by [`super::step()`] only; a follower's takes 168 bytes.
 ///
 /// Invariant: `log.base().index <= commit <= log.last()`, `applied <= commit`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -99,6 +100,8 @@ pub struct Recovering {
     pub term: Term,
     /// The newest entry that they may have held.
     pub last: EntryId,
+    /// Who must answer; `None` while nobody knows of a change of the members: the founders.
+    pub roster: Option<Roster>,
 }
 
 /// What only a leader knows.
@@ -110,7 +113,7 @@ pub struct Leader {
     /// How far the own log is known to be durable: what the own copy counts for. Dissertation
     /// §10.2.1.
     pub durable: Index,
-    /// The other voters.
+    /// The other members.
     pub peers: Peers,
     /// The newest confirmation round that was started; 0 before the first.
     pub round: Round,
@@ -131,7 +134,7 @@ pub struct PendingRead {
     pub round: Round,
 }
 
-/// How far another voter is, as its leader sees it.
+/// How far another member is, as its leader sees it.
 ///
 /// Invariant: `matched < next`, `matched <= log.last()`, `next <= log.last() + 1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -146,6 +149,14 @@ pub struct Progress {
     pub heard: bool,
     /// How it is being sent to.
     pub flow: Flow,
+}
+
+impl Progress {
+    /// Of a member of which nothing is known: the leader asks whether its log ends as this one does.
+    pub fn unknown(log: &LogShape) -> Self {
+        let (next, flow) = (log.last().next(), Flow::Probe { sent: false });
+        Self { matched: Index(0), next, round: Round(0), heard: false, flow }
+    }
 }
 
 /// How entries flow to a peer.
@@ -170,25 +181,16 @@ pub enum Flow {
     },
 }
 
-/// The other voters of a leader, ascending by id.
+/// The other members of a leader, ascending by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Peers(ArrayVec<(NodeId, Progress), { VOTERS_MAX - 1 }>);
+pub struct Peers(Vec<(NodeId, Progress)>);
 
 impl Peers {
-    /// Every voter but `id`, each with the same progress.
-    pub(crate) fn new(params: &Params, id: NodeId, progress: Progress) -> Self {
-        // A node that is no voter would have seven peers; it never leads, and `take` keeps this
-        // total.
-        Self(
-            params
-                .voters()
-                .iter()
-                .filter(|&peer| peer != id)
-                .take(VOTERS_MAX - 1)
-                .map(|peer| (peer, progress))
-                .collect(),
-        )
+    /// Every member but `id`, with the progress that it has here, or else with `new`.
+    pub(crate) fn of(&self, config: &Config, id: NodeId, new: Progress) -> Self {
+        let others = config.members().filter(|peer| *peer != id);
+        Self(others.map(|peer| (peer, self.get(peer).copied().unwrap_or(new))).collect())
     }
 
     /// This peer's progress.
@@ -218,6 +220,6 @@ mod tests {
 
     #[test]
     fn a_follower_is_small() {
-        assert!(size_of::<State>() <= 144, "{}", size_of::<State>());
+        assert!(size_of::<State>() <= 168, "{}", size_of::<State>());
     }
 }

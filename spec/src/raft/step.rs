@@ -1,6 +1,7 @@
 //! The transition function: which handler an event goes to, and what handlers share.
 
 use super::{
+    config::Config,
     effect::{Append, Effect, Gate, Invariant, Mark},
     event::Event,
     message::Message,
@@ -38,11 +39,15 @@ pub fn step_with<R: Rules>(
         Event::Persisted { mark } => step.persisted(*mark),
         Event::Applied { through } => step.state.applied = R::applied_after(step.state, *through),
         Event::SnapshotTaken { at, keep } => step.snapshot_taken(*at, *keep),
-        Event::SnapshotReceived { from, term, at } => step.snapshot_received(*from, *term, *at),
+        Event::SnapshotReceived { from, term, at, configs } => {
+            step.snapshot_received(*from, *term, *at, configs)
+        }
         Event::SnapshotFailed { to } => step.snapshot_failed(*to),
         Event::Unreachable { peer } => step.unreachable(*peer),
         Event::DiskStalled => step.disk_stalled(),
         Event::Transfer { to } => step.transfer(*to),
+        Event::Change { on, goal } => step.change(*on, goal),
+        Event::Advance => step.advance(),
     }
     step.persist_term();
 }
@@ -59,9 +64,14 @@ pub(super) struct Step<'a, R> {
 }
 
 impl<R: Rules> Step<'_, R> {
+    /// Anybody is heard: the sender may know of a configuration that this log still lacks.
+    /// Dissertation §4.1.
     fn receive(&mut self, from: NodeId, message: &Message) {
-        if !R::hears(self.params, self.state.id, from) || R::is_deaf(&self.state.role, message) {
+        if from == self.state.id {
             return;
+        }
+        if R::is_deaf(&self.state.role, message) {
+            return self.ask_newcomer(from, message);
         }
         if let Some(term) = R::term_of(message).filter(|term| *term > self.state.hard.term) {
             self.become_follower(term);
@@ -91,8 +101,8 @@ impl<R: Rules> Step<'_, R> {
                 self.on_read_index_response(*id, *index)
             }
             Message::Recovery { nonce } => self.on_recovery(from, *nonce),
-            Message::RecoveryResponse { nonce, term, last } => {
-                self.on_recovery_response(from, *nonce, *term, *last)
+            Message::RecoveryResponse { nonce, term, last, roster } => {
+                self.on_recovery_response(from, *nonce, *term, *last, roster.as_ref())
             }
             Message::TimeoutNow { term, last } => self.on_timeout_now(from, *term, *last),
         }
@@ -164,7 +174,8 @@ impl<R: Rules> Step<'_, R> {
 
     /// The same message to every other voter.
     pub(super) fn broadcast(&mut self, message: &Message, gate: Gate) {
-        for to in self.params.voters().iter().filter(|&to| to != self.state.id) {
+        let config = R::config_in_force(self.params, &self.state.log, self.state.commit);
+        for to in config.voters().filter(|&to| to != self.state.id) {
             self.out.push(Effect::Send { to, message: message.clone(), gate });
         }
     }
@@ -173,8 +184,7 @@ impl<R: Rules> Step<'_, R> {
         self.out.push(Effect::Halt { invariant });
     }
 
-    /// Whether this node has a vote at all.
-    pub(super) fn is_voter(&self) -> bool {
-        self.params.voters().contains(self.state.id)
+    pub(super) fn config(&self) -> &Config {
+        R::config_in_force(self.params, &self.state.log, self.state.commit)
     }
 }

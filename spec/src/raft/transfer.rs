@@ -27,7 +27,7 @@ use crate::{EntryId, NodeId, Term};
 impl<R: Rules> Step<'_, R> {
     /// Another member is to lead. Whether the transfer has begun is told by [`super::Leader::heir`].
     pub(super) fn transfer(&mut self, to: NodeId) {
-        if !R::may_transfer(self.state, to) {
+        if !R::may_transfer(self.state, to) || !self.config().is_voter(to) {
             return;
         }
         if let Role::Leader(leader) = &mut self.state.role {
@@ -51,7 +51,7 @@ impl<R: Rules> Step<'_, R> {
 
     /// The leader asks this member to take over.
     pub(super) fn on_timeout_now(&mut self, from: NodeId, term: Term, last: EntryId) {
-        if R::takes_over(self.state, from, term, last) {
+        if R::takes_over(self.state, from, term, last) && self.config().is_voter(self.state.id) {
             self.campaign();
         }
     }

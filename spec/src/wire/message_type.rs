@@ -137,6 +137,8 @@ message_types! {
     AnswerPiece = 107, Response, "answer_piece";
     /// A leader asks its heir to campaign at once.
     TimeoutNow = 108, Request, "timeout_now";
+    /// Invitations, removals and addresses.
+    Members = 109, Request, "members";
 }
 
 /// Highest number that version 0 knows.

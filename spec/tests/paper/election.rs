@@ -374,22 +374,15 @@ fn a_single_voter_leads_at_once() {
     assert!(member.state.as_leader().is_some(), "it is a quorum");
 }
 
-/// Paper §6: votes and words of servers outside of the configuration do not count, nor does one's
-/// own echo.
+/// Paper §6: votes of servers outside of the configuration do not count, nor does one's own echo.
 #[test]
-fn strangers_are_not_heard() {
+fn votes_of_strangers_do_not_count() {
     let mut member = Member::of(3);
+    assert!(member.receive(1, request(9, entry(9, 9))).is_empty());
+    member.campaign();
     for from in [0, 1, 4, u32::MAX] {
-        let before = member.state.clone();
-        assert!(
-            member.receive(from, request(9, entry(9, 9))).is_empty() && member.state == before,
-            "{from}"
-        );
-        assert!(
-            member.receive(from, append(9, entry(0, 0), &[9], 1)).is_empty()
-                && member.state == before,
-            "{from}"
-        );
+        member.receive(from, member.vote());
+        assert!(member.is_candidate(), "{from}");
     }
     let mut outsider = Member::of(3);
     outsider.state.id = NodeId(9);
@@ -402,7 +395,12 @@ fn strangers_are_not_heard() {
 #[test]
 fn two_leaders_in_one_term_halt() {
     let appends = Event::Receive { from: id(3), message: append(3, entry(0, 0), &[], 0) };
-    let installs = Event::SnapshotReceived { from: id(3), term: Term(3), at: entry(2, 5) };
+    let installs = Event::SnapshotReceived {
+        from: id(3),
+        term: Term(3),
+        at: entry(2, 5),
+        configs: Default::default(),
+    };
     for event in [appends, installs] {
         for mut member in [Member::following(3, 3, &[]), Member::leader(3, 3, &[])] {
             let effects = member.step(event.clone());

@@ -175,8 +175,6 @@ fn states_that_break_an_invariant_are_reported() {
         ("leads without a term", "I-R9b", BROKEN, leader(0, &[])),
         ("follows another", "I-R9b", HOLDS, of(2)),
         ("follows itself", "I-R9b", BROKEN, of(1)),
-        ("voted for a voter", "I-R9c", HOLDS, voted(&plain, 3)),
-        ("voted for a stranger", "I-R9c", BROKEN, voted(&plain, 9)),
         ("knows nothing of its peers", "I-R11", HOLDS, led.clone()),
         ("lacks a peer", "I-R11", BROKEN, leader_of(2, 2, &[1, 2])),
         (
@@ -544,7 +542,12 @@ fn steps_that_break_an_invariant_of_logs_are_reported() {
     };
     let verified = |event: &Event, commit| step(&plain, event, &committed(&plain, commit), &[]);
     let appends = |commit| receive(append(3, entry(1, 1), &[2], commit));
-    let installed = Event::SnapshotReceived { from: id(2), term: Term(3), at: entry(2, 2) };
+    let installed = Event::SnapshotReceived {
+        from: id(2),
+        term: Term(3),
+        at: entry(2, 2),
+        configs: Default::default(),
+    };
     let cuts = |event: &Event, commit| {
         let effect =
             Effect::Persist { hard: None, truncate_from: Some(Index(2)), append: None, mark };
@@ -557,7 +560,9 @@ fn steps_that_break_an_invariant_of_logs_are_reported() {
     let newer = HardState::new(Term(4), None);
     let write_newer = writes(Some(newer), None)[0].clone();
     let later = term_is(&plain, 4);
-    let install = |at, keep_suffix| [Effect::InstallSnapshot { hard, at, keep_suffix, mark }];
+    let install = |at, keep_suffix| {
+        [Effect::InstallSnapshot { hard, at, keep_suffix, mark, configs: Default::default() }]
+    };
     let based = |base: EntryId| but(&plain, |state| state.log = LogShape::new(base));
     let applied = |state: &State, applied| but(state, |state| state.applied = Index(applied));
     check_steps([

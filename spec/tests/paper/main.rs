@@ -6,6 +6,7 @@ mod cluster;
 mod election;
 mod invariants_can_break;
 mod invariants_table;
+mod members;
 mod micro;
 mod mutants;
 mod quorums;

@@ -6,7 +6,7 @@ use crate::cluster::{StepFn, random::run_under};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     raft::{
-        Gate, HardState, Leader, LogShape, Params, Role, Round, Rules, Slice, State, TermAt,
+        Config, Gate, HardState, Leader, LogShape, Role, Round, Rules, Slice, State, TermAt,
         step_with,
     },
 };
@@ -111,7 +111,7 @@ mutants! {
     }
     /// Reads are served without a quorum. (deventlab/d-engine#381)
     r03_read_without_a_quorum, ReadWithoutQuorum, 3, [true] {
-        fn confirmed_round(_: &Params, leader: &Leader) -> Round { leader.round }
+        fn confirmed_round(_: &Config, leader: &Leader) -> Round { leader.round }
     }
     /// An old snapshot replaces a newer log. (camunda/camunda#6092)
     s02_old_snapshot_installed, OldSnapshotInstalled, 3, [true] {

@@ -43,10 +43,10 @@ fn strangers<R: Rules>() -> Option<(usize, u32, u32)> {
 /// Whether these voters are a quorum.
 fn is_quorum<R: Rules>(params: &Params, set: u32) -> bool {
     let mut members = NodeSet::new();
-    for id in params.voters().iter().filter(|id| set >> (id.0 - 1) & 1 == 1) {
+    for id in params.founders().voters().filter(|id| set >> (id.0 - 1) & 1 == 1) {
         members.insert(id);
     }
-    let is_quorum = members.len() >= R::quorum(params.voters().len());
-    assert_eq!(R::elects(params, &members), is_quorum, "one size for all decisions");
+    let is_quorum = members.len() >= R::quorum(params.founders().voters().count());
+    assert_eq!(R::elects(params.founders(), &members), is_quorum, "one size for all decisions");
     is_quorum
 }

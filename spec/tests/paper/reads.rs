@@ -8,7 +8,7 @@ use crate::cluster::{
 use roadstead_spec::{
     Index, Term,
     raft::{
-        Effect, Event, Gate, Leader, Limits, Message, Params, ReadId, Refused, Round, Rules, step,
+        Config, Effect, Event, Gate, Leader, Limits, Message, ReadId, Refused, Round, Rules, step,
         step_with,
     },
 };
@@ -278,7 +278,7 @@ fn a_deposed_leader_answers_no_read() {
     }
     struct NoRound;
     impl Rules for NoRound {
-        fn confirmed_round(_: &Params, leader: &Leader) -> Round {
+        fn confirmed_round(_: &Config, leader: &Leader) -> Round {
             leader.round
         }
     }

@@ -11,7 +11,7 @@ use roadstead_spec::{
 };
 
 fn answer(nonce: u64, term: u64, last: roadstead_spec::EntryId) -> Message {
-    Message::RecoveryResponse { nonce, term: Term(term), last }
+    Message::RecoveryResponse { nonce, term: Term(term), last, roster: None }
 }
 
 fn request_vote(term: u64, last: roadstead_spec::EntryId) -> Message {
@@ -95,7 +95,7 @@ fn an_answer_waits_for_the_disk() {
 /// A crash while it asks changes nothing: it still knows that it has forgotten. And a group of one
 /// has nobody to ask.
 #[test]
-fn a_restart_asks_again_and_a_group_of_one_goes_on() {
+fn a_restart_asks_again_and_a_group_of_one_waits() {
     let mut member = Member::with(3, 2, &[1, 2]);
     member.step(Event::Recover { nonce: 7 });
     let hard = member.state.hard;
@@ -110,5 +110,7 @@ fn a_restart_asks_again_and_a_group_of_one_goes_on() {
     let mut alone = Member::with(1, 2, &[1, 2]);
     alone.step(Event::Recover { nonce: 7 });
     alone.step(Event::ElectionTimeout);
-    assert!(alone.state.as_leader().is_some() && alone.term() == 3);
+    assert!(matches!(alone.state.role, Role::Recovering(_)), "the group may have grown since");
+    let (term, last) = (Term(3), alone.state.log.last_id());
+    assert_eq!(sent(&alone.receive(2, Message::PreVote { term, last })).len(), 1, "it asks");
 }

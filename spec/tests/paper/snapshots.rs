@@ -28,7 +28,7 @@ fn refusal(last: u64, runs: &[(u64, u64)]) -> Message {
 }
 
 fn received(at: EntryId) -> Event {
-    Event::SnapshotReceived { from: id(2), term: Term(4), at }
+    Event::SnapshotReceived { from: id(2), term: Term(4), at, configs: Default::default() }
 }
 
 /// A leader of term 2 with ten entries of term 1, all applied, and a log that begins behind entry
@@ -259,13 +259,24 @@ fn a_deposed_leaders_snapshot_is_refused() {
         [(2, Message::AppendEntriesResponse { term: Term(6), result: Err(_), .. })]
     ));
     assert_eq!(member.state.log, log_of(&[1]));
-    let stranger = Event::SnapshotReceived { from: NodeId(9), term: Term(7), at: entry(3, 5) };
+    let stranger = Event::SnapshotReceived {
+        from: NodeId(9),
+        term: Term(7),
+        at: entry(3, 5),
+        configs: Default::default(),
+    };
     assert_eq!(member.step(stranger), []);
     for at in [entry(8, 5), entry(3, INDEX_MAX.0 + 1)] {
-        let liar = Event::SnapshotReceived { from: id(2), term: Term(7), at };
+        let liar =
+            Event::SnapshotReceived { from: id(2), term: Term(7), at, configs: Default::default() };
         assert_eq!((member.step(liar), member.term()), (vec![], 6), "{at}");
     }
-    member.step(Event::SnapshotReceived { from: id(2), term: Term(7), at: entry(3, INDEX_MAX.0) });
+    member.step(Event::SnapshotReceived {
+        from: id(2),
+        term: Term(7),
+        at: entry(3, INDEX_MAX.0),
+        configs: Default::default(),
+    });
     assert_eq!(member.state.log, LogShape::new(entry(3, INDEX_MAX.0)), "the last index there is");
 }
 

@@ -38,7 +38,7 @@ fn slice(random: &mut Random) -> Slice {
     let prev = entry(random);
     if random.one_in(4) {
         let runs = (0..random.below(4)).map(|_| run_of(random)).collect();
-        return Slice { prev, runs, last: Index(number(random)) };
+        return Slice { prev, runs, last: Index(number(random)), configs: Default::default() };
     }
     let mut slice = Slice::empty(prev);
     let mut term = prev.term;
@@ -106,7 +106,12 @@ fn event(random: &mut Random) -> Event {
             at: entry(random),
             keep: if random.below(2) == 0 { u64::MAX } else { random.below(4) as u64 },
         },
-        9 => Event::SnapshotReceived { from: peer, term: Term(number(random)), at: entry(random) },
+        9 => Event::SnapshotReceived {
+            from: peer,
+            term: Term(number(random)),
+            at: entry(random),
+            configs: Default::default(),
+        },
         10 => Event::SnapshotFailed { to: peer },
         11 => Event::Unreachable { peer },
         12 if random.one_in(4) => Event::DiskStalled,

@@ -51,7 +51,7 @@ pub struct Cluster {
 impl Cluster {
     pub fn new(build: Build, params: Params) -> Self {
         let members =
-            params.voters().iter().map(|id| (id, Member::new(id, Disk::default()))).collect();
+            params.founders().voters().map(|id| (id, Member::new(id, Disk::default()))).collect();
         let mut cluster = Self {
             build,
             params,
@@ -169,9 +169,11 @@ impl Cluster {
                 );
                 self.step(to, Event::Receive { from, message }, &cargo);
             }
-            Packet::Snapshot { term, at } => {
-                self.step(to, Event::SnapshotReceived { from, term, at }, &Cargo::default())
-            }
+            Packet::Snapshot { term, at } => self.step(
+                to,
+                Event::SnapshotReceived { from, term, at, configs: Default::default() },
+                &Cargo::default(),
+            ),
         }
     }
 

@@ -104,7 +104,7 @@ impl Cargo {
                 .map_or(append.runs[0].term, |run| run.term)
         };
         let bytes = |index: u64| match append.origin {
-            Origin::Noop => Entry { term: term_at(index), payload: 0 },
+            Origin::Noop | Origin::Config => Entry { term: term_at(index), payload: 0 },
             Origin::Proposed => Entry { term: term_at(index), payload: proposal() },
             Origin::Received => self.entries[(index - self.after.0 - 1) as usize],
         };

@@ -62,7 +62,7 @@ pub fn message(message: &Message) -> String {
         }
         Message::Recovery { nonce } => format!("Recovery nonce={nonce}"),
         Message::TimeoutNow { term, last } => format!("TimeoutNow term={term} last={last}"),
-        Message::RecoveryResponse { nonce, term, last } => {
+        Message::RecoveryResponse { nonce, term, last, .. } => {
             format!("RecoveryResponse nonce={nonce} term={term} last={last}")
         }
         Message::ReadIndexResponse { term, id, index } => {
@@ -83,12 +83,13 @@ pub fn event(event: &Event) -> String {
         Event::Persisted { mark } => format!("Persisted {}@{}", mark.index, mark.term),
         Event::Applied { through } => format!("Applied {through}"),
         Event::SnapshotTaken { at, .. } => format!("SnapshotTaken {at}"),
-        Event::SnapshotReceived { from, term, at } => {
+        Event::SnapshotReceived { from, term, at, .. } => {
             format!("SnapshotReceived from {from} term={term} at={at}")
         }
         Event::SnapshotFailed { to } => format!("SnapshotFailed {to}"),
         Event::Unreachable { peer } => format!("Unreachable {peer}"),
         Event::DiskStalled => "DiskStalled".into(),
+        Event::Change { .. } | Event::Advance => format!("{event:?}"),
         Event::Transfer { to } => format!("Transfer {to}"),
         Event::Recover { nonce } => format!("Recover nonce={nonce}"),
     }

@@ -7,10 +7,10 @@ use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Checkpoint, ClientRequest, ClientResponse, Consistency, Entries, EntryKind, Fetch, Forward,
-    ForwardResponse, LeaderHint, NoSpace, NotTaken, Numbered, Operation, PbftBody, Proposal,
-    RaftBody, Receipt, Rejection, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk,
-    SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft, pack_entries,
-    unpack_entries,
+    ForwardResponse, LeaderHint, Members, NoSpace, NotTaken, Numbered, Operation, PbftBody,
+    Proposal, RaftBody, Receipt, Rejection, Route, Signature, Signed, SnapshotAnswer,
+    SnapshotChunk, SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft,
+    pack_entries, unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{Acceptor, Dialer, FEATURES, Known, Local, Policy, Target};
 use roadstead_spec::wire::{
@@ -58,6 +58,7 @@ fn append_entries() -> (Message, Vec<(EntryKind, &'static [u8])>) {
         prev: id(4, 299),
         runs: [run(4, 300), run(7, 301)].into_iter().collect(),
         last: Index(302),
+        configs: Default::default(),
     };
     let message =
         Message::AppendEntries { term: Term(7), slice, commit: Index(298), round: Round(41) };
@@ -248,7 +249,10 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
         ($type:ident, $value:expr, $encode:ident, $route:expr) => {{
             let frame = encoded(|out| $value.$encode(&$route, out).unwrap());
             let (header, body) = ExtendedHeader::decode(&frame).unwrap();
-            assert_eq!($type::decode(&header, body), Ok((there.incarnation, $value)));
+            assert_eq!(
+                $type::decode(&header, body).map(|it| (it.0, it.1)),
+                Ok((there.incarnation, $value))
+            );
             frame
         }};
     }
@@ -264,9 +268,18 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("recovery", raft(Message::Recovery { nonce: 0x0102_0304_0506_0708 }, &[])),
         (
             "recovery_response",
-            raft(Message::RecoveryResponse { nonce: 5, term: Term(7), last: id(4, 300) }, &[]),
+            raft(
+                Message::RecoveryResponse {
+                    nonce: 5,
+                    term: Term(7),
+                    last: id(4, 300),
+                    roster: None,
+                },
+                &[],
+            ),
         ),
         ("timeout_now", raft(Message::TimeoutNow { term: Term(7), last: id(4, 300) }, &[])),
+        ("members, removed", frame!(Members, Members::Removed(id(4, 300)), encode, there)),
         ("alive", encoded(|out| encode_alive(NodeId(1), NodeId(2), out).unwrap())),
         (
             "answer_piece",

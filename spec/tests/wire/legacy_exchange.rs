@@ -196,7 +196,7 @@ fn our_requests_are_nurafts_requests() {
     };
     assert_eq!(asked(ends(1, 2), heartbeat, 0, &[]), hex(&captured(5)));
     let runs = [Run { term: Term(1), first: Index(4) }].into_iter().collect();
-    let slice = Slice { prev: last(1, 3), runs, last: Index(4) };
+    let slice = Slice { prev: last(1, 3), runs, last: Index(4), configs: Default::default() };
     let append = Message::AppendEntries { term: Term(1), slice, commit: Index(3), round: Round(1) };
     let frame = captured(7);
     let command = &frame[54 + 13..];
@@ -217,7 +217,7 @@ fn messages_come_out_as_they_went_in() {
     let runs = [Run { term: Term(3), first: Index(10) }, Run { term: Term(5), first: Index(12) }]
         .into_iter()
         .collect();
-    let slice = Slice { prev: last, runs, last: Index(12) };
+    let slice = Slice { prev: last, runs, last: Index(12), configs: Default::default() };
     let payloads: [(EntryKind, &[u8]); 3] =
         [(EntryKind::Command, b"one"), (EntryKind::Command, b""), (EntryKind::Noop, b"")];
     let standing = Standing { last: Index(30), receives_snapshot: false };

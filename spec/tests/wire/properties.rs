@@ -257,7 +257,7 @@ proptest! {
         let mut frame = Vec::new();
         chunk.encode(&ROUTE, &mut frame).unwrap();
         let (header, body) = ExtendedHeader::decode(&frame).unwrap();
-        prop_assert_eq!(SnapshotChunk::decode(&header, body), Ok((ROUTE.incarnation, chunk)));
+        prop_assert_eq!(SnapshotChunk::decode(&header, body), Ok((ROUTE.incarnation, chunk, Default::default())));
         let answer = SnapshotAnswer { term, transfer, next: sequence, result: SnapshotResult::Busy };
         frame.clear();
         answer.encode(&ROUTE, &mut frame).unwrap();
@@ -303,7 +303,7 @@ fn append(prev: EntryId, runs: &[(u64, u64)], last: u64) -> Message {
         runs.iter().map(|&(term, first)| Run { term: Term(term), first: Index(first) }).collect();
     Message::AppendEntries {
         term: Term(9),
-        slice: Slice { prev, runs, last: Index(last) },
+        slice: Slice { prev, runs, last: Index(last), configs: Default::default() },
         commit: Index(0),
         round: Round(0),
     }

@@ -10,7 +10,7 @@ use super::keyspace::NoGroup;
 use crate::{
     node::GroupError,
     service::kv::{AuthError, KvError},
-    shard::{NotPassedOn, Rejection, Response},
+    shard::{NotChanged, NotPassedOn, Rejection, Response},
 };
 use roadstead_spec::GroupId;
 use tonic::{Code, Status};
@@ -137,6 +137,15 @@ pub(super) fn of_transfer(group: GroupId, error: &GroupError) -> Status {
         },
         GroupError::NoSuchGroup(_) => rejected(group, &Rejection::NoSuchGroup),
         _ => stopped(),
+    }
+}
+
+/// Why the members stay as they are.
+pub(super) fn of_change(error: &GroupError) -> Status {
+    match error {
+        GroupError::NotChanged { why: NotChanged::Unknown, .. } => unknown(),
+        GroupError::NotChanged { why: NotChanged::NoLeader, .. } => Status::unavailable(NO_LEADER),
+        _ => Status::failed_precondition(format!("roadstead: {error}")),
     }
 }
 

@@ -174,7 +174,7 @@ impl Etcd {
     }
 
     /// Whether the asker may do what concerns the whole node.
-    async fn is_root(&self, asked: &Asked) -> Result<(), Status> {
+    pub(super) async fn is_root(&self, asked: &Asked) -> Result<(), Status> {
         let groups = self.0.all_groups()?;
         let first = *groups.first().ok_or_else(error::stopped)?;
         let request = Request::Auth(AuthRequest::ListUsers);

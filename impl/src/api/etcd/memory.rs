@@ -44,6 +44,8 @@ pub(super) fn watches() -> Budget {
 pub(in crate::api) struct Share {
     pub(super) calls: Taker,
     pub(super) watches: Taker,
+    /// Whether this request may do what the admin API's may.
+    pub(in crate::api) is_admin: bool,
 }
 
 /// Takes an answer's bytes, until the guard and all that it was given to are dropped.

@@ -56,7 +56,10 @@ const SERVED: [(&str, &[&str]); 9] = [
         "etcdserverpb.Maintenance",
         &["Alarm", "Status", "HashKV", "Hash", "Defragment", "Snapshot", "MoveLeader"],
     ),
-    ("etcdserverpb.Cluster", &["MemberList"]),
+    (
+        "etcdserverpb.Cluster",
+        &["MemberList", "MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote"],
+    ),
     (
         "etcdserverpb.Auth",
         &[

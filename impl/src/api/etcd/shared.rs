@@ -75,7 +75,7 @@ impl Answered {
 impl Shared {
     /// For a new connection.
     pub(super) fn share(&self) -> Share {
-        Share { calls: self.calls.taker(), watches: self.watches.taker() }
+        Share { calls: self.calls.taker(), watches: self.watches.taker(), is_admin: false }
     }
 
     /// The group of a request without keys.

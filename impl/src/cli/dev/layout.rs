@@ -111,7 +111,7 @@ impl Layout {
         }
         if let Some(there) = count(kept).filter(|&there| there != nodes) {
             return Err(Failure::Usage(format!(
-                "{} holds a cluster of {there} nodes and its groups' members cannot change yet; leave out --nodes, begin anew with --fresh, or name \
+                "{} holds a cluster of {there} nodes; leave out --nodes, begin anew with --fresh, or name \
                  another folder with --dir",
                 args.dir.display()
             )));

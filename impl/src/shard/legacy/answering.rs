@@ -147,7 +147,7 @@ impl Shard {
         self.with_raft(local, |replica, _| {
             let leader = replica.state.leader();
             let is_member =
-                replica.params.voters().iter().any(|voter| i64::from(voter.0) == i64::from(server));
+                replica.config().voters().any(|voter| i64::from(voter.0) == i64::from(server));
             let code = match (replica.leads(), request, is_member) {
                 (false, ..) => ResultCode::NOT_LEADER,
                 (true, MessageType::AddServer, true) => ResultCode::SERVER_ALREADY_EXISTS,
@@ -237,7 +237,8 @@ impl Replica {
 
     fn check_member(&self, peer: NodeId) -> Result<(), CloseReason> {
         let why = "a request came from a node that is no member of group 0";
-        if self.params.voters().contains(peer) {
+        // Version 0 has no configurations and no incarnations.
+        if self.state.log.configs().is_empty() && self.config().is_voter(peer) {
             Ok(())
         } else {
             Err(Untranslatable::Contradiction(why).into())
@@ -293,10 +294,9 @@ impl Replica {
         members: &[i32],
     ) -> Result<(), CloseReason> {
         self.check_member(peer)?;
-        let known = |id: &i32| {
-            self.params.voters().iter().any(|voter| i64::from(voter.0) == i64::from(*id))
-        };
-        if members.len() != self.params.voters().len() || !members.iter().all(known) {
+        let known =
+            |id: &i32| self.config().voters().any(|voter| i64::from(voter.0) == i64::from(*id));
+        if members.len() != self.config().voters().count() || !members.iter().all(known) {
             return Err(Untranslatable::Contradiction(
                 "a snapshot came whose members are not those of group 0",
             )
@@ -312,7 +312,13 @@ impl Replica {
         self.chunk_received(
             ctx,
             peer,
-            Arrived { term: chunk.term, at: chunk.at, transfer, chunk: piece },
+            Arrived {
+                term: chunk.term,
+                at: chunk.at,
+                transfer,
+                chunk: piece,
+                configs: Default::default(),
+            },
         );
         Ok(())
     }

@@ -138,7 +138,7 @@ impl Replica {
         applied: EntryId,
     ) -> Result<Self, String> {
         let Opening { recovered, size, judge, epoch } = opening;
-        let Recovered { hard, base, runs, last, kept } = recovered;
+        let Recovered { hard, base, runs, last, kept, .. } = recovered;
         let node = ctx.options.node;
         let keys = ctx.options.keys.as_ref().ok_or(
             "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, and \

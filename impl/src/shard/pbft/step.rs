@@ -64,6 +64,7 @@ impl Replica {
                     runs: [Run { term: view, first: append.after.next() }].into_iter().collect(),
                     last: append.end.index,
                     origin: Origin::Received,
+                    configs: Default::default(),
                 });
                 let hard = hard.map(|hard| stored(hard, Paper::primary(&self.params, hard.view)));
                 out.push(Effect::Persist { hard, truncate_from, append, mark: Mark::default() });
@@ -75,6 +76,7 @@ impl Replica {
                     at: EntryId { term: self.restored_view(), index: at.index },
                     keep_suffix: false,
                     mark: Mark::default(),
+                    configs: Default::default(),
                 });
             }
             pbft::Effect::Broadcast { message, gate } => {
@@ -179,8 +181,13 @@ impl Replica {
         self.record.restored = Some(position);
         self.keep(ctx);
         self.waits_for_disk.get_or_insert(ctx.now);
-        let install =
-            submission::Write::Install { hard, at, keep_suffix: false, state_epoch: epoch.0 };
+        let install = submission::Write::Install {
+            hard,
+            at,
+            keep_suffix: false,
+            state_epoch: epoch.0,
+            configs: Default::default(),
+        };
         self.submit(ctx, ticket, install);
     }
 

@@ -5,7 +5,7 @@ use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     outbox::{self, OutboxRules, Ticket, Tickets, Write},
     raft::{
-        Behind, Gate, HardState, Leader, LogShape, Mark, Message, NodeSet, Paper, Params,
+        Behind, Config, Gate, HardState, Leader, LogShape, Mark, Message, NodeSet, Paper, Params,
         PendingRead, Progress, Round, Rules, Slice, State, TermAt,
     },
 };
@@ -28,11 +28,6 @@ impl Rules for Inner {
 pub(super) struct Counting;
 
 impl Rules for Counting {
-    fn hears(params: &Params, id: NodeId, from: NodeId) -> bool {
-        let fact = Paper::hears(params, id, from);
-        either(fact, Point::Hears, Point::HearsNot, fact)
-    }
-
     fn term_of(message: &Message) -> Option<Term> {
         let term = Paper::term_of(message);
         either(term.is_some(), Point::TermOf, Point::TermOfNone, term)
@@ -68,8 +63,8 @@ impl Rules for Counting {
         either(fact, Point::VoteCounted, Point::VoteNotCounted, fact)
     }
 
-    fn elects(params: &Params, granted: &NodeSet) -> bool {
-        let fact = Paper::elects(params, granted);
+    fn elects(config: &Config, granted: &NodeSet) -> bool {
+        let fact = Paper::elects(config, granted);
         either(fact, Point::Elected, Point::NotElected, fact)
     }
 
@@ -83,8 +78,8 @@ impl Rules for Counting {
         Paper::vote_gate()
     }
 
-    fn still_leads(params: &Params, leader: &Leader) -> bool {
-        let fact = Paper::still_leads(params, leader);
+    fn still_leads(config: &Config, leader: &Leader) -> bool {
+        let fact = Paper::still_leads(config, leader);
         either(fact, Point::StillLeads, Point::LeadsNoMore, fact)
     }
 
@@ -196,9 +191,9 @@ impl Rules for Counting {
         )
     }
 
-    fn quorum_index(params: &Params, leader: &Leader) -> Index {
+    fn quorum_index(config: &Config, leader: &Leader) -> Index {
         reach(Point::QuorumIndex);
-        Paper::quorum_index(params, leader)
+        Paper::quorum_index(config, leader)
     }
 
     fn may_commit(log: &LogShape, term: Term, index: Index) -> bool {
@@ -221,8 +216,8 @@ impl Rules for Counting {
         Paper::read_round(leader)
     }
 
-    fn confirmed_round(params: &Params, leader: &Leader) -> Round {
-        let round = Paper::confirmed_round(params, leader);
+    fn confirmed_round(config: &Config, leader: &Leader) -> Round {
+        let round = Paper::confirmed_round(config, leader);
         either(round == leader.round, Point::RoundConfirmed, Point::RoundOpen, round)
     }
 

@@ -23,8 +23,6 @@ const UNREACHED_SO_FAR: &str = "it can be: after an error a leader goes back thi
 const OVERTAKEN_AND_ELECTED: &str = "it can be: a snapshot overtakes applying, and an election comes before that applying ends; no walk of this length comes there";
 
 points! {
-    Hears: "hears", "yes";
-    HearsNot: "hears", "no";
     TermOf: "term_of", "a term";
     TermOfNone: "term_of", "none";
     HardNewer: "hard_after", "a newer term";

@@ -6,8 +6,8 @@ use roadstead_spec::{
     Index, Term,
     outbox::Write,
     raft::{
-        Behind, Effect, Event, Gate, Leader, LogShape, Mark, Message, Paper, Params, Round, Slice,
-        State, TermAt, step,
+        Behind, Config, Effect, Event, Gate, Leader, LogShape, Mark, Message, Paper, Params, Round,
+        Slice, State, TermAt, step,
     },
 };
 
@@ -38,8 +38,8 @@ rules! {
         fn opening_entries() -> u64 { 2 }
     }
     LeaseEndsWithTransfer {
-        fn confirmed_round(params: &Params, leader: &Leader) -> Round {
-            if leader.heir.is_none() { Round(u64::MAX) } else { Paper::confirmed_round(params, leader) }
+        fn confirmed_round(config: &Config, leader: &Leader) -> Round {
+            if leader.heir.is_none() { Round(u64::MAX) } else { Paper::confirmed_round(config, leader) }
         }
     }
 }

@@ -110,7 +110,7 @@ fn log_before_snapshot(write: Write, jobs: &mut Jobs) {
 }
 
 fn name_before_data(write: Write, jobs: &mut Jobs) {
-    if let Write::InstallSnapshot { at, keep_suffix, hard } = &write {
+    if let Write::InstallSnapshot { at, keep_suffix, hard, .. } = &write {
         let hard = Write::Persist { hard: Some(*hard), truncate_from: None, append: None };
         jobs.push_back(Job { reports: false, change: Change::Whole(hard) });
         jobs.push_back(Job {

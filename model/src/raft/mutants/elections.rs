@@ -5,8 +5,8 @@ use crate::raft::{Build, scopes::*, script};
 use roadstead_spec::{
     EntryId, NodeId, Term,
     raft::{
-        Effect, Event, Gate, HardState, Leader, LogShape, Message, NodeSet, Paper, Params, Role,
-        State, step,
+        Config, Effect, Event, Gate, HardState, Leader, LogShape, Message, NodeSet, Paper, Params,
+        Role, State, step,
     },
 };
 
@@ -38,11 +38,7 @@ rules! {
         fn quorum(voters: usize) -> usize { voters.div_ceil(2) }
     }
     AnybodyVotes {
-        fn hears(_: &Params, id: NodeId, from: NodeId) -> bool { from != id }
-        fn elects(params: &Params, granted: &NodeSet) -> bool { granted.len() >= Self::quorum(params.voters().len()) }
-    }
-    AnybodyMayAsk {
-        fn hears(_: &Params, id: NodeId, from: NodeId) -> bool { from != id }
+        fn has_a_vote(_: &Config, _: NodeId) -> bool { true }
     }
     RefusalTeachesNothing {
         fn term_of(message: &Message) -> Option<Term> {
@@ -66,7 +62,7 @@ rules! {
         fn restarts_election_timer(matches: bool) -> bool { matches }
     }
     LeadsWithoutQuorum {
-        fn still_leads(_: &Params, _: &Leader) -> bool { true }
+        fn still_leads(_: &Config, _: &Leader) -> bool { true }
     }
     LeadsWithoutDisk {
         fn leads_on_stalled_disk() -> bool { true }
@@ -77,7 +73,7 @@ rules! {
         }
     }
     NeedsAnAnswer {
-        fn elects(params: &Params, granted: &NodeSet) -> bool { granted.len() >= Self::quorum(params.voters().len()).max(2) }
+        fn elects(config: &Config, granted: &NodeSet) -> bool { granted.len() >= Self::quorum(config.voters().count()).max(2) }
     }
     TermsOf32Bits {
         fn grants_pre_vote(state: &State, from: NodeId, term: Term, last: EntryId) -> bool {
@@ -188,7 +184,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-E13",
         mechanism: "votes of nodes that are no voters are counted",
         source: "etcd-io/raft@db54973; hashicorp/raft#398; ktoso/akka-raft#49",
-        invariants: &["I-R9b", "I-R9c"],
+        invariants: &["I-R9b"],
         build: core::<AnybodyVotes>(),
         hunts: &[Hunt::Breadth(STRANGERS, 1_000)],
     },
@@ -311,13 +307,5 @@ pub(super) const BUGS: &[Bug] = &[
         invariants: &["I-R8"],
         build: Build::PAPER.stepping(takes_any_term),
         hunts: &[Hunt::Breadth(CONFLICTS, 1_000)],
-    },
-    Bug {
-        id: "B-N5.raft",
-        mechanism: "a vote is given to a node that is in no configuration",
-        source: "NuRaft, reproduced",
-        invariants: &["I-R9c"],
-        build: core::<AnybodyMayAsk>(),
-        hunts: &[Hunt::Breadth(STRANGERS, 1_000)],
     },
 ];

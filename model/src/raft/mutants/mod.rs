@@ -10,6 +10,7 @@ pub mod absent;
 mod controls;
 mod duties;
 mod elections;
+mod members;
 mod reads;
 mod recovery;
 mod replication;
@@ -61,6 +62,7 @@ pub fn all() -> impl Iterator<Item = &'static Bug> {
         recovery::BUGS,
         transfers::BUGS,
         duties::BUGS,
+        members::BUGS,
     ];
     harmful.into_iter().flatten().chain(controls::CONTROLS)
 }

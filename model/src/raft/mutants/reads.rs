@@ -4,7 +4,7 @@ use super::{Bug, Hunt, core, rules};
 use crate::raft::{Build, Environment, scopes::*, script};
 use roadstead_spec::{
     Index,
-    raft::{Leader, Paper, Params, PendingRead, Round},
+    raft::{Config, Leader, Paper, PendingRead, Round},
 };
 
 rules! {
@@ -16,18 +16,18 @@ rules! {
         fn read_round(leader: &Leader) -> Round { leader.round }
     }
     NoQuorumConfirms {
-        fn confirmed_round(_: &Params, _: &Leader) -> Round { Round(u64::MAX) }
+        fn confirmed_round(_: &Config, _: &Leader) -> Round { Round(u64::MAX) }
     }
     RoleIsALease {
-        fn confirmed_round(params: &Params, leader: &Leader) -> Round {
-            if Self::still_leads(params, leader) { Round(u64::MAX) } else { Paper::confirmed_round(params, leader) }
+        fn confirmed_round(config: &Config, leader: &Leader) -> Round {
+            if Self::still_leads(config, leader) { Round(u64::MAX) } else { Paper::confirmed_round(config, leader) }
         }
     }
     ServesWhatItHas {
         fn read_index(_: &Leader, _: &PendingRead) -> Index { Index(0) }
     }
     Unconfirmed {
-        fn confirmed_round(_: &Params, _: &Leader) -> Round { Round(u64::MAX) }
+        fn confirmed_round(_: &Config, _: &Leader) -> Round { Round(u64::MAX) }
         fn may_answer_reads(_: &Leader, _: Index) -> bool { true }
         fn read_index(_: &Leader, read: &PendingRead) -> Index { read.index }
     }

@@ -4,7 +4,7 @@ use super::{Bug, Hunt, core, rules};
 use crate::raft::scopes::*;
 use roadstead_spec::{
     EntryId,
-    raft::{HardState, LogShape, Message, NodeSet, Params, Recovering, Role, State},
+    raft::{HardState, LogShape, Message, Params, Recovering, Role, State},
 };
 
 rules! {
@@ -19,8 +19,8 @@ rules! {
         }
     }
     AsksAQuorum {
-        fn has_recovered(params: &Params, _: roadstead_spec::NodeId, answered: &NodeSet) -> bool {
-            answered.len() + 1 >= Self::quorum(params.voters().len())
+        fn has_recovered(params: &Params, _: roadstead_spec::NodeId, it: &Recovering) -> bool {
+            it.answered.len() + 1 >= Self::quorum(params.founders().voters().count())
         }
     }
     VotesForShorterLogs {

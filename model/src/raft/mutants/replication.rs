@@ -6,8 +6,8 @@ use roadstead_spec::{
     EntryId, Index, Term,
     outbox::{Action, Outbox, Ticket, Write},
     raft::{
-        Append, Behind, Effect, Event, Gate, Invariant, Leader, LogShape, Mark, Message, Origin,
-        Paper, Params, Run, Slice, State, TermAt, step,
+        Append, Behind, Config, Effect, Event, Gate, Invariant, Leader, LogShape, Mark, Message,
+        Origin, Paper, Params, Run, Slice, State, TermAt, step,
     },
 };
 
@@ -40,9 +40,9 @@ rules! {
         fn matched_after(_: Index, acknowledged: Index) -> Index { acknowledged }
     }
     UnsortedProgress {
-        fn quorum_index(params: &Params, leader: &Leader) -> Index {
+        fn quorum_index(config: &Config, leader: &Leader) -> Index {
             let matched: Vec<Index> = leader.peers.iter().map(|(_, peer)| peer.matched).chain([leader.durable]).collect();
-            matched[matched.len() - Self::quorum(params.voters().len())]
+            matched[matched.len() - Self::quorum(config.voters().count())]
         }
     }
     OwnCopyTooEarly {
@@ -133,8 +133,12 @@ fn stamps_late(params: &Params, state: &mut State, event: Event, out: &mut Vec<E
         let runs = state.log.runs().iter().copied().chain([run]).collect();
         if let Ok(log) = LogShape::from_runs(state.log.base(), runs, first) {
             state.log = log;
-            let append =
-                Append { runs: [run].into_iter().collect(), last: first, origin: Origin::Proposed };
+            let append = Append {
+                runs: [run].into_iter().collect(),
+                last: first,
+                origin: Origin::Proposed,
+                configs: Default::default(),
+            };
             out.push(Effect::Persist {
                 hard: None,
                 truncate_from: None,

@@ -4,7 +4,7 @@ use super::{Bug, Hunt, core, rules};
 use crate::raft::scopes::*;
 use roadstead_spec::{
     EntryId, NodeId, Term,
-    raft::{Leader, LogShape, Paper, Params, Progress, Role, Round, State},
+    raft::{Config, Leader, LogShape, Paper, Progress, Role, Round, State},
 };
 
 rules! {
@@ -26,7 +26,7 @@ rules! {
         fn heir_after_timeout(heir: Option<NodeId>) -> Option<NodeId> { heir }
     }
     LeaseOutlivesTransfer {
-        fn confirmed_round(_: &Params, _: &Leader) -> Round { Round(u64::MAX) }
+        fn confirmed_round(_: &Config, _: &Leader) -> Round { Round(u64::MAX) }
     }
 }
 

@@ -20,7 +20,8 @@ fn mark(index: u64) -> Mark {
 /// Appends `first..=last`, cutting off whatever was there.
 fn write(first: u64, last: u64) -> Effect {
     let runs = [Run { term: Term(1), first: Index(first) }].into_iter().collect();
-    let append = Append { runs, last: Index(last), origin: Origin::Received };
+    let append =
+        Append { runs, last: Index(last), origin: Origin::Received, configs: Default::default() };
     Effect::Persist {
         hard: None,
         truncate_from: Some(Index(first)),
@@ -45,6 +46,7 @@ fn install(index: u64) -> Effect {
         at,
         keep_suffix: false,
         mark: mark(index),
+        configs: Default::default(),
     }
 }
 

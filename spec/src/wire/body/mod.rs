@@ -6,6 +6,7 @@
 //! out and never on the way in.
 
 mod client;
+mod members;
 mod node;
 mod numbered;
 mod pbft;
@@ -13,6 +14,7 @@ mod raft;
 mod snapshot;
 
 pub use client::{ClientRequest, ClientResponse, Consistency, LeaderHint, Operation, Rejection};
+pub use members::{Address, FEATURE_MEMBERS, Invitation, Members};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
 pub use numbered::{FEATURE_NUMBERS, Numbered, Receipt};
 pub use pbft::{

@@ -19,8 +19,8 @@
 //! | its answer | its term | the answerer's last index | 0 |
 //! | TimeoutNow | its term | the leader's last index | 0 |
 
-use super::{INCARNATION_BYTES, Route, agree, in_frame, put};
-use crate::raft::{Message, Run, Slice};
+use super::{INCARNATION_BYTES, Route, agree, get, in_frame, put};
+use crate::raft::{Config, Configs, Message, Run, Slice};
 use crate::wire::bytes::{Reader, Short};
 use crate::wire::error::{BodyError, WireError};
 use crate::wire::header::{BODY_OVERHEAD_BYTES_MAX, ExtendedHeader, Limits};
@@ -46,6 +46,8 @@ pub enum EntryKind {
     Checkpoint = 4,
     /// A command that is executed once: [`super::Numbered`].
     Numbered = 5,
+    /// Raft: the members from here on, [`Config::to_payload`].
+    Config = 6,
 }
 
 impl EntryKind {
@@ -63,6 +65,7 @@ impl EntryKind {
             3 => Some(Self::Bundle),
             4 => Some(Self::Checkpoint),
             5 => Some(Self::Numbered),
+            6 => Some(Self::Config),
             _ => None,
         }
     }
@@ -125,12 +128,48 @@ pub fn encode_raft<'a>(
         let start = body.len();
         let write = |body: &mut Vec<u8>| {
             body.extend_from_slice(&route.incarnation.0.to_le_bytes());
-            put(message, body)?;
+            put_message(message, body)?;
             let count = put_payloads(payloads, limits, body)?;
             check_slice(message, count)?;
             check_size(body.len() - start, count, limits)
         };
         write(body).map_err(|why| WireError::Body { of: header.message_type, why })
+    })
+}
+
+/// The numbers of two variants of [`Message`].
+const APPEND_ENTRIES: u8 = 4;
+const RECOVERY_RESPONSE: u8 = 9;
+
+/// Configurations travel as payloads only, and a roster only if there is one: so groups whose members
+/// never changed send what releases before [`super::FEATURE_MEMBERS`] read.
+fn put_message(message: &Message, body: &mut Vec<u8>) -> Result<(), BodyError> {
+    match message {
+        Message::AppendEntries { term, slice, commit, round } => {
+            put(&(APPEND_ENTRIES, term, slice.prev, &slice.runs, slice.last, commit, round), body)
+        }
+        Message::RecoveryResponse { nonce, term, last, roster } => {
+            put(&(RECOVERY_RESPONSE, nonce, term, last), body)?;
+            roster.as_ref().map_or(Ok(()), |roster| put(roster, body))
+        }
+        _ => put(message, body),
+    }
+}
+
+/// The message, still without its configurations, and its payloads.
+fn take_message(bytes: &[u8]) -> Result<(Message, &[u8]), BodyError> {
+    Ok(match bytes.split_first() {
+        Some((&APPEND_ENTRIES, rest)) => {
+            let ((term, prev, runs, last, commit, round), rest) = postcard::take_from_bytes(rest)?;
+            let slice = Slice { prev, runs, last, configs: Configs::NONE };
+            (Message::AppendEntries { term, slice, commit, round }, rest)
+        }
+        Some((&RECOVERY_RESPONSE, rest)) => {
+            let ((nonce, term, last), rest) = postcard::take_from_bytes(rest)?;
+            let roster = (!rest.is_empty()).then(|| get(rest)).transpose()?;
+            (Message::RecoveryResponse { nonce, term, last, roster }, &[])
+        }
+        _ => postcard::take_from_bytes(bytes)?,
     })
 }
 
@@ -185,10 +224,10 @@ impl RaftBody {
         in_frame(header, || {
             let incarnation = Incarnation(Reader::new(body).u64()?);
             let message = body.get(INCARNATION_BYTES..).unwrap_or_default();
-            let (message, payloads) = postcard::take_from_bytes::<Message>(message)?;
+            let (mut message, payloads) = take_message(message)?;
             check_range(&message)?;
             check_header(header, &message)?;
-            let count = count_payloads(payloads, limits)?;
+            let count = read_payloads(&mut message, payloads, limits)?;
             check_slice(&message, count)?;
             check_size(body.len(), count, limits)?;
             Ok(Self { incarnation, message, payloads_at: body.len() - payloads.len() })
@@ -249,19 +288,29 @@ fn take_payload<'a>(reader: &mut Reader<'a>) -> Result<(u8, &'a [u8]), Short> {
     Ok((kind, reader.take(size as usize)?))
 }
 
-fn count_payloads(payloads: &[u8], limits: &Limits) -> Result<u64, BodyError> {
+/// Counts the payloads, and puts those that are configurations into the message.
+fn read_payloads(
+    message: &mut Message,
+    payloads: &[u8],
+    limits: &Limits,
+) -> Result<u64, BodyError> {
     let mut reader = Reader::new(payloads);
-    let mut count = 0;
+    let (mut count, mut configs) = (0, Vec::new());
     while reader.left() > 0 {
         let (kind, payload) = take_payload(&mut reader)?;
-        if !matches!(
-            EntryKind::from_u8(kind),
-            Some(EntryKind::Noop | EntryKind::Command | EntryKind::Numbered)
-        ) {
-            return Err(BodyError::Kind(kind));
+        count += 1;
+        match EntryKind::from_u8(kind) {
+            Some(EntryKind::Noop | EntryKind::Command | EntryKind::Numbered) => {}
+            Some(EntryKind::Config) => {
+                configs.push((count, Config::from_payload(payload).ok_or(BodyError::Slice)?));
+            }
+            _ => return Err(BodyError::Kind(kind)),
         }
         entry_size(payload.len() as u64, limits)?;
-        count += 1;
+    }
+    if let Message::AppendEntries { slice, .. } = message {
+        let placed = configs.into_iter().map(|(nth, config)| (slice.prev.index.plus(nth), config));
+        slice.configs = placed.collect();
     }
     Ok(count)
 }

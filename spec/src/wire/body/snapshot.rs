@@ -6,7 +6,7 @@ use crate::wire::bytes::crc32;
 use crate::wire::error::{BodyError, WireError};
 use crate::wire::header::ExtendedHeader;
 use crate::wire::message_type::MessageType;
-use crate::{EntryId, Incarnation, Term};
+use crate::{EntryId, Incarnation, Term, raft::Configs};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
@@ -72,20 +72,42 @@ impl<'a> SnapshotChunk<'a> {
         crc32(&[items])
     }
 
-    /// Appends a whole frame.
+    /// Appends a whole frame of a group whose members never changed.
     pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+        self.encode_with(&Configs::NONE, route, out)
+    }
+
+    /// Appends a whole frame. The snapshot's configuration follows the items, if it has one.
+    pub fn encode_with(
+        &self,
+        configs: &Configs,
+        route: &Route,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
         let header =
             route.header(MessageType::InstallSnapshot, self.term.0, self.at.index.0, false);
-        encode_group(header, route.incarnation, self, out)
+        if configs.is_empty() {
+            encode_group(header, route.incarnation, self, out)
+        } else {
+            encode_group(header, route.incarnation, &(self, configs), out)
+        }
     }
 
     /// Reads a body and checks the piece's checksum.
     pub fn decode(
         header: &ExtendedHeader,
         body: &'a [u8],
-    ) -> Result<(Incarnation, Self), WireError> {
-        let (incarnation, chunk): (_, Self) =
-            decode_group(header, MessageType::InstallSnapshot, body)?;
+    ) -> Result<(Incarnation, Self, Configs), WireError> {
+        let of = MessageType::InstallSnapshot;
+        let (incarnation, (chunk, configs)) =
+            match decode_group::<(Self, Configs)>(header, of, body) {
+                Ok((life, (chunk, configs))) if configs.iter().count() == 1 => {
+                    (life, (chunk, configs))
+                }
+                _ => {
+                    decode_group(header, of, body).map(|(life, it)| (life, (it, Configs::NONE)))?
+                }
+            };
         in_frame(header, || {
             agree("term", header.term, chunk.term.0)?;
             agree("index", header.index, chunk.at.index.0)?;
@@ -96,7 +118,7 @@ impl<'a> SnapshotChunk<'a> {
                 Err(BodyError::Crc { stored: chunk.crc, computed })
             }
         })?;
-        Ok((incarnation, chunk))
+        Ok((incarnation, chunk, configs))
     }
 }
 

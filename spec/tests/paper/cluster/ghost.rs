@@ -119,7 +119,7 @@ impl Ghost {
                 ));
             }
             let copies = nodes.iter().filter(|node| node.disk.holds(Index(index), entry)).count();
-            if self.counts_copies && 2 * copies <= params.voters().len() {
+            if self.counts_copies && 2 * copies <= params.founders().voters().count() {
                 return Err(format!(
                     "I-R6: {} takes entry {index} for committed, but it is on {copies} disks",
                     state.id

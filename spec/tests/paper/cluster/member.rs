@@ -133,7 +133,7 @@ impl Member {
     pub(crate) fn campaign(&mut self) -> Vec<Effect> {
         let mut effects = self.step(Event::ElectionTimeout);
         let asked = self.state.hard.term.next();
-        for from in 2..=self.params.voters().len() as u32 {
+        for from in 2..=self.params.founders().voters().count() as u32 {
             if matches!(self.state.role, Role::PreCandidate { .. }) {
                 effects =
                     self.receive(from, Message::PreVoteResponse { term: asked, granted: true });
@@ -145,7 +145,7 @@ impl Member {
     /// Campaigns and is elected by everybody; the effects of the winning step.
     pub(crate) fn win(&mut self) -> Vec<Effect> {
         let mut effects = self.campaign();
-        for from in 2..=self.params.voters().len() as u32 {
+        for from in 2..=self.params.founders().voters().count() as u32 {
             if self.is_candidate() {
                 effects = self.receive(from, self.vote());
             }

@@ -219,7 +219,7 @@ impl Cluster {
                                 .expect("covered")
                                 .term;
                             let value = match append.origin {
-                                Origin::Noop => 0,
+                                Origin::Noop | Origin::Config => 0,
                                 Origin::Proposed => {
                                     self.next_value += 1;
                                     self.next_value
@@ -253,7 +253,7 @@ impl Cluster {
                     live.entries.extend(entries.iter().copied());
                     live.issue(Write::Persist { hard, truncate_from, entries, mark });
                 }
-                Effect::InstallSnapshot { hard, at, keep_suffix, mark } => {
+                Effect::InstallSnapshot { hard, at, keep_suffix, mark, .. } => {
                     let staged = self.nodes[at_index(id)]
                         .disk
                         .staged
@@ -433,7 +433,12 @@ impl Cluster {
                 self.nodes[at_index(packet.to)].disk.staged = Some(machine);
                 self.event(
                     packet.to,
-                    Event::SnapshotReceived { from: packet.from, term, at },
+                    Event::SnapshotReceived {
+                        from: packet.from,
+                        term,
+                        at,
+                        configs: Default::default(),
+                    },
                     Vec::new(),
                 )
             }

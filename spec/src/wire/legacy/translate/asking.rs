@@ -337,7 +337,11 @@ fn put_entries<'a>(
             EntryKind::Command => ValueType::App,
             // NuRaft stores and replicates it, and gives it to no state machine.
             EntryKind::Noop => ValueType::Custom,
-            EntryKind::Batch | EntryKind::Bundle | EntryKind::Checkpoint | EntryKind::Numbered => {
+            EntryKind::Config
+            | EntryKind::Batch
+            | EntryKind::Bundle
+            | EntryKind::Checkpoint
+            | EntryKind::Numbered => {
                 return Err(Untranslatable::Contradiction(
                     "an entry of a kind that the legacy header does not carry",
                 ));

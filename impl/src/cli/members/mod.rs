@@ -1,0 +1,159 @@
+//! Commands that change who belongs to a group, and who leads it.
+
+pub(super) mod group;
+pub(super) mod leaders;
+pub(super) mod node;
+pub(super) mod recover;
+
+use super::{admin::Admin, endpoints::Writer, failure::Failure, group::addresses};
+use crate::{
+    api::types::{Configuration, GroupList, GroupStatus, MembersChange, Role},
+    config::HostPort,
+};
+use serde::de::DeserializeOwned;
+use std::{collections::BTreeMap, time::Duration};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// Time between two lines of progress.
+const REPORT: Duration = Duration::from_secs(1);
+
+/// The nodes of a cluster that answered when the command began.
+struct Nodes {
+    admin: Admin,
+    addresses: BTreeMap<u32, HostPort>,
+    /// What each of them said of its groups then.
+    groups: BTreeMap<u32, GroupList>,
+}
+
+/// A group as the member with the newest knowledge sees it: its leader, if it has one.
+#[derive(Clone)]
+struct Seen {
+    node: u32,
+    status: GroupStatus,
+}
+
+impl Seen {
+    fn newest(all: impl Iterator<Item = Self>) -> Option<Self> {
+        all.max_by_key(|Self { status, .. }| {
+            (status.last_epoch, status.role == Role::Leader, status.last)
+        })
+    }
+
+    fn configuration(&self) -> Result<&Configuration, Failure> {
+        self.status.configuration.as_ref().ok_or_else(|| {
+            let why = self
+                .status
+                .unavailable
+                .as_deref()
+                .unwrap_or("only raft groups change their members");
+            Failure::refused(format!("group {}: {why}", self.status.id))
+        })
+    }
+
+    /// Who is what, and how far those are that catch up.
+    fn progress(&self) -> String {
+        let GroupStatus { id, members, progress, configuration, unavailable, .. } = &self.status;
+        let learners = progress.iter().filter(|it| !members.contains(&it.node) && it.behind > 0);
+        let lags = learners.map(|it| format!("node {} lacks {} entries", it.node, it.behind));
+        let parts =
+            configuration.iter().map(|it| it.text.clone()).chain(lags).chain(unavailable.clone());
+        format!("group {id}: {}", parts.collect::<Vec<_>>().join("; "))
+    }
+}
+
+impl Nodes {
+    /// Nodes that do not answer are left out, so that a dead machine costs one timeout.
+    async fn find(writer: &Writer) -> Result<Self, Failure> {
+        let admin = Admin::writer(writer)?;
+        let addresses = addresses(&admin, &writer.endpoints).await?;
+        let mut nodes = Self { admin, addresses, groups: BTreeMap::new() };
+        nodes.groups = nodes.ask_all("/v1/groups").await;
+        // A new node may have the address of the one that it replaces.
+        nodes.groups.retain(|node, list| list.node == *node);
+        nodes.addresses.retain(|node, _| nodes.groups.contains_key(node));
+        Ok(nodes)
+    }
+
+    async fn ask_all<T: DeserializeOwned + Send + 'static>(&self, path: &str) -> BTreeMap<u32, T> {
+        let mut questions = JoinSet::new();
+        for (node, address) in self.addresses.clone() {
+            let (admin, path) = (self.admin.clone(), path.to_owned());
+            questions.spawn(async move { Some((node, admin.get(&address, &path).await.ok()?)) });
+        }
+        questions.join_all().await.into_iter().flatten().collect()
+    }
+
+    /// Every group when the command began, ascending.
+    fn all(&self) -> impl Iterator<Item = Seen> {
+        let mut views: BTreeMap<i32, Vec<Seen>> = BTreeMap::new();
+        for (&node, list) in &self.groups {
+            for status in list.groups.iter().cloned() {
+                views.entry(status.id).or_default().push(Seen { node, status });
+            }
+        }
+        views.into_values().filter_map(|views| Seen::newest(views.into_iter()))
+    }
+
+    /// What each member that answers says of a group now.
+    async fn views(&self, id: i32) -> Vec<Seen> {
+        let answers = self.ask_all(&format!("/v1/groups/{id}")).await;
+        answers.into_iter().map(|(node, status)| Seen { node, status }).collect()
+    }
+
+    async fn group(&self, id: i32) -> Result<Seen, Failure> {
+        Seen::newest(self.views(id).await.into_iter()).ok_or_else(|| {
+            Failure::unavailable(
+                format!("no node that answers has group {id}"),
+                "`roadstead status` shows the groups",
+            )
+        })
+    }
+
+    /// `POST /v1/groups/ID/VERB` to the node that has shown the group.
+    async fn post(
+        &self,
+        seen: &Seen,
+        verb: &str,
+        body: &impl serde::Serialize,
+    ) -> Result<(), Failure> {
+        let path = format!("/v1/groups/{}/{verb}", seen.status.id);
+        self.admin.post::<serde_json::Value>(&self.addresses[&seen.node], &path, body).await?;
+        Ok(())
+    }
+
+    /// Waits until a group has these members, with progress on stderr.
+    async fn wait(&self, id: i32, change: &MembersChange) -> Result<Seen, Failure> {
+        let (mut reported, mut last) = (Instant::now(), String::new());
+        loop {
+            let seen = self.group(id).await?;
+            match seen
+                .status
+                .configuration
+                .as_ref()
+                .map(|it| (it.goal() == change.goal(), it.index))
+            {
+                Some((true, _)) if seen.status.is_settled() => return Ok(seen),
+                Some((false, index)) if index > change.on => {
+                    return Err(Failure::refused(format!(
+                        "somebody has asked for other members; {}",
+                        seen.progress()
+                    )));
+                }
+                _ => {}
+            }
+            if reported.elapsed() >= REPORT && seen.progress() != last {
+                (reported, last) = (Instant::now(), seen.progress());
+                eprintln!("{last}");
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+}
+
+fn list(nodes: &[u32]) -> String {
+    nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+}

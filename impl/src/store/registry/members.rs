@@ -1,0 +1,114 @@
+//! What the registry keeps because members change: seats of groups that this node has left, lives
+//! that were superseded, and addresses.
+
+use super::{Change, GroupRecord, NewGroup, Registry, RegistryError};
+use roadstead_spec::{EntryId, GroupId, Incarnation, NodeId, raft::HardState, wire::body::Address};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Most nodes whose address is set at run time, forgotten ones included.
+const ADDRESSES_MAX: usize = 1024;
+/// The longest name of DNS, and a port.
+const ADDRESS_BYTES_MAX: usize = 260;
+
+/// Why a life of a group has ended on this node. The order is stored: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Ended {
+    /// An operator has deleted it. It never comes back.
+    #[default]
+    Removed,
+    /// This node was taken out of it. It may join again, and then begins with this.
+    Left(HardState),
+    /// This node has recovered the group under another incarnation.
+    Superseded,
+}
+
+impl Registry {
+    /// Adds a group that runs elsewhere; for `floor` see [`HardState::invited`].
+    pub fn plan_join(
+        &mut self,
+        new: NewGroup,
+        floor: EntryId,
+    ) -> Result<(GroupRecord, HardState, Change), RegistryError> {
+        let seat = match self.tombstones.get(&(new.group, new.incarnation)) {
+            Some(Ended::Left(hard)) => Some(*hard),
+            Some(Ended::Removed | Ended::Superseded) => None,
+            None if self.lives.forgot => Some(HardState::default().forgotten()),
+            None => Some(HardState::default()),
+        };
+        let record = self.insert(new, seat.is_none())?;
+        let hard = seat.unwrap_or_default().invited(floor);
+        Ok((record.clone(), hard, Change::Join { record, hard }))
+    }
+
+    /// Deletes a group of which this node is no member any more, but for `hard`.
+    pub fn plan_leave(
+        &mut self,
+        group: GroupId,
+        hard: HardState,
+    ) -> Result<(GroupRecord, Change), RegistryError> {
+        self.end(group, Ended::Left(hard))
+    }
+
+    /// Whether this node was taken out of this life of a group.
+    pub fn has_left(&self, group: GroupId, incarnation: Incarnation) -> bool {
+        matches!(self.tombstones.get(&(group, incarnation)), Some(Ended::Left(_)))
+    }
+
+    /// The folder is an older copy: it may have joined again where it has left.
+    pub fn plan_forgotten_seats(&mut self) -> Vec<Change> {
+        let seats = self.tombstones.iter_mut().filter_map(|(&(group, incarnation), ended)| {
+            let Ended::Left(hard) = ended else { return None };
+            *hard = hard.forgotten();
+            Some(Change::Seat { group, incarnation, hard: *hard })
+        });
+        seats.collect()
+    }
+
+    /// Gives a group another incarnation.
+    pub fn plan_new_life(
+        &mut self,
+        group: GroupId,
+        incarnation: Incarnation,
+    ) -> Result<Change, RegistryError> {
+        let record = self.groups.get_mut(&group).ok_or(RegistryError::Unknown(group))?;
+        let old = std::mem::replace(&mut record.incarnation, incarnation);
+        self.tombstones.insert((group, old), Ended::Superseded);
+        Ok(Change::NewLife { old, record: record.clone() })
+    }
+
+    /// The lives that this node has ended so.
+    pub fn superseded(&self) -> impl Iterator<Item = (GroupId, Incarnation)> {
+        self.tombstones
+            .iter()
+            .filter(|(_, ended)| **ended == Ended::Superseded)
+            .map(|(life, _)| *life)
+    }
+
+    /// The highest id of a node that was ever met, or given an address.
+    pub fn highest_node(&self) -> Option<NodeId> {
+        self.peers.keys().chain(self.addresses.keys()).max().copied()
+    }
+
+    /// The addresses that were set at run time.
+    pub fn addresses(&self) -> &BTreeMap<NodeId, Address> {
+        &self.addresses
+    }
+
+    /// Takes those that are newer than what is known, as far as there is room; `None` if none is.
+    pub fn plan_addresses(&mut self, addresses: Vec<(NodeId, Address)>) -> Option<Change> {
+        let mut has_news = false;
+        for (node, address) in addresses {
+            let has_room = self.addresses.len() < ADDRESSES_MAX;
+            let fits = address.host_port.as_ref().is_none_or(|it| it.len() <= ADDRESS_BYTES_MAX);
+            if node.is_valid()
+                && fits
+                && self.addresses.get(&node).map_or(has_room, |it| *it < address)
+            {
+                self.addresses.insert(node, address);
+                has_news = true;
+            }
+        }
+        has_news.then(|| Change::Addresses(self.addresses.clone()))
+    }
+}

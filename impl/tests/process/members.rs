@@ -1,0 +1,333 @@
+//! Members come and go while clients write, and requests that must be refused are.
+
+use crate::{
+    admin,
+    cluster::{Cluster, from_env, roadstead, until},
+    writers::Load,
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead::api::types::{GroupStatus, MembersChange, Role};
+use serde_json::json;
+use std::{fs, time::Duration};
+
+/// Joiners get snapshots.
+const SHORT_LOGS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 10";
+const PATIENCE: Duration = Duration::from_secs(60);
+
+impl Cluster {
+    /// Runs a command against all nodes: whether it succeeds, and what it says.
+    pub(crate) fn command(&self, line: &str) -> (bool, String) {
+        let endpoints = self.endpoints().join(",");
+        let words: Vec<&str> = line.split(' ').chain(["--endpoints", &endpoints]).collect();
+        let output = roadstead(&words);
+        let said = if output.status.success() { output.stdout } else { output.stderr };
+        (output.status.success(), String::from_utf8_lossy(&said).into_owned())
+    }
+
+    #[track_caller]
+    pub(crate) fn does(&self, line: &str) -> String {
+        let (is_done, said) = self.command(line);
+        assert!(is_done, "{line}: {said}");
+        said
+    }
+
+    #[track_caller]
+    pub(crate) fn refuses(&self, line: &str, why: &str) {
+        let (is_done, said) = self.command(line);
+        assert!(!is_done && said.contains(why), "{line}: {said}");
+    }
+
+    /// Starts one more node, and has the others dial it.
+    fn grow(&mut self, extra: &str) {
+        let id = self.add_node(extra);
+        self.node(id).start();
+        self.node(id).wait_until_up();
+        self.does(&format!("node address {id} {}", self.endpoint(id)));
+    }
+
+    /// Who leads group 1 by its own word, and what it says.
+    fn leading(&self) -> Option<(u32, GroupStatus)> {
+        let views = self.nodes.iter().filter_map(|node| {
+            Some((node.id, serde_json::from_value::<GroupStatus>(node.group(1)?).ok()?))
+        });
+        views.filter(|(_, it)| it.role == Role::Leader).max_by_key(|(_, it)| it.epoch)
+    }
+
+    /// Asks the leader of group 1 for these voters; `Some` when it has them.
+    fn head_for(&self, voters: &[u32]) -> Option<()> {
+        let (leader, status) = self.leading()?;
+        let on = status.configuration.as_ref()?.index;
+        let change = json!(MembersChange { on, voters: voters.to_vec(), learners: Vec::new() });
+        admin::send(self.endpoint(leader), "POST", "/v1/groups/1/members", &change).ok()?;
+        (status.is_settled() && status.members == voters).then_some(())
+    }
+
+    fn deletions(&mut self, node: u32) -> usize {
+        self.node(node).log().matches("the data of a removed group is deleted").count()
+    }
+}
+
+/// In the end no founder is left, so all that is read came by snapshots and survived a restart.
+#[test]
+fn dead_nodes_are_replaced_while_clients_write() {
+    let mut cluster = Cluster::start(&[1, 2], SHORT_LOGS);
+    (0..3).for_each(|_| cluster.grow(SHORT_LOGS));
+    let mut load = Load::new(&cluster, &[1, 2], 8, PATIENCE);
+    load.start();
+    for old in 1..=3 {
+        load.acknowledged(300);
+        cluster.node(old).kill();
+        cluster.does(&format!("node replace {old} {}", old + 3));
+    }
+    load.stop();
+    cluster.kill_all();
+    (4..=6).for_each(|id| cluster.node(id).start());
+    cluster.wait_for_leaders();
+    assert_eq!(cluster.does("group members 2"), "group 2: 4, 5, 6\n");
+    assert_eq!(load.check_all().unknown, 0);
+    cluster.does("group digest 1");
+}
+
+/// `CHANGES=200` for a long run.
+#[test]
+fn every_goal_is_reached_whoever_is_killed() {
+    let mut cluster = Cluster::start(&[1], SHORT_LOGS);
+    (0..2).for_each(|_| cluster.grow(SHORT_LOGS));
+    let (mut load, mut rng) = (Load::new(&cluster, &[1], 2, PATIENCE), StdRng::seed_from_u64(1));
+    load.start();
+    for _ in 0..from_env("CHANGES").unwrap_or(8) {
+        let (set, victim) = (rng.random_range(1..32), rng.random_range(1..=5));
+        let voters: Vec<u32> = (1..=5).filter(|id| set >> (id - 1) & 1 == 1).collect();
+        let victim_pid =
+            rustix::process::Pid::from_raw(cluster.node(victim).process().pid() as i32);
+        let delay = Duration::from_millis(rng.random_range(0..60));
+        let killer = std::thread::spawn(move || {
+            std::thread::sleep(delay); // a random moment, not a synchronisation
+            rustix::process::kill_process(victim_pid.unwrap(), rustix::process::Signal::KILL)
+        });
+        cluster.head_for(&voters);
+        killer.join().unwrap().unwrap();
+        cluster.node(victim).kill();
+        cluster.node(victim).start();
+        until("the goal", || cluster.head_for(&voters));
+    }
+    until("all nodes to vote", || cluster.head_for(&[1, 2, 3, 4, 5]));
+    load.stop();
+    load.check_all();
+    cluster.does("group digest 1");
+}
+
+/// Every second time it has deleted its data. `RETURNS=100` for a long run.
+#[test]
+fn a_node_is_removed_and_added_again_and_again() {
+    let mut cluster = Cluster::start(&[1], SHORT_LOGS);
+    let mut load = Load::new(&cluster, &[1], 2, PATIENCE);
+    load.start();
+    for round in 0..from_env("RETURNS").unwrap_or(3) {
+        until("node 3 to lead", || cluster.command("group lead 1 --to 3").0.then_some(()));
+        let deletions = cluster.deletions(3);
+        assert_eq!(cluster.does("group members 1 remove 3 --wait"), "group 1: 1, 2\n");
+        if round % 2 == 0 {
+            until("the deletion", || (cluster.deletions(3) > deletions).then_some(()));
+        }
+        assert_eq!(cluster.does("group members 1 add 3 --wait"), "group 1: 1, 2, 3\n");
+    }
+    load.stop();
+    assert_eq!(load.check_all().unknown, 0);
+    cluster.does("group digest 1");
+}
+
+#[test]
+fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
+    for part in ["promote", "demote"] {
+        let mut cluster = Cluster::start(&[1], "");
+        cluster.does(&format!("group members 1 {part} 3 --wait"));
+        cluster.wait_until_level();
+        cluster.node(3).kill();
+        cluster.does("group members 1 remove 3 --wait");
+        cluster.node(3).start();
+        until("the deletion", || (cluster.deletions(3) == 1).then_some(()));
+        cluster.node(3).kill();
+        cluster.node(3).start();
+        cluster.node(3).wait_until_up();
+        assert_eq!(cluster.node(3).group(1), None, "although its file names the group");
+        cluster.does("group members 1 add 3 --wait");
+    }
+}
+
+/// It never founded the group, and the member that it replaced is dead.
+#[test]
+fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.grow("");
+    cluster.node(3).kill();
+    cluster.does("node replace 3 4");
+    cluster.node(4).kill();
+    fs::remove_dir_all(cluster.node(4).data()).unwrap();
+    cluster.node(4).start();
+    let store = until("the advice", || {
+        let reason = cluster.node(1).peer(4)?["reason"].as_str()?.to_owned();
+        Some(reason.split_once("--replaces ")?.1.get(..32)?.to_owned())
+    });
+    assert_eq!(cluster.node(4).group(1), None);
+    cluster.node(4).kill();
+    fs::remove_dir_all(cluster.node(4).data()).unwrap();
+    cluster.node(4).start_with(&["--replaces", &store]);
+    until("node 4 to lead", || cluster.command("group lead 1 --to 4").0.then_some(()));
+}
+
+#[test]
+fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
+    let mut cluster = Cluster::start(&[1], "");
+    let id = cluster.add_node("");
+    let file = cluster.node(id).config();
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("faults", "another")).unwrap();
+    cluster.node(id).start();
+    cluster.refuses("group members 1 add 4", "roadstead node address 4");
+    cluster.does(&format!("node address 4 {}", cluster.endpoint(id)));
+    assert!(cluster.does("group members 1 replace 3 4").contains("4 (catching up)"));
+    until("the refusal", || (cluster.node(1).peer(4)?["state"] == "refused").then_some(()));
+    cluster.does("kv put key value");
+    cluster.refuses("group members 1 remove 2", "another change is under way");
+    cluster.refuses("node forget 4", "remove it first");
+    assert_eq!(cluster.does("group members 1 cancel --wait"), "group 1: 1, 2, 3\n");
+    assert_eq!(cluster.node(id).group(1), None);
+    let late = json!({ "on": 0, "voters": [1, 2] });
+    let refused = admin::send(cluster.endpoint(1), "POST", "/v1/groups/1/members", &late);
+    assert!(refused.unwrap_err().to_string().contains("were changed meanwhile"));
+}
+
+#[test]
+fn changes_that_would_stop_the_group_are_refused() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.refuses("group members 1 remove 1,2,3", "1 to 7 voters, not 0");
+    cluster.refuses("group remove 1 --only-on 2 --yes", "node 2 takes part");
+    cluster.refuses("group members 1 remove 9", "node 9 is no member");
+    cluster.refuses("group recover 1 --lost 2,3 --yes", "it is not lost");
+    let id = cluster.add_node("");
+    cluster.node(id).set_header("legacy");
+    cluster.node(id).start();
+    cluster.does(&format!("node address 4 {}", cluster.endpoint(id)));
+    for node in 1..=3 {
+        until("the old node", || {
+            (cluster.node(node).peer(4)?["header_version"] == 0).then_some(())
+        });
+    }
+    cluster.refuses("group members 1 add 4", "upgrade it");
+    [3, 4].into_iter().for_each(|id| cluster.node(id).kill());
+    cluster.leader(1);
+    cluster.refuses("group members 1 remove 2", "remove those that are down first");
+    cluster.refuses("group recover 1 --lost 3", "a quorum of its voters runs");
+    let forced = admin::send(cluster.endpoint(1), "POST", "/v1/groups/1/recover", &json!(null));
+    assert!(forced.unwrap_err().to_string().contains("a quorum of its voters runs"));
+    cluster.node(2).kill();
+    until("no leader", || cluster.node(1).group(1)?["leader"].is_null().then_some(()));
+    cluster.refuses("group members 1 remove 2,3", "roadstead group recover");
+    cluster.refuses("group recover 1 --lost 3", "member 2 does not answer");
+}
+
+#[test]
+fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
+    let mut cluster = Cluster::start(&[1], "");
+    (0..2).for_each(|_| cluster.grow(""));
+    cluster.does("group members 1 add 4,5 --wait");
+    cluster.node(5).kill();
+    cluster.node(3).kill();
+    cluster.does("kv put kept yes");
+    cluster.kill_all();
+    for id in [1, 5] {
+        cluster.node(id).start();
+        cluster.node(id).wait_until_up();
+    }
+    assert!(
+        cluster.does("group recover 1 --lost 2,3,4 --yes").contains("node 1 has the newest log")
+    );
+    cluster.node(1).kill();
+    (1..=3).for_each(|id| cluster.node(id).start());
+    for id in [2, 3] {
+        until("the old life to stop", || {
+            (cluster.node(id).group(1)?["state"] == "failed").then_some(())
+        });
+    }
+    assert_eq!(cluster.does("group members 1 add 2,3 --wait"), "group 1: 1, 2, 3, 5\n");
+    assert!(cluster.does("kv get kept").contains("yes"));
+    cluster.does("group digest 1");
+}
+
+/// Node 3 is down meanwhile, and learns it from the others.
+#[test]
+fn an_address_reaches_every_node_and_outlives_restarts() {
+    let mut cluster = Cluster::start(&[], "");
+    cluster.node(3).kill();
+    cluster.node(1).wait_until_up();
+    cluster.does("node address 9 127.0.0.1:9");
+    cluster.node(1).kill();
+    cluster.node(2).kill();
+    [1, 3].into_iter().for_each(|id| cluster.node(id).start());
+    assert_eq!(until("the address", || cluster.node(3).peer(9))["addr"], "127.0.0.1:9");
+    cluster.does("node forget 9");
+    assert_eq!(cluster.node(3).peer(9), None);
+}
+
+/// The write is in the leader's log alone when its client gives up.
+#[test]
+fn a_ticket_is_sent_again_after_an_unknown_outcome() {
+    use roadstead::{GroupId, client::Outcome, service::kv};
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    let (leader, background) = (cluster.leader(1), crate::writers::Background::start());
+    let group = cluster.client(PATIENCE).group(GroupId::new(1).unwrap());
+    let put = kv::Request::Put(kv::PutRequest::new("key", "value")).encode();
+    let mut ticket = background.block_on(group.ticket(put)).unwrap();
+    let others = (1..=3).filter(|id| *id != leader);
+    others.clone().for_each(|id| cluster.node(id).kill());
+    let hasty = group.clone().with_timeout(Duration::from_secs(1));
+    let first = background.block_on(hasty.send(&mut ticket));
+    assert!(!matches!(first, Outcome::Committed { .. }), "{first:?}");
+    others.for_each(|id| cluster.node(id).start());
+    let second = background.block_on(group.send(&mut ticket));
+    assert!(matches!(second, Outcome::Committed { .. }), "{second:?}");
+    assert_eq!(background.block_on(group.send(&mut ticket)), second);
+    assert!(cluster.does("kv get key --json").contains("\"version\":1"));
+}
+
+/// Through a follower, in all routed groups. `ci/programs` compares the refusals with etcd's.
+#[test]
+fn clients_of_etcd_add_promote_and_remove_members() {
+    let routes = "[etcd]\ndefault_group = 1\n[[route]]\nprefix = \"a\"\ngroup = 2";
+    let mut cluster = Cluster::start(&[1, 2], routes);
+    let follower = cluster.follower(1);
+    let (asked, id) = (cluster.endpoint(follower).to_owned(), cluster.add_node(routes));
+    let call =
+        |verb, body| admin::send(&asked, "POST", &format!("/v3/cluster/member/{verb}"), &body);
+    let new =
+        json!({ "peerURLs": [format!("http://{}", cluster.endpoint(id))], "isLearner": true });
+    assert_eq!(call("add", new).unwrap()["member"]["ID"], "4");
+    assert!(call("promote", json!({ "ID": 4 })).unwrap_err().to_string().contains("in sync"));
+    cluster.node(id).start();
+    until("the promotion", || call("promote", json!({ "ID": 4 })).ok());
+    for group in [1, 2] {
+        assert!(cluster.does(&format!("group members {group} --wait")).ends_with(": 1, 2, 3, 4\n"));
+    }
+    call("remove", json!({ "ID": follower })).unwrap();
+    until("it to leave both groups", || (cluster.deletions(follower) == 2).then_some(()));
+}
+
+/// It must not lead an empty group of one beside the real one. Without it the other has no quorum.
+#[test]
+fn a_sole_founder_that_lost_its_data_waits_for_those_that_came_later() {
+    let mut cluster = Cluster::start(&[], "");
+    (1..=3).for_each(|id| cluster.node(id).wait_until_up());
+    cluster.does("group add 1 --members 1 --consensus-protocol raft");
+    cluster.does("group members 1 add 2 --wait");
+    cluster.does("kv put kept yes --group 1");
+    cluster.kill_all();
+    let data = cluster.node(1).data();
+    assert!(
+        roadstead(&["repair", data.to_str().unwrap(), "--group", "1", "--yes"]).status.success()
+    );
+    cluster.node(1).start();
+    assert_eq!(until("its status", || cluster.node(1).group(1))["state"], "recovering");
+    cluster.node(2).start();
+    cluster.leader(1);
+    assert!(cluster.does("kv get kept --group 1").contains("yes"));
+}

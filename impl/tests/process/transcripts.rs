@@ -1,0 +1,64 @@
+//! The transcripts in docs/operate.md are what the commands say.
+
+use crate::cluster::{Cluster, until};
+
+const PAGE: &str = include_str!("../../../docs/operate.md");
+
+/// Runs the first transcript under a heading. Its comments say what happens to the nodes, and `…`
+/// stands for a word that differs from run to run.
+fn run(heading: &str) {
+    let section = PAGE.split_once(&format!("### {heading}\n")).unwrap().1;
+    let transcript = section.split_once("```console").unwrap().1.split_once("```").unwrap().0;
+    let mut cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 1").start_steady();
+    until("the leaders to be in their places", || cluster.command("group balance").0.then_some(()));
+    for step in transcript.split("\n$ ").skip(1) {
+        let (line, expected) = step.split_once('\n').unwrap_or((step, ""));
+        let Some(command) = line.strip_prefix("roadstead ") else {
+            happen(&mut cluster, line);
+            continue;
+        };
+        let newest = cluster.endpoints().pop().unwrap();
+        let said = cluster.does(&command.replace("10.0.0.4:7400", &newest));
+        let said = said.replace(&newest, "10.0.0.4:7400");
+        let (words, wanted) = (said.split_whitespace(), expected.split_whitespace());
+        let fits =
+            words.clone().zip(wanted.clone()).all(|(it, as_)| it == as_ || as_.contains('…'));
+        assert!(fits && words.count() == wanted.count(), "{line} says\n{said}");
+    }
+}
+
+fn happen(cluster: &mut Cluster, comment: &str) {
+    match comment {
+        "# node 3 is lost; node 4 is started" => {
+            cluster.node(3).kill();
+            let id = cluster.add_node("");
+            cluster.node(id).start();
+            cluster.node(id).wait_until_up();
+        }
+        "# node 2 gets SIGTERM, and is started again" => {
+            cluster.node(2).terminate();
+            cluster.node(2).start();
+            cluster.wait_for_leaders();
+        }
+        "# nodes 2 and 3 are lost" => {
+            cluster.wait_until_level();
+            [2, 3].into_iter().for_each(|id| cluster.node(id).kill());
+        }
+        other => panic!("nobody knows how to do this: {other}"),
+    }
+}
+
+#[test]
+fn replace_a_node() {
+    run("Replace a node");
+}
+
+#[test]
+fn restart_node_by_node() {
+    run("Restart node by node");
+}
+
+#[test]
+fn a_quorum_is_lost() {
+    run("A quorum is lost");
+}

@@ -1,0 +1,85 @@
+//! What nodes say to each other about who belongs where. None of it reaches the core.
+
+use super::{Route, decode_group, encode_group, get, put};
+use crate::{
+    EntryId, Incarnation, Index, NodeId,
+    raft::{Config, Goal},
+    wire::{error::WireError, header::ExtendedHeader, message_type::MessageType},
+};
+use alloc::{string::String, vec::Vec};
+use serde::{Deserialize, Serialize};
+
+/// Feature bit of a hello: this end knows configuration entries and [`MessageType::Members`].
+pub const FEATURE_MEMBERS: u64 = 32;
+
+/// The body of a [`MessageType::Members`]. The order is sent: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Members {
+    /// A member that does not have the group is to create it.
+    Invite(Invitation),
+    /// A member that hears no leader, and may not campaign, asks whether it was removed.
+    Ask,
+    /// The receiver is no member as of this committed entry.
+    Removed(EntryId),
+    /// A member passes a request for [`crate::raft::Event::Change`] on to its leader.
+    Change {
+        /// Index of the configuration that is to be changed.
+        on: Index,
+        /// The members that are wanted.
+        goal: Goal,
+    },
+    /// This life of the group had lost its quorum, and another one was begun from a survivor.
+    Superseded,
+    /// Addresses of nodes that were set at run time. The frame's group means nothing.
+    Addresses(Vec<(NodeId, Address)>),
+}
+
+/// All that a node needs to create a group that runs elsewhere.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    /// The group's generation.
+    pub generation: u64,
+    /// Its first members.
+    pub founders: Vec<NodeId>,
+    /// What it replicates.
+    pub service: String,
+    /// What its state machine begins with.
+    pub genesis: String,
+    /// A recent entry: see [`crate::raft::HardState::invited`].
+    pub floor: EntryId,
+}
+
+/// Where a node is dialled. Of two the greater one counts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Address {
+    /// How often it was set.
+    pub version: u64,
+    /// `HOST:PORT`; `None`: the node is no peer any more.
+    pub host_port: Option<String>,
+}
+
+impl Members {
+    /// Appends a whole frame.
+    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+        encode_group(route.header(MessageType::Members, 0, 0, false), route.incarnation, self, out)
+    }
+
+    /// Reads a body.
+    pub fn decode(header: &ExtendedHeader, body: &[u8]) -> Result<(Incarnation, Self), WireError> {
+        decode_group(header, MessageType::Members, body)
+    }
+}
+
+impl Config {
+    /// The payload of its entry.
+    pub fn to_payload(&self) -> Vec<u8> {
+        let mut payload = Vec::new();
+        let _ = put(self, &mut payload); // numbers into a vector: it cannot fail
+        payload
+    }
+
+    /// Reads that; `None` if it is no valid configuration.
+    pub fn from_payload(payload: &[u8]) -> Option<Self> {
+        get(payload).ok()
+    }
+}
