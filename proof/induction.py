@@ -56,6 +56,9 @@ class Induction:
 
     def __init__(self, module):
         self.module, self.protocol = module, module.protocol
+        # Then E-matching may instantiate quantifiers without end, so some attempts go without it.
+        self.is_circular = getattr(module, "is_circular", False)
+        self.effort = 6 * EFFORT if self.is_circular else EFFORT
         self.state = symbolic_state(self.protocol)
         self.invariants, self.safety = module.invariants(self.state), module.safety(self.state)
 
@@ -70,6 +73,12 @@ class Induction:
     def rule(self, rule):
         """A step by this rule keeps the invariants."""
         step, allowed, after = self.step(rule)
+        # A lemma follows from the invariants and the conditions of the rule. It is proved first, then assumed.
+        lemmas = getattr(self.module, "lemmas", {}).get(rule, lambda *_: {})
+        for name, goal in lemmas(self.state, *step[1]).items():
+            given = [[*self.invariants.values(), allowed]]
+            yield self.ask(name, f'"{name}" does not follow in "{rule.__name__}"', goal, given, step)
+            allowed = And(allowed, goal)
         everything = [*self.invariants.values(), *self.safety.values(), allowed]
         yield self.possible(rule.__name__, everything)
         broken = []
@@ -92,10 +101,11 @@ class Induction:
         step = f"{rule.__name__}({', '.join(names)})", values
         return step, truth(And(*conditions.values())), self.state.after(changes)
 
-    def broken_by(self, rule):
+    def broken_by(self, rule, only=None):
         """An invariant that a step by this rule breaks, if one is found among few things; empty if not."""
         _, allowed, after = self.step(rule)
-        goals = {name: negated(truth(goal))[0] for name, goal in self.module.invariants(after).items()}
+        goals = {name: negated(truth(goal))[0] for name, goal in self.module.invariants(after).items()
+                 if only in (None, name)}
         for attempt in range(len(FEW)):
             for name, wrong in goals.items():
                 if self.among_few(attempt, [*self.invariants.values(), allowed, wrong]).check() == z3.sat:
@@ -106,6 +116,8 @@ class Induction:
         solver = z3.SimpleSolver()
         solver.set("rlimit", EFFORT * TRIES)
         solver.set("random_seed", attempt)
+        if self.is_circular:
+            solver.set("ematching", False)
         solver.add(*self.module.axioms(), *formulas)
         solver.add(*(at_most(FEW[attempt], kind) for kind in dict.fromkeys(self.protocol.kind_of.values())))
         return solver
@@ -132,8 +144,10 @@ class Induction:
         for attempt in range(TRIES):
             for assumptions in list(given):
                 solver = z3.SimpleSolver() if attempt % 2 else z3.Solver()
-                solver.set("rlimit", EFFORT * (attempt + 1))
+                solver.set("rlimit", self.effort * (attempt + 1))
                 solver.set("random_seed", attempt)
+                if self.is_circular and attempt % 4 == 1:
+                    solver.set("ematching", False)
                 solver.add(*self.module.axioms(), *assumptions, wrong)
                 answer = solver.check()
                 if answer == z3.unsat:
