@@ -8,12 +8,13 @@
 //!   others, and why.
 //!
 //! How the grains fit is told in `follow`, what a state of the model is in the module in `project`,
-//! and under which bounds in `configuration`.
+//! and under which bounds in `configuration`. `members` compares with `tla/Members.tla`.
 
 mod checker;
 mod configuration;
 mod explore;
 mod follow;
+mod members;
 mod module;
 mod project;
 mod run;
