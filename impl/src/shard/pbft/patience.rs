@@ -1,5 +1,5 @@
 //! When a member complains about its view: its clients' commands, or somebody else's, are not
-//! executed in time; the primary is silent; or the next view does not begin. Paper §4.4 and §4.5.2.
+//! committed in time; the primary is silent; or the next view does not begin. Paper §4.4 and §4.5.2.
 //!
 //! With each view that ends without a new commit the patience doubles, so that it becomes long enough
 //! for whatever network there is.
@@ -150,7 +150,8 @@ impl Replica {
             }
         }
         let is_open = self.state.log.last() != self.state.log.committed();
-        let oldest = watched.values().map(|(_, begun)| *begun).chain(self.requests.oldest());
+        let own = self.requests.oldest(self.state.log.committed().index);
+        let oldest = watched.values().map(|(_, begun)| *begun).chain(own);
         let oldest = oldest.chain(is_open.then(|| self.patience.open_since())).min();
         let waits = oldest.map(since).filter(has_lasted);
         if self.primary() == self.state.id {

@@ -124,9 +124,11 @@ impl Requests {
         self.open.values().filter(|own| own.place.is_none())
     }
 
-    /// Since when the oldest bundle waits.
-    pub(super) fn oldest(&self) -> Option<Millis> {
-        self.open.values().map(|own| own.since).min()
+    /// Since when the oldest bundle waits for its commit. How long the state machine takes after
+    /// that is not the primary's fault.
+    pub(super) fn oldest(&self, committed: Index) -> Option<Millis> {
+        let waits = |own: &&Own| own.place.is_none_or(|place| place > committed);
+        self.open.values().filter(waits).map(|own| own.since).min()
     }
 
     /// The first command in the log that somebody waits for.

@@ -47,6 +47,19 @@ fn a_group_that_was_idle_does_not_complain_about_its_next_write() {
 }
 
 #[test]
+fn slow_state_machines_change_no_view() {
+    let mut group = Group::new(Pbft);
+    for node in group.nodes() {
+        group.host(node).applier_stalls = true;
+        group.write(node, "a");
+    }
+    group.pass(20_000);
+    assert_eq!((group.sent("Complaint").len(), view(&group)), (0, 1));
+    group.hosts.values_mut().for_each(|host| host.applier_stalls = false);
+    group.rests_with(4);
+}
+
+#[test]
 fn a_member_that_misses_one_kind_of_message_keeps_up() {
     for (lost, within_ms) in [("PrePrepare", 30), ("Prepare", 30), ("Commit", 400)] {
         let mut group = Group::new(Pbft);
