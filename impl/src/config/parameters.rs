@@ -173,8 +173,8 @@ parameters! {
         /// Bytes of bulk data that wait to be written to one peer; more stay in the log. Heartbeats
         /// do not wait behind them.
         peer_queue_bytes: usize = "peer_queue_bytes", 32 * MIB, fast 32 * MIB, 128 * KIB => 4 * GIB;
-        /// Bytes of committed entries, over all groups, that wait to be applied; beyond it no group
-        /// takes writes in.
+        /// Bytes of committed entries, over all groups, that wait to be applied; a group that holds
+        /// more than is left takes no writes.
         apply_queue_bytes: usize = "apply_queue_bytes", 128 * MIB, fast 128 * MIB, MIB => 16 * GIB;
         /// Memory for recent entries of all logs, for followers that are slightly behind; older
         /// entries are read from disk.

@@ -515,14 +515,10 @@ impl Shard {
         if !self.lives(key.local, key.incarnation) {
             return;
         }
-        let was_full = self.ctx.applying_bytes > self.ctx.options.limits.apply_queue_bytes;
         if let Some(slot) = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut) {
             slot.done(&mut self.ctx, outcome);
         }
-        if was_full && self.ctx.applying_bytes <= self.ctx.options.limits.apply_queue_bytes {
-            self.for_each(|replica, ctx| replica.pump_apply(ctx));
-        }
-        self.with(key.local, |_, _| {});
+        self.with(key.local, |replica, ctx| replica.pump_apply(ctx));
     }
 
     fn destroyed(&mut self, key: GroupKey) {

@@ -21,12 +21,28 @@ pub(crate) struct Progress {
     pub(crate) reading: bool,
     /// Last index and bytes of each job that the applier has not finished, and when it got it.
     pub(crate) under_way: VecDeque<(Index, usize, Millis)>,
+    /// The sum of those bytes.
+    bytes: usize,
 }
 
 impl Progress {
     /// Of a group whose state machine has applied this much.
     pub(crate) fn from(applied: EntryId) -> Self {
         Self { released: applied.index, given: applied.index, applied, ..Self::default() }
+    }
+
+    /// Whether further entries must wait until the applier reports. A group takes no more of the
+    /// node's limit than it leaves, and may always have one job: so a slow group stops no other.
+    pub(crate) fn is_full(&self, ctx: &Context) -> bool {
+        self.bytes > ctx.options.limits.apply_queue_bytes.saturating_sub(ctx.applying_bytes)
+    }
+
+    /// Whether too much is committed and not applied for the group to take writes. Bytes do not
+    /// tell how long a program runs, so the age of the oldest job counts, too.
+    pub(crate) fn is_behind(&self, ctx: &Context) -> bool {
+        let timeout = ctx.options.timers.request_timeout.as_millis() as u64;
+        self.is_full(ctx)
+            || self.under_way.front().is_some_and(|(.., since)| ctx.now.since(*since) >= timeout)
     }
 
     /// Gives entries to the applier. It answers commands from `answers_from` on.
@@ -40,6 +56,7 @@ impl Progress {
         let first = self.given.next();
         let bytes = entries.iter().map(weight).sum::<usize>();
         ctx.applying_bytes += bytes;
+        self.bytes += bytes;
         self.given = self.given.plus(entries.len() as u64);
         self.under_way.push_back((self.given, bytes, ctx.now));
         let answers_from = answers_from.filter(|index| *index <= self.given);
@@ -53,14 +70,15 @@ impl Progress {
             self.under_way.pop_front_if(|(last, ..)| *last <= through.index)
         {
             ctx.applying_bytes = ctx.applying_bytes.saturating_sub(bytes);
+            self.bytes -= bytes;
             ctx.latencies.applies.record(ctx.lasted(since));
         }
     }
 
     /// The group stops: what it had under way counts no more.
     pub(crate) fn release(&mut self, ctx: &mut Context) {
-        let under_way: usize = self.under_way.drain(..).map(|(_, bytes, _)| bytes).sum();
-        ctx.applying_bytes = ctx.applying_bytes.saturating_sub(under_way);
+        self.under_way.clear();
+        ctx.applying_bytes = ctx.applying_bytes.saturating_sub(std::mem::take(&mut self.bytes));
     }
 }
 

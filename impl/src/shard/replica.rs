@@ -374,7 +374,7 @@ impl Replica {
     /// Gives the applier what is committed and durable, as far as its queue allows.
     pub(crate) fn pump_apply(&mut self, ctx: &mut Context) {
         while self.apply.given < self.apply.released && !self.apply.reading {
-            if ctx.applying_bytes > ctx.options.limits.apply_queue_bytes {
+            if self.apply.is_full(ctx) {
                 return; // goes on when the applier reports
             }
             let first = self.apply.given.next();

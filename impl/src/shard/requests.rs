@@ -7,6 +7,7 @@ use super::{
     judge::Judge,
     large::{LargeWrites, let_in},
     pending::PendingQuery,
+    progress::Progress,
     replica::{Payloads, Replica},
     response::{Rejection, Response},
 };
@@ -25,6 +26,7 @@ use roadstead_spec::{
 /// and their bytes.
 pub(crate) fn overloaded(
     ctx: &Context,
+    apply: &Progress,
     waiting: (usize, usize),
     bytes: usize,
     is_congested: bool,
@@ -34,8 +36,8 @@ pub(crate) fn overloaded(
         "too many writes of this group wait"
     } else if !ctx.backlog.takes(bytes) || is_congested {
         "the disk is behind"
-    } else if ctx.applying_bytes > limits.apply_queue_bytes {
-        "the state machines are behind"
+    } else if apply.is_behind(ctx) {
+        "the state machine is behind"
     } else {
         return None;
     };
@@ -136,7 +138,7 @@ impl Replica {
     /// log already is never refused.
     fn overloaded(&self, ctx: &Context, bytes: usize) -> Option<Rejection> {
         let waiting = self.arrived.len() + self.large.len() + self.writes.len();
-        overloaded(ctx, (waiting, self.write_bytes), bytes, self.outbox.is_congested())
+        overloaded(ctx, &self.apply, (waiting, self.write_bytes), bytes, self.outbox.is_congested())
     }
 
     /// Steps what arrived in this turn: one proposal and one read for all of it.

@@ -392,7 +392,7 @@ impl Replica {
     /// Gives the state machine what is committed and durable, in whole bundles.
     pub(super) fn pump(&mut self, ctx: &mut Context) {
         while self.apply.given < self.apply.released && !self.apply.reading {
-            if ctx.applying_bytes > ctx.options.limits.apply_queue_bytes {
+            if self.apply.is_full(ctx) {
                 return; // goes on when the applier reports
             }
             let (first, last) = (self.apply.given.next(), self.apply.released);

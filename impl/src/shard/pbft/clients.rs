@@ -78,7 +78,7 @@ impl Replica {
                 let no_space = Rejection::NoSpace { node: ctx.options.node };
                 is_full.then_some(no_space).or_else(|| {
                     let waiting = (waiting, self.write_bytes);
-                    overloaded(ctx, waiting, command.len(), self.outbox.is_congested())
+                    overloaded(ctx, &self.apply, waiting, command.len(), self.outbox.is_congested())
                 })
             }
             Operation::Query { .. } => (self.reads.len() >= ctx.options.limits.group_reads)

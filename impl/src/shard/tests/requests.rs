@@ -1,7 +1,7 @@
 //! What a request costs, what bounds it, and how it ends.
 
 use super::{
-    frames,
+    STEP_MS, frames,
     group::{DEADLINE_MS, GROUP, Group, Kind, between, on},
 };
 use crate::{
@@ -21,9 +21,12 @@ use roadstead_spec::wire::{
 on! {
     requests_are_served_without_a_timer_and_counted: Raft Legacy Pbft;
     writes_of_one_turn_share_their_messages: Raft Pbft;
+    writes_take_a_fixed_number_of_steps: Raft Pbft;
     what_waits_is_bounded: Raft Pbft;
     a_disk_that_is_behind_refuses_large_writes_first: Raft Pbft;
     an_applier_that_is_behind_refuses_writes: Raft Pbft;
+    what_other_groups_have_to_apply_refuses_no_write: Raft Pbft;
+    a_small_command_that_takes_long_refuses_writes: Raft Pbft;
     requests_end_at_their_deadline: Raft Pbft;
     only_large_frames_go_by_the_bulk_lane: Raft Pbft;
     forwarded_writes_are_bounded: Raft Legacy;
@@ -55,6 +58,18 @@ fn requests_are_served_without_a_timer_and_counted(kind: Kind) {
     between(4 * 10, took.reads.sum().as_millis(), 4 * 60);
     assert!(group.hosts.values().all(|host| host.asked("LogRead") == 0), "all is in memory");
     group.rests_with(4);
+}
+
+/// Goal: neither protocol becomes slower. Method: a frame, a sync and an apply take one step each,
+/// so the count does not depend on the machine.
+fn writes_take_a_fixed_number_of_steps(kind: Kind) {
+    let mut group = Group::new(kind);
+    for writes in [1, 64] {
+        (0..writes).for_each(|_| _ = group.write(group.leader, "a"));
+        let took = group.within(100, |group| group.answers.iter().all(Option::is_some));
+        assert_eq!(took / STEP_MS, if kind == Kind::Pbft { 7 } else { 5 });
+        group.pass(1_000);
+    }
 }
 
 fn writes_of_one_turn_share_their_messages(kind: Kind) {
@@ -153,7 +168,7 @@ fn a_disk_that_is_behind_refuses_large_writes_first(kind: Kind) {
 }
 
 fn an_applier_that_is_behind_refuses_writes(kind: Kind) {
-    let mut group = Group::with(kind, Limits { apply_queue_bytes: 15_000, ..Limits::default() });
+    let mut group = Group::with(kind, Limits { apply_queue_bytes: 30_000, ..Limits::default() });
     let (leader, follower) = (group.leader, group.follower);
     group.host(follower).applier_stalls = true;
     group.fill(8, 10_000);
@@ -170,6 +185,30 @@ fn an_applier_that_is_behind_refuses_writes(kind: Kind) {
     }
     group.host(leader).applier_stalls = false;
     group.rests_with(10);
+}
+
+fn what_other_groups_have_to_apply_refuses_no_write(kind: Kind) {
+    let (mut group, others) = (Group::new(kind), 2 * Limits::default().apply_queue_bytes);
+    group.hosts.values_mut().for_each(|host| host.shard.ctx.applying_bytes += others);
+    group.fill(3, 10_000);
+    group.hosts.values_mut().for_each(|host| host.shard.ctx.applying_bytes -= others);
+    group.rests_with(3);
+}
+
+fn a_small_command_that_takes_long_refuses_writes(kind: Kind) {
+    let mut group = Group::new(kind);
+    let leader = group.leader;
+    let timeout = group.host(leader).shard.ctx.options.timers.request_timeout.as_millis() as u64;
+    group.host(leader).applier_stalls = true;
+    for refused in [false, false, true] {
+        let write = group.write(leader, "a");
+        group.pass(timeout / 2 + 100);
+        assert_eq!(group.answers[write].clone().is_some_and(is_busy), refused);
+    }
+    group.host(leader).applier_stalls = false;
+    group.pass(20);
+    group.fill(1, 1);
+    group.rests_with(3);
 }
 
 /// Method: everybody hears everybody, but nothing that would serve a request.
