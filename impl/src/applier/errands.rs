@@ -3,11 +3,14 @@
 //! The group goes to another thread, machine and all, so that nobody can change what it reads. Meanwhile
 //! its jobs wait, and no other group's. What it writes comes back with it and is committed here.
 
+#[cfg(test)]
+mod tests;
+
 use super::{
-    SLOW_THREADS, TURN_COST_MAX,
-    group::{Buffers, Group},
+    SLOW_THREADS,
+    group::Group,
     host::Applier,
-    job::{Done, GroupKey, Job, Work},
+    job::{Done, GroupKey, Outcome, StateEpoch, TransferId, Work},
     queries::{self, Query},
 };
 use crate::store::{
@@ -18,10 +21,18 @@ use roadstead_spec::EntryId;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 /// Queries that a slow group answers before it applies again.
 const QUERIES_MAX: usize = 16;
+/// How long a slow group answers, and then applies, before others get its thread. A query or a
+/// command that has begun runs to its end.
+pub(super) const SLICE: Duration = Duration::from_millis(10);
+/// Queries that wait in a slow group, and again among its held jobs; further ones are refused.
+const WAITING_QUERIES_MAX: usize = 1024;
+/// A query that has waited so long for a slow group is refused: its client has probably gone.
+const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Errands {
@@ -29,11 +40,19 @@ pub(super) struct Errands {
     pub(super) has_threads: bool,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
-    held: BTreeMap<Local, Vec<(GroupKey, Work)>>,
+    held: BTreeMap<Local, Held>,
     /// Slow groups that have something to do, in the order of their turn.
     waiting: VecDeque<Local>,
     /// To be picked up.
     ready: Vec<Errand>,
+}
+
+#[derive(Default)]
+struct Held {
+    /// Each with the time at which the applier got it.
+    jobs: Vec<(GroupKey, Work, Duration)>,
+    /// How many of them are queries of a slow group.
+    queries: usize,
 }
 
 /// What checkpoints must know of a group that is on another thread; see [`Group`].
@@ -41,14 +60,15 @@ pub(super) struct Away {
     pub(super) key: GroupKey,
     pub(super) applied: EntryId,
     pub(super) reported: EntryId,
+    /// Snapshots that became durable meanwhile.
+    pub(super) staged: Vec<(GroupKey, TransferId, StateEpoch)>,
     is_slow: bool,
 }
 
 impl Errands {
-    /// Whether a group works on other threads. One that receives a snapshot stays: the end of a sync
-    /// may concern it at any time.
+    /// Whether a group works on other threads.
     pub(super) fn takes(&self, group: &Group) -> bool {
-        self.has_threads && group.is_slow && group.staging.is_none()
+        self.has_threads && group.is_slow
     }
 
     /// Such a group has something to do.
@@ -67,7 +87,10 @@ impl Errands {
 /// A group with what it has to do.
 pub(super) struct Errand {
     group: Group,
-    queries: Vec<Query>,
+    /// A long query of a group that is not slow.
+    long: Option<Query>,
+    /// How many of its own queries a slow group may answer.
+    room: usize,
     engine: Arc<dyn Engine>,
     traced: bool,
 }
@@ -85,14 +108,21 @@ impl Errand {
     }
 
     /// Queries come first: they read only what is committed.
-    pub(super) fn run(self) -> Returned {
-        let Self { mut group, queries, engine, traced } = self;
-        let mut done: Vec<_> =
-            queries.iter().map(|it| queries::answer(&mut group, it, &*engine)).collect();
-        let (mut batch, mut buffers) = (Batch::default(), Buffers::default());
+    pub(super) fn run(self, slice: Duration) -> Returned {
+        let Self { mut group, long, room, engine, traced } = self;
+        let mut done = Vec::from_iter(long.map(|it| queries::answer(&mut group, &it, &*engine)));
+        let until = Instant::now() + slice;
+        while done.len() < room
+            && let Some(query) = group.next_query()
+        {
+            done.push(queries::answer(&mut group, &query, &*engine));
+            if Instant::now() >= until {
+                break;
+            }
+        }
+        let mut batch = Batch::default();
         if group.is_busy() {
-            buffers.traced = traced;
-            group.apply(TURN_COST_MAX, &*engine, &mut buffers, &mut batch, &mut done);
+            group.apply_until(Instant::now() + slice, traced, &*engine, &mut batch, &mut done);
         }
         Returned { group, batch, done }
     }
@@ -114,12 +144,14 @@ impl Applier {
     pub(super) fn returned(&mut self, returned: Returned) -> Result<(), EngineError> {
         let Returned { mut group, batch, done } = returned;
         let local = group.key.local;
-        if let Some(away) = self.errands.away.remove(&local) {
-            group.reported = away.reported;
-        }
+        let away = self.errands.away.remove(&local);
+        group.reported = away.as_ref().map_or(group.reported, |away| away.reported);
         self.batch.changes.extend(batch.changes);
         self.commit()?;
         self.done.extend(done);
+        while let Some(old) = group.queries.pop_front_if(|it| self.is_expired(it.since)) {
+            self.answer(old.group, Outcome::Behind { id: old.id, applied: group.applied });
+        }
         if group.is_busy() {
             self.busy.push(local);
         }
@@ -128,40 +160,81 @@ impl Applier {
         }
         self.groups.insert(local, group);
         self.look_at_clock(local);
-        let jobs = self.errands.held.remove(&local).unwrap_or_default();
-        jobs.into_iter().try_for_each(|(key, work)| self.start(Job::Group(key, work)))
+        for (key, transfer, epoch) in away.into_iter().flat_map(|away| away.staged) {
+            let outcome = self.staged(key, transfer, epoch);
+            self.answer(key, outcome);
+        }
+        let held = self.errands.held.remove(&local).unwrap_or_default();
+        held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
     }
 
-    /// Where a job must wait: behind others, for its group, or for what a slow group has left to do, which
-    /// the job would otherwise have done here.
-    pub(super) fn held(&mut self, local: Local, work: &Work) -> Option<&mut Vec<(GroupKey, Work)>> {
-        let needs_rest = matches!(
-            work,
-            Work::Open { .. }
-                | Work::SnapshotOpen { .. }
-                | Work::StageBegin { .. }
-                | Work::Close
-                | Work::Destroy
-        );
-        let works = |it: &Group| self.errands.takes(it) && (it.is_busy() || !it.queries.is_empty());
-        let waits = self.errands.away.contains_key(&local)
-            || self.errands.held.contains_key(&local)
-            || needs_rest && self.groups.get(&local).is_some_and(works);
-        waits.then(|| self.errands.held.entry(local).or_default())
+    fn is_expired(&self, since: Duration) -> bool {
+        self.now >= since + QUERY_AGE_MAX
+    }
+
+    /// Whether a job must wait: behind others, for its group, or for what a slow group has left to
+    /// do, which the job would otherwise have done here.
+    pub(super) fn must_wait(&self, local: Local, work: &Work) -> bool {
+        let held = self.errands.held.get(&local);
+        let slow = || self.groups.get(&local).filter(|group| self.errands.takes(group));
+        match work {
+            // A view that is open needs nothing of its group.
+            Work::SnapshotRead { transfer: view, .. } | Work::SnapshotClose { transfer: view } => {
+                let mut jobs = held.into_iter().flat_map(|held| &held.jobs);
+                jobs.any(
+                    |it| matches!(it.1, Work::SnapshotOpen { transfer, .. } if transfer == *view),
+                )
+            }
+            _ if held.is_some() || self.errands.away.contains_key(&local) => true,
+            Work::SnapshotOpen { .. } | Work::Install { .. } => slow().is_some_and(Group::is_busy),
+            Work::Open { .. } | Work::Close | Work::Destroy => {
+                slow().is_some_and(|group| group.is_busy() || !group.queries.is_empty())
+            }
+            _ => false,
+        }
+    }
+
+    /// Keeps a job until its group comes back the next time.
+    pub(super) fn hold(&mut self, key: GroupKey, work: Work, since: Duration) {
+        let away = self.errands.away.get(&key.local).map(|it| (it.is_slow, it.applied));
+        let group = away.or_else(|| self.groups.get(&key.local).map(|it| (it.is_slow, it.applied)));
+        let is_expired = self.is_expired(since);
+        let held = self.errands.held.entry(key.local).or_default();
+        if let (&Work::Query { id, .. }, Some((true, applied))) = (&work, group) {
+            if is_expired || held.queries >= WAITING_QUERIES_MAX {
+                return self.answer(key, Outcome::Behind { id, applied });
+            }
+            held.queries += 1;
+        }
+        held.jobs.push((key, work, since));
+    }
+
+    /// Queues a query. A slow group keeps its own, so that none is ever answered on this thread.
+    pub(super) fn queue_query(&mut self, query: Query) {
+        let (key, is_expired) = (query.group, self.is_expired(query.since));
+        match self.groups.get_mut(&key.local).filter(|it| it.key == key && self.errands.takes(it)) {
+            None => self.queries.push(query),
+            Some(group) if is_expired || group.queries.len() >= WAITING_QUERIES_MAX => {
+                let applied = group.applied;
+                self.answer(key, Outcome::Behind { id: query.id, applied });
+            }
+            Some(group) => {
+                group.queries.push_back(query);
+                self.errands.wake(key.local);
+            }
+        }
     }
 
     /// Sends slow groups on their way, as far as threads are free.
     pub(super) fn lend_slow(&mut self) {
-        let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
         for _ in 0..self.errands.waiting.len() {
             if self.errands.away.values().filter(|away| away.is_slow).count() >= SLOW_THREADS {
                 return;
             }
             let Some(local) = self.errands.waiting.pop_front() else { return };
-            let Some(group) = self.groups.get_mut(&local) else { continue };
-            let queries: Vec<_> = group.queries.drain(..room.min(group.queries.len())).collect();
-            if group.is_busy() || !queries.is_empty() {
-                self.lend(local, queries);
+            let Some(group) = self.groups.get(&local) else { continue };
+            if group.is_busy() || (!group.queries.is_empty() && self.queries.answer_room > 0) {
+                self.lend(local, None);
             } else if !group.queries.is_empty() {
                 self.errands.waiting.push_back(local);
             }
@@ -174,14 +247,17 @@ impl Applier {
     }
 
     /// Sends a group on its way. All that it has applied must be committed.
-    pub(super) fn lend(&mut self, local: Local, queries: Vec<Query>) {
+    pub(super) fn lend(&mut self, local: Local, long: Option<Query>) {
         // If it is not here any more, that is the answer.
         let Some(group) = self.groups.remove(&local) else {
-            return queries.iter().for_each(|query| self.ask(query));
+            return long.iter().for_each(|query| self.ask(query));
         };
         let Group { key, applied, reported, is_slow, .. } = group;
-        self.errands.away.insert(local, Away { key, applied, reported, is_slow });
+        self.errands
+            .away
+            .insert(local, Away { key, applied, reported, staged: Vec::new(), is_slow });
+        let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
         let (engine, traced) = (self.engine.clone(), self.buffers.traced);
-        self.errands.ready.push(Errand { group, queries, engine, traced });
+        self.errands.ready.push(Errand { group, long, room, engine, traced });
     }
 }

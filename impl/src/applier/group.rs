@@ -1,5 +1,7 @@
 //! One group: its machine, what it has applied, and what waits to be applied in this turn.
 
+mod slices;
+
 use bytes::Bytes;
 use roadstead_spec::{EntryId, Index, trace::Content};
 use std::{collections::VecDeque, time::Duration};
@@ -48,6 +50,8 @@ pub(super) struct Group {
     queued: VecDeque<Queued>,
     /// Of all that is queued, see [`cost`].
     queued_cost: usize,
+    /// Jobs that have left the queue and are applied in part.
+    begun: Option<Box<slices::Begun>>,
 }
 
 /// Whether a group's machine may be called.
@@ -106,6 +110,7 @@ impl Group {
             keys: Keys::new(prefix::state_data(key.local, epoch.0)),
             queued: VecDeque::new(),
             queued_cost: 0,
+            begun: None,
         };
         if let Err(failure) = group.try_open(log_base, read) {
             group.fail(failure);
@@ -187,7 +192,7 @@ impl Group {
 
     /// Whether something waits to be applied.
     pub(super) fn is_busy(&self) -> bool {
-        !self.queued.is_empty()
+        !self.queued.is_empty() || self.begun.is_some()
     }
 
     /// What [`Group::apply`] has left to do, in bytes.
@@ -197,7 +202,8 @@ impl Group {
 
     /// The last entry that is applied or queued.
     pub(super) fn queued_through(&self) -> Index {
-        self.queued.back().map_or(self.applied.index, |job| {
+        let last = self.queued.back().or_else(|| self.begun.as_ref()?.jobs.last());
+        last.map_or(self.applied.index, |job| {
             Index((job.first.0 + job.entries.len() as u64).saturating_sub(1))
         })
     }
@@ -227,8 +233,22 @@ impl Group {
         done: &mut Vec<Done>,
     ) {
         let mut queued = self.take_queued(cost_max);
-        let mut contents = contents(&queued, buffers.traced).into_iter();
-        match self.try_apply(&mut queued, read, buffers) {
+        let contents = contents(&queued, buffers.traced);
+        let ends = self.try_apply(&mut queued, read, buffers);
+        self.finish((queued, contents), ends, buffers, batch, done);
+    }
+
+    /// Answers jobs that the machine is done with, and puts what they wrote into the batch.
+    fn finish(
+        &mut self,
+        (mut queued, contents): (Vec<Queued>, Vec<Content>),
+        ends: Result<Vec<EntryId>, Failure>,
+        buffers: &mut Buffers,
+        batch: &mut Batch,
+        done: &mut Vec<Done>,
+    ) {
+        let mut contents = contents.into_iter();
+        match ends {
             Ok(ends) => {
                 buffers.overlay.drain_into(&mut batch.changes);
                 self.executed.put(batch, self.key.local, self.epoch);
@@ -265,6 +285,26 @@ impl Group {
         Done::Group(self.key, Outcome::Failed { reason, of })
     }
 
+    /// A transaction that goes on from what the buffers hold.
+    fn run<'a>(
+        &'a mut self,
+        read: &'a dyn Read,
+        buffers: &'a mut Buffers,
+    ) -> Result<Run<'a>, Failure> {
+        let machine = match &mut self.life {
+            Life::Running(machine) => machine,
+            Life::Failed(failure) => return Err(failure.clone()),
+        };
+        Ok(Run {
+            machine,
+            executed: &mut self.executed,
+            transaction: Transaction::new(read, &self.keys, &mut buffers.overlay),
+            scratch: &mut buffers.scratch,
+            applied: self.applied,
+            last: self.applied,
+        })
+    }
+
     /// The last entry of each queued job. Nothing is in the batch when it fails.
     fn try_apply(
         &mut self,
@@ -272,21 +312,10 @@ impl Group {
         read: &dyn Read,
         buffers: &mut Buffers,
     ) -> Result<Vec<EntryId>, Failure> {
-        let machine = match &mut self.life {
-            Life::Running(machine) => machine,
-            Life::Failed(failure) => return Err(failure.clone()),
-        };
-        let mut run = Run {
-            machine,
-            executed: &mut self.executed,
-            transaction: Transaction::new(read, &self.keys, &mut buffers.overlay),
-            scratch: &mut buffers.scratch,
-            applied: self.applied,
-            last: self.applied,
-        };
+        let mut run = self.run(read, buffers)?;
         let mut ends = Vec::with_capacity(queued.len());
         for job in queued {
-            expect_next(run.last.index.next(), job.first)?;
+            run.begin(job.first)?;
             run.take(std::mem::take(&mut job.entries), job.answers_from)?;
             ends.push(run.last);
         }
@@ -337,13 +366,5 @@ fn contents(queued: &[Queued], traced: bool) -> Vec<Content> {
         queued.iter().map(|job| trace::content(job.first, &job.entries)).collect()
     } else {
         Vec::new()
-    }
-}
-
-fn expect_next(expected: Index, got: Index) -> Result<(), Failure> {
-    match got.cmp(&expected) {
-        std::cmp::Ordering::Equal => Ok(()),
-        std::cmp::Ordering::Greater => Err(Failure::Gap { expected, got }),
-        std::cmp::Ordering::Less => Err(Failure::Repeat { expected, got }),
     }
 }

@@ -94,11 +94,15 @@ impl Applier {
     /// process must end.
     ///
     /// Answers: one per job, for one group in order, except that queries come after the applies,
-    /// and what waits for a sync or for deletions comes from [`Applier::synced`].
+    /// and what waits for a sync or for deletions comes from [`Applier::synced`]. Jobs of an
+    /// open view do not wait for a group that is on another thread.
     pub fn turn(&mut self, now: Duration, jobs: &mut Vec<Job>) -> Result<Vec<Done>, EngineError> {
         self.now = now;
         for job in jobs.drain(..) {
-            self.start(job)?;
+            match job {
+                Job::Checkpoint => self.checkpoints += 1,
+                Job::Group(key, work) => self.start(key, work, now)?,
+            }
         }
         self.apply_in_turn();
         self.tell_time();
@@ -121,7 +125,7 @@ impl Applier {
     /// A sync is done: answers what waited for it.
     pub fn synced(&mut self, synced: &Synced) -> Vec<Done> {
         let waiters = self.syncs.finish(synced);
-        waiters.into_iter().map(|waiter| self.answer_waiter(waiter)).collect()
+        waiters.into_iter().filter_map(|waiter| self.answer_waiter(waiter)).collect()
     }
 
     /// When to call [`Applier::turn`] again even without jobs: entries wait for their turn, data to
@@ -141,16 +145,15 @@ impl Applier {
         self.queries.answer_room = bytes;
     }
 
-    pub(super) fn start(&mut self, job: Job) -> Result<(), EngineError> {
-        let (key, work) = match job {
-            Job::Checkpoint => {
-                self.checkpoints += 1;
-                return Ok(());
-            }
-            Job::Group(key, work) => (key, work),
-        };
-        if let Some(waiting) = self.held(key.local, &work) {
-            waiting.push((key, work));
+    /// Does, queues or holds a job that the applier got at `since`.
+    pub(super) fn start(
+        &mut self,
+        key: GroupKey,
+        work: Work,
+        since: Duration,
+    ) -> Result<(), EngineError> {
+        if self.must_wait(key.local, &work) {
+            self.hold(key, work, since);
             return Ok(());
         }
         match work {
@@ -166,7 +169,7 @@ impl Applier {
             },
             Work::Query { id, min_applied, query } => {
                 let behind = self.groups.get(&key.local).map_or(Index(0), Group::queued_through);
-                self.queries.push(Query { group: key, id, min_applied, behind, query });
+                self.queue_query(Query { group: key, id, min_applied, behind, query, since });
             }
             Work::SnapshotOpen { transfer, chunk_bytes } => {
                 self.snapshot_open(key, transfer, chunk_bytes)?
@@ -321,14 +324,18 @@ impl Applier {
         }
     }
 
-    fn answer_waiter(&mut self, waiter: Waiter) -> Done {
-        match waiter {
+    fn answer_waiter(&mut self, waiter: Waiter) -> Option<Done> {
+        Some(match waiter {
             Waiter::Checkpoint(durable) => Done::Checkpoint { durable },
             Waiter::Destroyed(key) => Done::Group(key, Outcome::Destroyed),
             Waiter::Staged(key, transfer, epoch) => {
+                if let Some(away) = self.errands.away.get_mut(&key.local) {
+                    away.staged.push((key, transfer, epoch));
+                    return None;
+                }
                 Done::Group(key, self.staged(key, transfer, epoch))
             }
-        }
+        })
     }
 
     pub(super) fn answer(&mut self, key: GroupKey, outcome: Outcome) {

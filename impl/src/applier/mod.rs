@@ -59,7 +59,7 @@ pub use thread::{
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.
 pub const TURN_COST_MAX: usize = 1 << 20;
-/// Slow groups that work at once. So many must be greedy before another one waits for them.
+/// Slow groups that work at once. If there are more, they take turns.
 pub const SLOW_THREADS: usize = 4;
 /// Largest `chunk_bytes` of a transfer: a chunk travels in one frame and is read in one go between
 /// two applies.

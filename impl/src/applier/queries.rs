@@ -15,8 +15,6 @@ use crate::store::{engine::Read, prefix::Local};
 const WAIT: Duration = Duration::from_millis(1);
 /// Queries that one turn answers at most; applies go on between.
 const TURN_QUERIES_MAX: usize = 1024;
-/// Queries that wait for one slow machine; further ones are refused.
-const SLOW_QUERIES_MAX: usize = 1024;
 
 /// A query that has no answer yet.
 pub(super) struct Query {
@@ -26,6 +24,8 @@ pub(super) struct Query {
     /// The last entry that was queued before it: it is asked behind that.
     pub(super) behind: Index,
     pub(super) query: Bytes,
+    /// When the applier got it.
+    pub(super) since: Duration,
 }
 
 /// All queries without an answer.
@@ -79,19 +79,6 @@ impl Applier {
             let Some(query) = self.queries.waiting.pop_front() else { break };
             if !self.is_ready(&query) {
                 not_yet.push_back(query);
-            } else if let Some(group) = self.groups.get_mut(&query.group.local)
-                && group.key == query.group
-                && self.errands.has_threads
-                && group.is_slow
-            {
-                // While it receives a snapshot it could only answer here, and hold up all others.
-                if !self.errands.takes(group) || group.queries.len() >= SLOW_QUERIES_MAX {
-                    let behind = Outcome::Behind { id: query.id, applied: group.applied };
-                    self.done.push(Done::Group(query.group, behind));
-                    continue;
-                }
-                self.errands.wake(group.key.local);
-                group.queries.push_back(query);
             } else if self.errands.has_threads && self.takes_long(&query) {
                 self.queries.long.push_back(query);
             } else {
@@ -122,8 +109,7 @@ impl Applier {
         if !self.errands.is_reader_free() || self.queries.answer_room == 0 {
             return;
         }
-        // Entries go first. And a group that receives a snapshot stays: the end of a sync may
-        // concern it at any time.
+        // Entries go first, and so do the chunks of a snapshot.
         let stays = |query: &Query| {
             self.groups
                 .get(&query.group.local)
@@ -131,7 +117,7 @@ impl Applier {
         };
         let Some(at) = self.queries.long.iter().position(|query| !stays(query)) else { return };
         let Some(query) = self.queries.long.remove(at) else { return };
-        self.lend(query.group.local, vec![query]);
+        self.lend(query.group.local, Some(query));
     }
 
     /// Answers a query here and now.

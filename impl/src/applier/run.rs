@@ -19,6 +19,8 @@ pub(super) struct Scratch {
     answers: Vec<Bytes>,
     /// Answers that somebody waits for, ascending.
     pub(super) awaited: Vec<(Index, Bytes)>,
+    /// Commands that are left of a bundle that was executed before.
+    passed_over: u32,
 }
 
 /// One transaction of one group.
@@ -33,25 +35,35 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Takes the next entries, which are whole bundles if there are bundles.
+    /// Begins a job, which consists of whole bundles if there are bundles.
+    pub(super) fn begin(&mut self, got: Index) -> Result<(), Failure> {
+        self.scratch.passed_over = 0;
+        let expected = self.last.index.next();
+        match got.cmp(&expected) {
+            std::cmp::Ordering::Equal => Ok(()),
+            std::cmp::Ordering::Greater => Err(Failure::Gap { expected, got }),
+            std::cmp::Ordering::Less => Err(Failure::Repeat { expected, got }),
+        }
+    }
+
+    /// Takes the next entries of the job.
     pub(super) fn take(
         &mut self,
-        entries: Vec<Entry>,
+        entries: impl IntoIterator<Item = Entry>,
         answers_from: Option<Index>,
     ) -> Result<(), Failure> {
-        // Commands of a bundle that was executed before.
-        let mut passed_over = 0;
         for Entry { term, kind, payload } in entries {
             self.last = EntryId { term, index: self.last.index.next() };
             let awaited = answers_from.is_some_and(|from| from <= self.last.index);
+            let passed_over = &mut self.scratch.passed_over;
             match kind {
                 EntryKind::Noop | EntryKind::Config | EntryKind::Batch | EntryKind::Checkpoint => {}
                 EntryKind::Bundle => {
                     let bundle = Bundle::from_payload(&payload)
                         .map_err(|error| Failure::Unreadable(error.to_string()))?;
-                    passed_over = if self.executed.admits(&bundle) { 0 } else { bundle.count };
+                    *passed_over = if self.executed.admits(&bundle) { 0 } else { bundle.count };
                 }
-                EntryKind::Command | EntryKind::Numbered if passed_over > 0 => passed_over -= 1,
+                EntryKind::Command | EntryKind::Numbered if *passed_over > 0 => *passed_over -= 1,
                 EntryKind::Command => {
                     self.scratch.commands.push(Command { id: self.last, payload, awaited })
                 }
@@ -63,7 +75,7 @@ impl Run<'_> {
 
     /// Applies the commands that were gathered.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        let Scratch { commands, answers, awaited } = self.scratch;
+        let Scratch { commands, answers, awaited, .. } = self.scratch;
         if !commands.is_empty() {
             self.machine.apply(commands, &mut self.transaction, answers, self.applied)?;
             let all = commands.drain(..).zip(answers.drain(..));

@@ -14,7 +14,7 @@ use std::{
 use super::{
     SLOW_THREADS,
     answers::Answers,
-    errands::{Errand, Returned},
+    errands::{Errand, Returned, SLICE},
     host::Applier,
     job::{Done, Job},
     sync::{SyncTicket, Synced},
@@ -109,7 +109,7 @@ impl ApplierThread {
     }
 
     /// Does what is queued, then ends the threads. It does not sync: ask for a [`Job::Checkpoint`]
-    /// before, to start faster the next time.
+    /// before, to start faster the next time. Slow machines only end their slice of time.
     pub fn stop(self) {
         drop(self);
     }
@@ -159,7 +159,7 @@ fn errand_threads(
         Builder::new().name(name.to_owned()).spawn(move || {
             prepare();
             let _ = std::iter::from_fn(|| errands.lock().ok()?.recv().ok())
-                .try_for_each(|errand| inbox.send(Input::Returned(Box::new(errand.run()))));
+                .try_for_each(|errand| inbox.send(Input::Returned(Box::new(errand.run(SLICE)))));
         })
     };
     Ok((sender, (0..count).map(spawn).collect::<io::Result<_>>()?))

@@ -153,7 +153,7 @@ fn a_long_query_holds_up_its_own_group_only() {
     thread.stop();
 }
 
-/// Each call of `apply` takes until it is told to end. It stores the last command.
+/// Each command takes until it is told to end. It stores the last command.
 struct Heavy(Slow);
 
 impl StateMachine for Heavy {
@@ -163,8 +163,10 @@ impl StateMachine for Heavy {
         state: &mut dyn StateWrite,
         answers: &mut Vec<Bytes>,
     ) -> Result<(), StateMachineError> {
-        self.0.query(b"", state)?;
-        commands.iter().for_each(|command| state.put("last".into(), command.payload.clone()));
+        for command in commands {
+            self.0.query(b"", state)?;
+            state.put("last".into(), command.payload.clone());
+        }
         self.0.apply(commands, state, answers)
     }
 
@@ -216,4 +218,24 @@ fn a_slow_machine_holds_up_its_own_group_only() {
         matches!(next(), Done::Group(_, Outcome::Answered { answer, .. }) if answer == "second")
     );
     assert!(matches!(next(), Done::Group(_, Outcome::Closed)));
+}
+
+/// Method: each command takes a tenth of a second, so the one job would take 100 seconds.
+#[test]
+fn the_end_does_not_wait_for_the_job_of_a_slow_machine() {
+    let ((began, begins), (end, ends)) = (channel(), channel());
+    let applier = Applier::new(Arc::new(MemoryEngine::new()));
+    let thread = ApplierThread::spawn(applier, drop, |error| panic!("{error}")).unwrap();
+    let machine = Box::new(Heavy(Slow { began, end: Mutex::new(ends) }));
+    let open = Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) };
+    let jobs = [open, apply(1, &["long"; 1_000])].map(|work| Job::Group(group(1), work));
+    thread.sender().try_send(jobs.into()).unwrap();
+    begins.recv_timeout(PATIENCE).unwrap();
+    let stopping = std::thread::spawn(|| thread.stop());
+    for (command, ()) in std::iter::once(()).chain(begins).enumerate() {
+        assert!(command < 300, "the machine goes on");
+        std::thread::sleep(Duration::from_millis(100));
+        end.send(()).unwrap();
+    }
+    stopping.join().unwrap();
 }
