@@ -53,7 +53,8 @@ impl Services {
 
     /// The names, for error messages.
     pub(crate) fn names(&self) -> String {
-        self.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ") + service::LACKING
+        self.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+            + service::lacking(service::SERVICES)
     }
 }
 

@@ -25,12 +25,14 @@ pub const SERVICES: &[(&str, Make)] = &[
     ("ledger", || Box::<ledger::Ledger>::default()),
 ];
 
-/// What this build lacks; it stands behind the names of services in errors.
-pub(crate) const LACKING: &str = if cfg!(feature = "evm") {
-    ""
-} else {
-    " (\"contract\" needs a build with the cargo feature `evm`)"
-};
+/// What a build with these services lacks; it stands behind the names of services in errors.
+pub(crate) fn lacking(services: &[(&str, Make)]) -> &'static str {
+    if services.iter().any(|(name, _)| *name == "contract") {
+        ""
+    } else {
+        " (\"contract\" needs a build with the cargo feature `evm`)"
+    }
+}
 
 /// The service of a group that names none.
 pub const DEFAULT: &str = "kv";
@@ -53,12 +55,25 @@ pub(crate) fn known(name: &str) -> Option<&'static str> {
 
 /// What [`known`] knows, for error messages.
 pub(crate) fn allowed() -> String {
-    names().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" or ") + LACKING
+    allowed_among(SERVICES)
+}
+
+fn allowed_among(services: &[(&str, Make)]) -> String {
+    let names: Vec<_> = services.iter().map(|(name, _)| format!("{name:?}")).collect();
+    names.join(" or ") + lacking(services)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_build_that_lacks_a_service_names_the_cargo_feature() {
+        let slim: Vec<_> = SERVICES.iter().copied().filter(|it| it.0 != "contract").collect();
+        let end = r#""ledger" ("contract" needs a build with the cargo feature `evm`)"#;
+        assert!(allowed_among(&slim).ends_with(end));
+        assert_eq!(allowed().ends_with(end), !cfg!(feature = "evm"));
+    }
 
     #[test]
     fn services_are_found_by_name() {
