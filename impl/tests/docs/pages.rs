@@ -121,7 +121,7 @@ fn has_test(source: &str, name: &str) -> bool {
     let listed =
         |line: &&str| line.strip_prefix(name).is_some_and(|rest| rest.starts_with([',', ':']));
     defined
-        || ["table! {", "mutants! {", "scenarios!(", "on_both_protocols! {"]
+        || ["table! {", "mutants! {", "scenarios!(", "on_both_protocols! {", "on! {"]
             .iter()
             .any(|list| source.contains(list))
             && lines.iter().any(listed)

@@ -5,7 +5,7 @@ use crate::{
     cluster::{Cluster, until},
     writers::Load,
 };
-use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
+use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -129,4 +129,55 @@ fn what_cannot_work_is_refused_before_the_port_opens() {
     let (code, said) = cluster.node(1).refused();
     let recorded = "consensus_protocol is \"raft\" here, but the data folder records \"pbft\"";
     assert!(code == Some(2) && said.contains(recorded), "{code:?} {said}");
+}
+
+/// Four nodes on which group 1 uses Raft and group 2 PBFT.
+fn both_protocols() -> Cluster {
+    let mut cluster = Cluster::pbft(&[2], "");
+    let raft = "\n[[group]]\nid = 1\nmembers = [1, 2, 3, 4]\nconsensus_protocol = \"raft\"\n";
+    for node in &cluster.nodes {
+        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
+    }
+    cluster.start_all();
+    for group in [1, 2] {
+        cluster.leader(group);
+    }
+    cluster
+}
+
+/// Goal: the protocols share thread, connections and disk, and neither starves the other.
+#[test]
+fn each_protocol_serves_one_writer_beside_many_of_the_other() {
+    for (quiet, busy) in [(1, 2), (2, 1)] {
+        let cluster = both_protocols();
+        let mut loads = [(busy, 32), (quiet, 1)].map(|(group, writers)| {
+            let mut load = Load::new(&cluster, &[group], writers, PATIENCE);
+            load.start();
+            load.acknowledged(50);
+            load
+        });
+        loads.iter_mut().for_each(Load::stop);
+        loads.iter().for_each(|load| _ = load.check_all());
+    }
+}
+
+/// Goal: the measurement of `benches/compare/protocols` works. Its figures depend on the machine.
+#[test]
+fn the_benchmark_compares_the_protocols_and_records_it() {
+    let cluster = both_protocols();
+    let folder = &cluster.nodes[0].folder;
+    let command = "bench --compare raft=native?group=1 pbft=native?group=2 --rounds 1 --clients 4 \
+                   --seconds 1 --warmup 0 --allow-load --save result.json";
+    let output = Command::new(env!("CARGO_BIN_EXE_roadstead"))
+        .args(command.split(' '))
+        .env("ROADSTEAD_ENDPOINTS", cluster.endpoints().join(","))
+        .current_dir(folder)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let saved: serde_json::Value =
+        serde_json::from_slice(&fs::read(folder.join("result.json")).unwrap()).unwrap();
+    for target in ["a", "b"] {
+        assert!(saved["rounds"][0][target]["result"]["operations"].as_u64() > Some(0), "{saved}");
+    }
 }
