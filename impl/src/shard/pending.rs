@@ -159,6 +159,11 @@ impl PendingReads {
         }
     }
 
+    /// What was asked will get no answer: it counts as arrived again.
+    pub(crate) fn forget_questions(&mut self) {
+        self.arrived.extend(self.asked.drain(..).flat_map(|(_, queries)| queries));
+    }
+
     /// The core confirmed `id`.
     pub(crate) fn confirm(&mut self, id: ReadId, index: Index) {
         let queries = self.take_through(id);

@@ -237,8 +237,9 @@ impl Replica {
         }
     }
 
-    /// Nobody can say what becomes of the commands that are in bundles.
+    /// Nobody can say what becomes of the commands that are in bundles. Reads get a new bundle.
     pub(super) fn forget_requests(&mut self, ctx: &mut Context, why: &str) {
+        self.reads.forget_questions();
         for waiting in self.requests.take_all() {
             self.over(ctx, waiting.bytes);
             ctx.reply(self.group, waiting.reply, Response::Unknown { why: why.into() });

@@ -47,6 +47,17 @@ fn a_state_is_sent_once(kind: Kind) {
     group.rests_with(WRITES as u64 + 1);
 }
 
+/// Goal: a state takes away the bundle that was to confirm a read, but not the read's answer.
+#[test]
+fn a_read_that_waits_while_a_state_is_installed_is_answered() {
+    let (mut group, _) = left_behind(Kind::Pbft);
+    let receiver = group.third;
+    group.within(1_000, |group| group.hosts[&receiver].asked("StageBegin") > 0);
+    let read = group.read(receiver, roadstead_spec::wire::body::Consistency::Linearizable);
+    assert_eq!(group.count(read, 4_000), WRITES as u64);
+    group.rests_with(WRITES as u64);
+}
+
 fn a_lost_chunk_is_sent_again(kind: Kind) {
     for lost in [4, WRITES] {
         let (mut group, chunk) = left_behind(kind);
