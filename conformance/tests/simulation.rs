@@ -31,6 +31,12 @@ fn members_that_lie_change_nothing() {
 }
 
 #[test]
+fn members_change_under_faults() {
+    let reports = [1, 3].map(|seed| sim::run(&Plan::changing(seed), None));
+    assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");
+}
+
+#[test]
 fn twins_change_nothing_and_are_exposed() {
     let reports = [33, 35, 49].map(|seed| sim::run(&Plan::twins(seed), None));
     assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");

@@ -214,7 +214,9 @@ impl Held {
         if begins && base.index > self.base.index {
             found.begin_behind(base);
         }
-        begins && LogShape::from_runs(found.base, found.runs, found.last).as_ref() == Ok(&state.log)
+        // Configurations are compared with those of the boot before: I-C4.
+        let log = LogShape::from_runs(found.base, found.runs, found.last);
+        begins && log.is_ok_and(|log| log.with_configs(state.log.configs().clone()) == state.log)
     }
 }
 

@@ -106,8 +106,8 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
             revisions.event(watcher, revision, (key, number(is_put.then_some(kv))?));
         }
         if response.canceled {
-            // A busy node may refuse a new watch.
-            if !response.created {
+            // A busy node may refuse a new watch, and one that was removed ends all.
+            if !response.created && !response.cancel_reason.contains("is not on this node") {
                 revisions.canceled(watcher, response.compact_revision, &response.cancel_reason);
             }
             break;

@@ -13,7 +13,7 @@ use crate::{EntryId, Index, NodeId, Term};
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-/// One member's state. Changed by [`super::step()`] only; a follower's takes 168 bytes.
+/// One member's state. Changed by [`super::step()`] only; a follower's takes 160 bytes.
 ///
 /// Invariant: `log.base().index <= commit <= log.last()`, `applied <= commit`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -220,6 +220,6 @@ mod tests {
 
     #[test]
     fn a_follower_is_small() {
-        assert!(size_of::<State>() <= 168, "{}", size_of::<State>());
+        assert!(size_of::<State>() <= 160, "{}", size_of::<State>());
     }
 }

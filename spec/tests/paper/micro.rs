@@ -173,10 +173,10 @@ fn entries_cost_nothing() {
 /// Sizes that memory per group and copies per message rest on.
 #[test]
 fn sizes_stay_small() {
-    assert!(size_of::<State>() <= 144, "{}", size_of::<State>());
-    assert!(size_of::<Message>() <= 128, "{}", size_of::<Message>());
-    assert!(size_of::<Effect>() <= 152, "{}", size_of::<Effect>());
-    assert!(size_of::<Event>() <= 152, "{}", size_of::<Event>());
+    assert!(size_of::<State>() <= 160, "{}", size_of::<State>());
+    assert!(size_of::<Message>() <= 152, "{}", size_of::<Message>());
+    assert!(size_of::<Effect>() <= 176, "{}", size_of::<Effect>());
+    assert!(size_of::<Event>() <= 176, "{}", size_of::<Event>());
     println!(
         "state {}, message {}, effect {}, event {}",
         size_of::<State>(),

@@ -37,9 +37,12 @@ fn a_member_that_lost_data_hears_nothing_but_answers() {
     ] {
         assert_eq!(member.receive(2, message), []);
     }
-    // Asked again with the next timer, and only who has not answered.
+    // Asked again with the next timer, also who has answered: it may know other members by now.
     member.receive(3, answer(7, 4, entry(4, 2)));
-    assert_eq!(sent(&member.step(Event::ElectionTimeout)), [(2, Message::Recovery { nonce: 7 })]);
+    assert_eq!(
+        sent(&member.step(Event::ElectionTimeout)),
+        [2, 3].map(|to| (to, Message::Recovery { nonce: 7 }))
+    );
 }
 
 /// What is new: everybody is asked, since the one who got the forgotten vote may be the one who was

@@ -259,13 +259,13 @@ fn a_deposed_leaders_snapshot_is_refused() {
         [(2, Message::AppendEntriesResponse { term: Term(6), result: Err(_), .. })]
     ));
     assert_eq!(member.state.log, log_of(&[1]));
-    let stranger = Event::SnapshotReceived {
-        from: NodeId(9),
+    let echo = Event::SnapshotReceived {
+        from: NodeId(1),
         term: Term(7),
         at: entry(3, 5),
         configs: Default::default(),
     };
-    assert_eq!(member.step(stranger), []);
+    assert_eq!(member.step(echo), []);
     for at in [entry(8, 5), entry(3, INDEX_MAX.0 + 1)] {
         let liar =
             Event::SnapshotReceived { from: id(2), term: Term(7), at, configs: Default::default() };

@@ -54,7 +54,10 @@ fn answered(mut state: State, request: &[u8], receives_snapshot: bool) -> Vec<u8
         Question::Message { message, .. } => {
             let from = NodeId(header.src as u32);
             let mut effects = Vec::new();
-            raft::step(&params(), &mut state, Event::Receive { from, message }, &mut effects);
+            // Version 0 has no changes of members, so a node keeps strangers from its core.
+            if params().founders().is_voter(from) {
+                raft::step(&params(), &mut state, Event::Receive { from, message }, &mut effects);
+            }
             let said = effects.iter().find_map(|effect| match effect {
                 Effect::Send { to, message, .. } if *to == from => {
                     Answer::of(message, header.src, Term(header.term), standing(&state))

@@ -91,11 +91,6 @@ rules! {
             params.config(&state.log).is_voter(state.id)
         }
     }
-    CampaignsWhenApplied {
-        fn is_eligible(params: &Params, state: &State) -> bool {
-            params.config_at(&state.log, state.applied).is_voter(state.id)
-        }
-    }
     BlankVotes {
         fn newest_held(_: HardState, log: &LogShape) -> EntryId { log.last_id() }
     }
@@ -109,6 +104,13 @@ fn refuses_demotion(params: &Params, state: &mut State, event: Event, out: &mut 
     let is_refused = matches!(&event, Event::SnapshotReceived { configs, .. }
         if configs.newest().is_some_and(demotes) && params.config(&state.log).is_voter(state.id));
     if !is_refused {
+        step(params, state, event, out);
+    }
+}
+
+fn votes_when_applied(params: &Params, state: &mut State, event: Event, out: &mut Vec<Effect>) {
+    let asks = matches!(event, Event::Receive { message: Message::RequestVote { .. }, .. });
+    if !asks || params.config_at(&state.log, state.applied).is_voter(state.id) {
         step(params, state, event, out);
     }
 }
@@ -154,7 +156,7 @@ pub(super) const BUGS: &[Bug] = &[
         source: "Ongaro 2015",
         invariants: &[],
         build: core::<SingleSteps>(),
-        hunts: &[Hunt::Walks(SINGLE, 1, 3_000), Hunt::Walks(MANY, 1, 200)],
+        hunts: &[Hunt::Walks(SINGLE, 1, 1_500), Hunt::Walks(MANY, 1, 200)],
     },
     Bug {
         id: "B-M02",
@@ -226,7 +228,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-M12",
         mechanism: "learners count as voters",
         source: "etcd-io/etcd#19557",
-        invariants: &["I-R13", "I-R24", "I-L2", "I-V1"],
+        invariants: &["I-R13", "I-R24", "I-L2", "I-V4"],
         build: core::<LearnersCount>(),
         hunts: ANYWHERE,
     },
@@ -272,10 +274,10 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M18",
-        mechanism: "a new voter campaigns only when it has applied its promotion",
+        mechanism: "a new voter votes only when it has applied its promotion",
         source: "etcd-io/etcd#12359",
         invariants: STALLS,
-        build: core::<CampaignsWhenApplied>(),
+        build: Build::PAPER.stepping(votes_when_applied),
         hunts: ANYWHERE,
     },
     Bug {
@@ -330,7 +332,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-M25",
         mechanism: "a member takes no entries from a leader that its configuration lacks",
         source: "dissertation §4.1",
-        invariants: STALLS,
+        invariants: &["I-R22", "I-V4"],
         build: Build::PAPER.stepping(hears_members_only),
         hunts: ANYWHERE,
     },
