@@ -12,6 +12,7 @@ use roadstead_model::{
     raft::{
         Action, Bounds, Build, Checker, NOBODY, RaftModel,
         group::id_at,
+        members,
         mutants::{self, Hunt},
         scopes::{
             ALONE, HISTORIES, LIVENESS_3, LOST_WIDE, STEPS_3, STEPS_5, STRANGERS, Scope,
@@ -53,6 +54,8 @@ fn everything_worth_to_be_seen_is_seen() {
         (HISTORIES, 30_000),
         (LOST_WIDE, 30_000),
         (TRANSFERS_WIDE, 30_000),
+        (members::MANY, 60_000),
+        (members::GROW, 20_000),
     ] {
         let walked =
             walk::walk(&RaftModel::new(scope.bounds), &Plan::steps(3, steps), 2, &Unwatched);
