@@ -40,6 +40,12 @@ rules! {
     AnybodyVotes {
         fn has_a_vote(_: &Config, _: NodeId) -> bool { true }
     }
+    AnybodyElects {
+        fn has_a_vote(_: &Config, _: NodeId) -> bool { true }
+        fn elects(config: &Config, granted: &NodeSet) -> bool {
+            granted.len() >= Self::quorum(config.voters().count())
+        }
+    }
     RefusalTeachesNothing {
         fn term_of(message: &Message) -> Option<Term> {
             if matches!(message, Message::PreVoteResponse { .. }) { None } else { Paper::term_of(message) }
@@ -273,7 +279,7 @@ pub(super) const BUGS: &[Bug] = &[
         mechanism: "who answers is not compared with who was asked: unknown nodes count as votes",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R1", "I-R4"],
-        build: core::<AnybodyVotes>(),
+        build: core::<AnybodyElects>(),
         hunts: &[Hunt::Harm(STRANGERS, 1, 20_000), Hunt::Harm(WIDE_3, 1, 20_000)],
     },
     Bug {
