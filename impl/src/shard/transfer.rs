@@ -288,9 +288,14 @@ impl Replica {
             .as_ref()
             .is_some_and(|incoming| incoming.transfer == transfer && incoming.from == from);
         if !same {
-            // A snapshot that is being installed is not disturbed by a newer one.
-            if self.transfers.incoming.as_ref().is_some_and(|incoming| incoming.staged.is_some()) {
-                return;
+            if let Some(other) = &self.transfers.incoming {
+                // A snapshot that is being installed is not disturbed, nor any by an older one.
+                let is_late = (term, transfer.number) < (other.term, other.transfer.number);
+                if other.staged.is_some() || is_late {
+                    return;
+                }
+                // The applier may have all of it by now, and would refuse every other one.
+                ctx.out.job(self.key, Work::StageAbort { transfer: other.transfer });
             }
             ctx.out.job(self.key, Work::StageBegin { transfer, at });
         }

@@ -115,6 +115,23 @@ fn a_member_without_room_takes_no_state(kind: Kind) {
     group.rests_with(WRITES as u64);
 }
 
+/// Goal: a snapshot that is complete and never installed does not keep out all later ones. Method:
+/// the applier's answer to the last chunk arrives after the next leader's first chunk.
+#[test]
+fn a_snapshot_replaces_one_that_has_just_become_complete() {
+    let (mut group, _) = left_behind(Kind::Raft);
+    let receiver = group.third;
+    group.within(1_000, |group| group.hosts[&receiver].asked("StageChunk") == WRITES);
+    let answers = std::mem::take(&mut group.host(receiver).inbox);
+    group.host(receiver).applier_stalls = true;
+    group.disconnect(group.leader);
+    group.within(8_000, |group| group.hosts[&receiver].asked("StageBegin") == 2);
+    group.host(receiver).inbox.extend(answers);
+    group.host(receiver).applier_stalls = false;
+    group.level(2_000);
+    assert_eq!(group.hosts[&receiver].asked("Install"), 1);
+}
+
 #[test]
 fn a_deposed_leader_gives_its_view_back() {
     let (mut group, chunk) = left_behind(Kind::Raft);
