@@ -16,6 +16,9 @@ use roadstead_spec::{
     },
 };
 
+/// How often addresses that were set at run time go to all peers.
+const ADDRESSES_EVERY_ELECTION_TIMEOUTS: u64 = 5;
+
 impl Shard {
     /// Asks for other members; `on` is the index of the configuration that the asker has seen. A
     /// follower passes the request on. The group's status tells what became of it.
@@ -95,6 +98,13 @@ impl Shard {
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
         self.addresses = addresses;
+        self.repeat_addresses();
+    }
+
+    /// Nobody acknowledges them, and a peer drops frames until it has written down who sent them.
+    pub(super) fn repeat_addresses(&mut self) {
+        let timeout = self.ctx.options.timers.election_timeout.as_millis() as u64;
+        self.addresses_due = self.ctx.now.plus(ADDRESSES_EVERY_ELECTION_TIMEOUTS * timeout);
         self.ctx.links.clone().into_iter().for_each(|peer| self.send_addresses(peer));
     }
 

@@ -88,6 +88,7 @@ pub struct Shard {
     superseded: BTreeSet<(GroupId, Incarnation)>,
     /// What peers get when they connect.
     addresses: Vec<(NodeId, Address)>,
+    addresses_due: Millis,
 }
 
 /// When the state database is synced.
@@ -120,6 +121,7 @@ impl Shard {
             ending: Ending::No,
             superseded: BTreeSet::new(),
             addresses: Vec::new(),
+            addresses_due: Millis(0),
         }
     }
 
@@ -558,6 +560,9 @@ impl Shard {
         });
         self.give_back();
         self.close_removed();
+        if self.ctx.now >= self.addresses_due {
+            self.repeat_addresses();
+        }
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;

@@ -4,7 +4,7 @@ use super::{Cluster, Input, Member, Millis, NODES};
 use crate::shard::NotPassedOn;
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::{FEATURE_NUMBERS, FEATURE_TRANSFER},
+    wire::{FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER},
 };
 use std::time::Duration;
 
@@ -64,7 +64,8 @@ impl Cluster {
 }
 
 pub(super) fn up(peer: NodeId) -> [Input; 2] {
-    [Input::Introduced { peer, features: FEATURE_TRANSFER | FEATURE_NUMBERS }, Input::PeerUp(peer)]
+    let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS;
+    [Input::Introduced { peer, features }, Input::PeerUp(peer)]
 }
 
 /// Goal: the end of a node costs its groups no election timeout. Method: the busiest of three nodes

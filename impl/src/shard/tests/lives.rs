@@ -191,3 +191,19 @@ fn frames_that_belong_to_no_group_are_counted_and_change_nothing() {
     assert_eq!(group.sent("NoSuchGroup").len(), 2);
     group.rests_with(0);
 }
+
+#[test]
+fn lost_addresses_are_sent_again() {
+    let mut group = Group::new(Kind::Raft);
+    let (knows, learns) = (group.leader, group.follower);
+    let address = roadstead_spec::wire::body::Address { version: 1, host_port: None };
+    group.lose(|_| true);
+    group.host(knows).shard.share_addresses(vec![(NodeId(9), address)]);
+    group.pass(200);
+    group.lose(|_| false);
+    let has_them = |group: &Group| {
+        group.hosts[&learns].lifecycle.iter().any(|it| matches!(it, Lifecycle::Addresses(_)))
+    };
+    assert!(!has_them(&group));
+    group.within(5_100, has_them);
+}
