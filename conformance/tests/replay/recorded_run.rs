@@ -17,6 +17,8 @@ fn a_run_with_kills_and_restarts_conforms() {
     let mut cluster = Cluster::start(&GROUPS);
     cluster.write(&GROUPS, 100, 100);
     cluster.read(&GROUPS);
+    cluster.change_members("7 demote 3");
+    cluster.change_members("7 promote 3");
     for round in 0..3 {
         let leader = cluster.leader(GROUPS[round % 2]);
         cluster.kill(leader);

@@ -142,6 +142,14 @@ impl Cluster {
         until("a leader", || (0..self.nodes.len()).find(leads)) + 1
     }
 
+    /// Runs `roadstead group members` with these words, until it succeeds.
+    pub(crate) fn change_members(&self, words: &str) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_node-under-test"));
+        command.args(["group", "members"]).args(words.split(' ')).arg("--wait");
+        command.env("ROADSTEAD_ENDPOINTS", self.addresses[0].to_string());
+        until("the members to change", || command.output().ok().filter(|it| it.status.success()));
+    }
+
     /// Removes a group from one node for good.
     #[allow(dead_code, reason = "not every test does")]
     pub(crate) fn remove_group(&self, id: usize, group: i32) {
