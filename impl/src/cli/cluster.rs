@@ -13,7 +13,10 @@ use crate::{
     config::{HostPort, Protocol},
 };
 
-use super::admin::{Admin, AdminError};
+use super::{
+    admin::{Admin, AdminError},
+    copies::current,
+};
 
 /// What one endpoint said.
 #[derive(Debug)]
@@ -151,7 +154,28 @@ pub(super) fn groups(answers: &[NodeAnswer]) -> Vec<GroupView> {
             .map(|(status, groups)| (*status, groups.get(&id).copied()))
             .collect::<Vec<Told<'_>>>()
     };
-    ids.into_iter().filter_map(|id| view(&told(id))).collect()
+    ids.into_iter().filter_map(|id| view_of_id(told(id))).collect()
+}
+
+/// The view of the current group. Other groups with its id are problems, and if one has a leader,
+/// clients write to two.
+fn view_of_id(mut nodes: Vec<Told<'_>>) -> Option<GroupView> {
+    let current = current(nodes.iter().filter_map(|(_, group)| *group))?;
+    let others = Vec::from_iter(nodes.iter_mut().filter_map(|(status, group)| {
+        Some((status.node, group.take_if(|it| it.incarnation != current)?))
+    }));
+    let (mut view, holder) = (view(&nodes)?, nodes.iter().find(|it| it.1.is_some())?.0.node);
+    for (node, other @ GroupStatus { id, .. }) in others {
+        view.healthy &= other.leader.is_none();
+        match other.state {
+            GroupState::Running => view.problems.push(format!(
+                "group {id}: nodes {holder} and {node} have different groups with this id; delete \
+                 the copies of one with `roadstead group remove {id} --only-on NODE --even-healthy`"
+            )),
+            _ => view.problems.extend(problems(node, other)),
+        }
+    }
+    Some(view)
 }
 
 fn view(nodes: &[Told<'_>]) -> Option<GroupView> {
@@ -236,8 +260,8 @@ fn member(
     }
 }
 
-/// How the connection to a member stands: with the leader if that answers, else with whoever is
-/// connected with it. `None`: nobody can tell.
+/// How the connection to a member stands: with the leader if that answers, else with whoever has
+/// the group. `None`: nobody can tell.
 fn linked(
     node: u32,
     nodes: &[Told<'_>],
@@ -246,7 +270,7 @@ fn linked(
     let seen = |status: &NodeStatus| peer(status, node).cloned().map(|peer| (status.node, peer));
     let from_leader = leading.and_then(|(status, _)| seen(status));
     let (teller, peer) = from_leader.or_else(|| {
-        let views = nodes.iter().filter_map(|(status, _)| seen(status));
+        let views = nodes.iter().filter_map(|(status, group)| group.and(seen(status)));
         views.min_by_key(|(_, peer)| peer.state != PeerState::Connected)
     })?;
     let state = match peer.state {
@@ -448,6 +472,21 @@ pub(super) mod tests {
             (2, true, MemberState::Refused)
         );
         assert_eq!(view.members[2].reason.as_deref(), Some("node 1: an older copy of its data"));
+    }
+
+    #[test]
+    fn another_group_with_the_same_id_is_named_and_not_mixed_in() {
+        for (role, leader) in [(Role::Candidate, None), (Role::Leader, Some(3))] {
+            let new = GroupStatus {
+                generation: 2,
+                members: vec![1],
+                ..group(1, Role::Leader, Some(1), 1, 1)
+            };
+            let old = GroupStatus { incarnation: "other".into(), ..group(1, role, leader, 9, 9) };
+            let view = &groups(&[node(1, &[], vec![new]), node(3, &[], vec![old])])[0];
+            assert_eq!((view.leader, view.alive, view.healthy), (Some(1), 1, leader.is_none()));
+            assert!(view.problems[0].contains("nodes 1 and 3 have different groups"));
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! asks one node for the addresses of the others, so one endpoint is enough; done in part, it says
 //! where, and may be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args as ClapArgs, Subcommand};
 use serde::Serialize;
@@ -20,6 +20,7 @@ use crate::{
 use super::{
     admin::{Admin, AdminError},
     block_on,
+    copies::ask_each,
     endpoints::{Endpoints, Writer},
     failure::Failure,
     members,
@@ -222,6 +223,7 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
     let outcomes = block_on(async {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &spec.members)?;
+        refuse_if_elsewhere(&admin, nodes, &members, spec.id).await?;
         spec.is_new = is_new(&admin, &members, spec.id).await;
         let mut outcomes = Vec::new();
         for (node, endpoint) in members {
@@ -238,6 +240,22 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         Ok(outcomes)
     })?;
     finish(output, &format!("group {}", spec.id), outcomes)
+}
+
+/// A group may have moved to other nodes than a client's endpoints. Its id is not free then.
+async fn refuse_if_elsewhere(
+    admin: &Admin,
+    mut nodes: BTreeMap<u32, HostPort>,
+    members: &[(u32, HostPort)],
+    id: i64,
+) -> Result<(), Failure> {
+    nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
+    let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
+    let Some(node) = copies.keys().next() else { return Ok(()) };
+    Err(Failure::refused(format!(
+        "group {id} exists on node {node}; reach it with --endpoints {}, or choose another id",
+        nodes[node]
+    )))
 }
 
 /// Whether all members say that they do not have the group. Then none of them has anything to ask
@@ -269,7 +287,8 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
     let admin = Admin::writer(&args.writer)?;
     let path = format!("/v1/groups/{}", args.id);
     let outcomes = block_on(async {
-        let (group, members) = to_delete(&admin, args, &path).await?;
+        let nodes = addresses(&admin, &args.writer.endpoints).await?;
+        let (group, members) = to_delete(&admin, args, &nodes, &path).await?;
         if !args.yes {
             let members: Vec<String> = members.iter().map(ToString::to_string).collect();
             return Err(Failure::Usage(format!(
@@ -280,7 +299,6 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
                 members.join(", "),
             )));
         }
-        let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &members)?;
         if !args.even_healthy {
             spare_healthy(&admin, &path, args.id, &members).await?;
@@ -304,14 +322,17 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
 async fn to_delete(
     admin: &Admin,
     args: &Remove,
+    nodes: &BTreeMap<u32, HostPort>,
     path: &str,
 ) -> Result<(GroupStatus, Vec<u32>), Failure> {
     let Some(node) = args.only_on else {
         let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, path).await?;
-        let members = group.everybody();
-        return Ok((group, members));
+        // The endpoint may be behind, and a removed member may not know that it is one.
+        let copies = ask_each::<GroupStatus>(admin, nodes, path).await;
+        let members = BTreeSet::from_iter(copies.into_keys().chain(group.everybody()));
+        return Ok((group, Vec::from_iter(members)));
     };
-    let (_, endpoint) = pick(&addresses(admin, &args.writer.endpoints).await?, &[node])?.remove(0);
+    let (_, endpoint) = pick(nodes, &[node])?.remove(0);
     let group: GroupStatus = admin.get(&endpoint, path).await?;
     if group.leader.is_some() && !args.even_healthy {
         return Err(Failure::Usage(format!(

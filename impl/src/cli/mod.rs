@@ -12,6 +12,7 @@ mod completions;
 mod connector;
 #[cfg(feature = "evm")]
 mod contract;
+mod copies;
 mod dev;
 mod digest;
 mod endpoints;

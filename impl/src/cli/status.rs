@@ -22,7 +22,7 @@ Examples:
   roadstead status --endpoints 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400
   roadstead status --all --json | jq '.groups[] | select(.leader == null)'
 
-One endpoint is enough: its node knows its peers. A group is healthy if it takes writes.
+One endpoint is enough for the groups that it has. A group is healthy if it takes writes.
 Exit code 1: a group is not healthy, or no endpoint answers.";
 
 /// Groups up to which the table shows all, and members that are missing in more.

@@ -59,8 +59,8 @@ pub enum Rejected {
     },
     /// No node has the group.
     #[error(
-        "group {group} is on none of the nodes; list them with `roadstead group list`, or add it \
-         with `roadstead group add`"
+        "group {group} is on none of the nodes that were asked; `roadstead group members {group}` \
+         looks for it on the others, and `roadstead group add` makes a new one"
     )]
     NoSuchGroup {
         /// The group asked.

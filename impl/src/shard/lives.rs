@@ -16,8 +16,8 @@ use roadstead_spec::{
     },
 };
 
-/// How often addresses that were set at run time go to all peers.
-const ADDRESSES_EVERY_ELECTION_TIMEOUTS: u64 = 5;
+/// How often addresses and recoveries are announced to all peers.
+const ANNOUNCE_EVERY_ELECTION_TIMEOUTS: u64 = 5;
 
 impl Shard {
     /// Asks for other members; `on` is the index of the configuration that the asker has seen. A
@@ -98,17 +98,22 @@ impl Shard {
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
         self.addresses = addresses;
-        self.repeat_addresses();
+        self.announce_to_all();
     }
 
-    /// Nobody acknowledges them, and a peer drops frames until it has written down who sent them.
-    pub(super) fn repeat_addresses(&mut self) {
+    /// Is repeated: nobody acknowledges it, and a peer drops frames until it has stored who we are.
+    pub(super) fn announce_to_all(&mut self) {
         let timeout = self.ctx.options.timers.election_timeout.as_millis() as u64;
-        self.addresses_due = self.ctx.now.plus(ADDRESSES_EVERY_ELECTION_TIMEOUTS * timeout);
-        self.ctx.links.clone().into_iter().for_each(|peer| self.send_addresses(peer));
+        self.announcement_due = self.ctx.now.plus(ANNOUNCE_EVERY_ELECTION_TIMEOUTS * timeout);
+        self.ctx.links.clone().into_iter().for_each(|peer| self.announce(peer));
     }
 
-    pub(super) fn send_addresses(&mut self, to: NodeId) {
+    /// Tells a peer the addresses that were set at run time, and which lives are superseded. It
+    /// would not ask a survivor that it knows as a learner, or not at all.
+    pub(super) fn announce(&mut self, to: NodeId) {
+        for (group, life) in self.superseded.clone() {
+            self.tell_if_superseded(to, group, life);
+        }
         if !self.addresses.is_empty() {
             let (from, group) = (self.ctx.options.node, GroupId::DEFAULT);
             let route = Route { from, to, group, incarnation: Incarnation::default() };

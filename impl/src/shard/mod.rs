@@ -88,7 +88,7 @@ pub struct Shard {
     superseded: BTreeSet<(GroupId, Incarnation)>,
     /// What peers get when they connect.
     addresses: Vec<(NodeId, Address)>,
-    addresses_due: Millis,
+    announcement_due: Millis,
 }
 
 /// When the state database is synced.
@@ -121,7 +121,7 @@ impl Shard {
             ending: Ending::No,
             superseded: BTreeSet::new(),
             addresses: Vec::new(),
-            addresses_due: Millis(0),
+            announcement_due: Millis(0),
         }
     }
 
@@ -312,7 +312,7 @@ impl Shard {
             Input::Introduced { peer, features } => self.ctx.heirs.introduced(peer, features),
             Input::PeerUp(peer) => {
                 self.ctx.links.insert(peer);
-                self.send_addresses(peer);
+                self.announce(peer);
                 let leads = self.counts().leading > 0;
                 self.ctx.heirs.up(self.ctx.now, peer, leads);
             }
@@ -560,8 +560,8 @@ impl Shard {
         });
         self.give_back();
         self.close_removed();
-        if self.ctx.now >= self.addresses_due {
-            self.repeat_addresses();
+        if self.ctx.now >= self.announcement_due {
+            self.announce_to_all();
         }
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;

@@ -202,6 +202,8 @@ fn changes_that_would_stop_the_group_are_refused() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.refuses("group members 1 remove 1,2,3", "1 to 7 voters, not 0");
     cluster.refuses("group remove 1 --only-on 2 --yes", "node 2 takes part");
+    cluster.refuses("group members 1 add 2 --learner", "by `demote`");
+    cluster.refuses(&format!("node address 2 {}", cluster.endpoint(3)), "node 3 answers at");
     cluster.refuses("group members 1 remove 9", "node 9 is no member");
     cluster.refuses("group recover 1 --lost 2,3 --yes", "it is not lost");
     let id = cluster.add_node("");
@@ -252,6 +254,43 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     assert_eq!(cluster.does("group members 1 add 2,3 --wait"), "group 1: 1, 2, 3, 5\n");
     assert!(cluster.does("kv get kept").contains("yes"));
     cluster.does("group digest 1");
+}
+
+/// A voter sends nothing to a learner, so the survivor has to speak first.
+#[test]
+fn a_voter_that_returns_after_a_recovery_from_a_learner_is_stopped() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.does("group members 1 demote 3 --wait");
+    cluster.wait_until_level();
+    cluster.kill_all();
+    cluster.node(3).start();
+    until("the recovery", || cluster.command("group recover 1 --lost 1,2 --yes").0.then_some(()));
+    cluster.node(1).start();
+    until("the old life to stop", || {
+        (cluster.node(1).group(1)?["state"] == "failed").then_some(())
+    });
+    assert!(cluster.does("status").contains("was recovered without this member"));
+    cluster.does("group remove 1 --only-on 1 --yes");
+}
+
+#[test]
+fn the_id_of_a_group_that_has_moved_is_not_free() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.does("group members 1 remove 1,2 --wait");
+    for node in [1, 2] {
+        until("the deletion", || (cluster.deletions(node) == 1).then_some(()));
+    }
+    cluster.refuses("group add 1 --members 1,2 --consensus-protocol raft", "exists on node 3");
+}
+
+#[test]
+fn the_wait_for_a_node_that_cannot_join_ends() {
+    let cluster = Cluster::start(&[1], "");
+    until("node 1 to lead", || cluster.command("group lead 1 --to 1").0.then_some(()));
+    cluster.does("group remove 1 --only-on 3 --even-healthy --yes");
+    cluster.does("group members 1 remove 3 --wait");
+    cluster.refuses("group members 1 add 3 --wait", "node 3 does not join");
+    assert_eq!(cluster.does("group members 1 cancel --wait"), "group 1: 1, 2\n");
 }
 
 /// Node 3 is down meanwhile, and learns it from the others.

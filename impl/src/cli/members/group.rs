@@ -107,6 +107,9 @@ pub(super) fn edit(
                 "replace takes two nodes, cancel none, the others one or more".into(),
             ));
         }
+        (Verb::Add, _) if learner && nodes.iter().any(|it| now.voters.contains(it)) => {
+            return Err(Failure::refused("a voter becomes a learner by `demote`"));
+        }
         (Verb::Add, _) if learner => each(MembersChange::with_learner),
         (Verb::Add | Verb::Promote, _) => each(MembersChange::with_voter),
         (Verb::Demote, _) => each(MembersChange::with_learner),

@@ -5,21 +5,26 @@ pub(super) mod leaders;
 pub(super) mod node;
 pub(super) mod recover;
 
-use super::{admin::Admin, endpoints::Writer, failure::Failure, group::addresses};
+use super::{
+    admin::Admin,
+    copies::{ask_each, current},
+    endpoints::Writer,
+    failure::Failure,
+    group::addresses,
+};
 use crate::{
     api::types::{Configuration, GroupList, GroupStatus, MembersChange, Role},
     config::HostPort,
 };
-use serde::de::DeserializeOwned;
 use std::{collections::BTreeMap, time::Duration};
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// Time between two lines of progress.
 const REPORT: Duration = Duration::from_secs(1);
+
+/// How long a new member may lack its group before a command stops waiting for it.
+const JOIN: Duration = Duration::from_secs(15);
 
 /// The nodes of a cluster that answered when the command began.
 struct Nodes {
@@ -37,6 +42,13 @@ struct Seen {
 }
 
 impl Seen {
+    /// Without copies of other groups that have the same id.
+    fn of_one_group(mut all: Vec<Self>) -> Vec<Self> {
+        let current = current(all.iter().map(|it| &it.status));
+        all.retain(|it| Some(&it.status.incarnation) == current.as_ref());
+        all
+    }
+
     fn newest(all: impl Iterator<Item = Self>) -> Option<Self> {
         all.max_by_key(|Self { status, .. }| {
             (status.last_epoch, status.role == Role::Leader, status.last)
@@ -66,25 +78,16 @@ impl Seen {
 }
 
 impl Nodes {
-    /// Nodes that do not answer are left out, so that a dead machine costs one timeout.
+    /// Nodes that do not answer are left out, so that later requests do not wait for them.
     async fn find(writer: &Writer) -> Result<Self, Failure> {
         let admin = Admin::writer(writer)?;
         let addresses = addresses(&admin, &writer.endpoints).await?;
         let mut nodes = Self { admin, addresses, groups: BTreeMap::new() };
-        nodes.groups = nodes.ask_all("/v1/groups").await;
+        nodes.groups = ask_each(&nodes.admin, &nodes.addresses, "/v1/groups").await;
         // A new node may have the address of the one that it replaces.
         nodes.groups.retain(|node, list| list.node == *node);
         nodes.addresses.retain(|node, _| nodes.groups.contains_key(node));
         Ok(nodes)
-    }
-
-    async fn ask_all<T: DeserializeOwned + Send + 'static>(&self, path: &str) -> BTreeMap<u32, T> {
-        let mut questions = JoinSet::new();
-        for (node, address) in self.addresses.clone() {
-            let (admin, path) = (self.admin.clone(), path.to_owned());
-            questions.spawn(async move { Some((node, admin.get(&address, &path).await.ok()?)) });
-        }
-        questions.join_all().await.into_iter().flatten().collect()
     }
 
     /// Every group when the command began, ascending.
@@ -95,13 +98,15 @@ impl Nodes {
                 views.entry(status.id).or_default().push(Seen { node, status });
             }
         }
-        views.into_values().filter_map(|views| Seen::newest(views.into_iter()))
+        views.into_values().filter_map(|views| Seen::newest(Seen::of_one_group(views).into_iter()))
     }
 
     /// What each member that answers says of a group now.
     async fn views(&self, id: i32) -> Vec<Seen> {
-        let answers = self.ask_all(&format!("/v1/groups/{id}")).await;
-        answers.into_iter().map(|(node, status)| Seen { node, status }).collect()
+        let answers = ask_each(&self.admin, &self.addresses, &format!("/v1/groups/{id}")).await;
+        Seen::of_one_group(
+            answers.into_iter().map(|(node, status)| Seen { node, status }).collect(),
+        )
     }
 
     async fn group(&self, id: i32) -> Result<Seen, Failure> {
@@ -125,9 +130,25 @@ impl Nodes {
         Ok(())
     }
 
+    /// Fails if a node that is to become a voter, and has answered before, lacks the group.
+    async fn have_joined(&self, seen: &Seen, change: &MembersChange) -> Result<(), Failure> {
+        let (id, views) = (seen.status.id, self.views(seen.status.id).await);
+        let mut joiners = change.voters.iter().filter(|it| !seen.status.members.contains(it));
+        let lacks =
+            |node| self.addresses.contains_key(&node) && views.iter().all(|it| it.node != node);
+        let Some(node) = joiners.find(|node| lacks(**node)) else { return Ok(()) };
+        Err(Failure::unavailable(
+            format!("node {node} does not join; {}", seen.progress()),
+            format!(
+                "its log says why; the change waits for it until `roadstead group members {id} cancel`"
+            ),
+        ))
+    }
+
     /// Waits until a group has these members, with progress on stderr.
     async fn wait(&self, id: i32, change: &MembersChange) -> Result<Seen, Failure> {
         let (mut reported, mut last) = (Instant::now(), String::new());
+        let mut checked = Instant::now();
         loop {
             let seen = self.group(id).await?;
             match seen
@@ -144,6 +165,10 @@ impl Nodes {
                     )));
                 }
                 _ => {}
+            }
+            if checked.elapsed() >= JOIN {
+                self.have_joined(&seen, change).await?;
+                checked = Instant::now();
             }
             if reported.elapsed() >= REPORT && seen.progress() != last {
                 (reported, last) = (Instant::now(), seen.progress());

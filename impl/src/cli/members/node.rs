@@ -19,6 +19,13 @@ dead. Groups are copied one after the other while clients write. If the command 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
 
+const FORGET_HELP: &str = "\
+A forgotten node is told nothing any more. If it returns, it keeps its copies, and lost members of a recovered group go on
+as a second group. So forget only nodes that cannot return with their data. `roadstead node address` takes it back.
+
+Example:
+  roadstead node forget 3";
+
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum Command {
     /// Put a new node in the place of an old one, in all its groups
@@ -46,7 +53,7 @@ pub(in crate::cli) enum Command {
         writer: Writer,
     },
     /// Stop dialling a node that is in no group any more, and refuse its connections
-    #[command(after_help = "Example:\n  roadstead node forget 3")]
+    #[command(after_help = FORGET_HELP)]
     Forget {
         /// The node
         node: u32,
@@ -97,6 +104,13 @@ async fn set_address(
         return Err(Failure::refused(format!(
             "node {node} is a member of group {}; remove it first",
             seen.status.id
+        )));
+    }
+    if let Some((other, at)) =
+        nodes.addresses.iter().find(|(it, at)| **it != node && Some(*at) == addr)
+    {
+        return Err(Failure::refused(format!(
+            "node {other} answers at {at}; name another address, or stop that node first"
         )));
     }
     let body = NodeAddress { node, addr: addr.map(HostPort::to_string) };

@@ -55,7 +55,8 @@ impl fmt::Display for RefusalCode {
                 "our cluster id differs from its own: set the same `cluster` on both nodes"
             }
             Self::WrongNode => {
-                "another node than we dialled lives at that address: correct the address in `peers`"
+                "another node than we dialled lives at that address: correct the address in `peers`, \
+                 or with `roadstead node address`"
             }
             Self::WrongStore => {
                 "it remembers another data folder for our node id: bring that back, or if it is \
@@ -66,7 +67,7 @@ impl fmt::Display for RefusalCode {
                 "it could not read our hello: the bytes were damaged on their way"
             }
             Self::SameNode => "it has our own node id: give each node an id of its own",
-            Self::UnknownNode => "this node is not among its `peers`: add it there",
+            Self::UnknownNode => "this node is not among its `peers`: add it with `roadstead node address`",
             Self::OlderCopy => "our data folder is an older copy of the one that it knows",
             Self::Unknown => "a reason that only a later release knows: see its log",
         })
@@ -93,7 +94,7 @@ pub enum Refusal {
     /// Address reuse: another node answers, or we are taken for another.
     #[error(
         "node {expected} was dialled and node {found} lives at that address; correct the address in \
-         `peers`"
+         `peers`, or with `roadstead node address`"
     )]
     WrongNode {
         /// Whom the dialer wanted; 0: a client, which does not say.
@@ -109,7 +110,8 @@ pub enum Refusal {
     SameNode(NodeId),
     /// A node that is not among the peers.
     #[error(
-        "node {0} is not among this node's `peers`; add it there, or correct the address that it \
+        "node {0} is not among this node's `peers`; add it with `roadstead node address`, or \
+         correct the address that it \
          dials"
     )]
     UnknownNode(NodeId),
