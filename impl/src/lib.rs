@@ -70,6 +70,7 @@ pub mod client;
 pub mod config;
 mod hex;
 mod histogram;
+pub mod jwt;
 pub mod keys;
 pub mod launcher;
 pub mod node;

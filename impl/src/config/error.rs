@@ -123,7 +123,7 @@ pub enum Problem {
         /// The members as written.
         members: String,
     },
-    /// Keys of nodes that cannot be used.
+    /// Keys that cannot be used.
     #[error("{why}")]
     Key {
         /// What is wrong, and what to do.

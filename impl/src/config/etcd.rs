@@ -1,14 +1,15 @@
 //! Which group serves clients of etcd's API, who know keys but no groups.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use roadstead_spec::GroupId;
 
 use super::{
     error::{ConfigError, Problem},
-    keys_of,
+    jwt, keys_of,
     section::Section,
 };
+use crate::jwt::Jwt;
 
 /// How keys are spread over groups for clients that name none. Every node should be told the same:
 /// keys are looked for where they were written.
@@ -24,6 +25,8 @@ pub struct EtcdConfig {
     pub history: Option<Duration>,
     /// See [`EtcdConfig::progress_interval`].
     pub progress: Option<Duration>,
+    /// Keys of users' tokens. Absent: the groups sign tokens themselves, which do not expire.
+    pub jwt: Option<Jwt>,
 }
 
 /// All keys with a prefix belong to a group. The group need not be on this node: requests for it
@@ -43,13 +46,14 @@ impl EtcdConfig {
         self.progress.unwrap_or(Duration::from_secs(600))
     }
 
-    pub(super) fn read(top: &Section<'_>) -> Result<Self, ConfigError> {
+    pub(super) fn read(top: &Section<'_>, folder: &Path) -> Result<Self, ConfigError> {
         let etcd = top.table("etcd", &keys_of("etcd"))?;
         let default_group = etcd.integer("default_group", 0, GROUP_MAX)?.and_then(group_id);
         let history = etcd.integer("history_minutes", 1, HISTORY_MINUTES_MAX)?;
         let history = history.map(|minutes| Duration::from_secs(60 * minutes));
         let progress = etcd.integer("progress_seconds", 1, 3600)?.map(Duration::from_secs);
-        Ok(Self { default_group, routes: read_routes(top)?, history, progress })
+        let jwt = jwt::read(top, folder)?;
+        Ok(Self { default_group, routes: read_routes(top)?, history, progress, jwt })
     }
 }
 

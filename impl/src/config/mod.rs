@@ -9,6 +9,7 @@ mod etcd;
 mod genesis;
 mod group;
 mod identity;
+mod jwt;
 mod keys;
 mod parameters;
 mod section;
@@ -175,7 +176,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
         "",
         &[
             "node", "cluster", "data", "key", "header", "listen", "peer", "group", "etcd", "route",
-            "timers", "limits", "storage", "tls", "admin", "log",
+            "jwt", "timers", "limits", "storage", "tls", "admin", "log",
         ],
     ),
     ("listen", &["addr"]),
@@ -194,6 +195,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ),
     ("etcd", &["default_group", "history_minutes", "progress_seconds"]),
     ("route", &["prefix", "group"]),
+    ("jwt", &["algorithm", "public_key", "private_key", "ttl_seconds"]),
     ("timers", &["profile"]),
     ("limits", &[]),
     ("storage", &["reserve_bytes"]),
@@ -242,7 +244,7 @@ impl NodeConfig {
         let (peers, keys) = read_peers(&top, node)?;
         let keys = keys::read(&top, folder, (cluster, node), keys)?;
         let groups = read_groups(&top, folder, node, &peers, keys.as_deref())?;
-        let etcd = EtcdConfig::read(&top)?;
+        let etcd = EtcdConfig::read(&top, folder)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
         if groups.len() > limits.max_groups {

@@ -66,7 +66,7 @@ fn keys_must_be_known() {
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         listen, peer, group, etcd, route, timers, limits, storage, tls, admin, log",
+         listen, peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log",
     );
     append(
         "[timers]\nheartbeat = 3\n",
@@ -358,4 +358,32 @@ fn a_file_that_cannot_be_read_is_named() {
             && error.ends_with("; name another file with --config"),
         "{error}"
     );
+}
+
+#[test]
+fn keys_of_tokens_are_checked_with_the_file() {
+    let folder = tempfile::TempDir::new().unwrap();
+    for name in ["one", "two"] {
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        std::fs::write(folder.path().join(format!("{name}.key")), pair.serialize_pem()).unwrap();
+        std::fs::write(folder.path().join(format!("{name}.pub")), pair.public_key_pem()).unwrap();
+    }
+    let with = |algorithm: &str, private: &str| {
+        let table =
+            format!("[jwt]\nalgorithm = {algorithm:?}\npublic_key = \"one.pub\"\n{private}");
+        NodeConfig::parse(&folder.path().join("n1.toml"), &format!("{GOOD}{table}"))
+    };
+    for private in ["", "private_key = \"one.key\""] {
+        let jwt = with("ES256", private).unwrap().etcd.jwt.unwrap();
+        assert_eq!(jwt.sign("ann".to_owned(), 1).is_some(), !private.is_empty());
+    }
+    for (algorithm, private, expected) in [
+        ("none", "", "jwt.algorithm: the algorithm is none of RS256"),
+        ("RS256", "", "jwt.public_key: this is no public key for the algorithm"),
+        ("ES256", "private_key = \"two.key\"", "jwt.private_key: it does not belong"),
+        ("ES256", "private_key = \"absent\"", "absent cannot be read"),
+    ] {
+        let error = with(algorithm, private).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
 }

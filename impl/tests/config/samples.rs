@@ -77,7 +77,8 @@ fn the_full_sample_has_every_key_and_the_real_defaults() {
         };
         for key in keys_of(table) {
             // The line of a secret is a comment, and so is that of a key without a default.
-            let is_shown = values.contains_key(key) || text.contains(&format!("\n# {key} = "));
+            let comments = [format!("\n# {key} = "), format!("\n# [{key}]")];
+            let is_shown = values.contains_key(key) || comments.iter().any(|it| text.contains(it));
             assert!(is_shown, "docs/examples/node.toml lacks {key} of [{table}]");
         }
     }
@@ -90,8 +91,8 @@ fn the_documentation_explains_every_key() {
     let text = read("operate.md");
     for (table, keys) in KEYS {
         let tables = [
-            "listen", "peer", "group", "etcd", "route", "timers", "limits", "storage", "tls",
-            "admin", "log",
+            "listen", "peer", "group", "etcd", "route", "jwt", "timers", "limits", "storage",
+            "tls", "admin", "log",
         ];
         for key in keys.iter().filter(|key| !(table.is_empty() && tables.contains(key))) {
             let cell = match *table {

@@ -4,11 +4,14 @@
 use crate::{
     protocols::on_both_protocols,
     server::Etcd,
-    support::{Alone, Cluster, NODES, ROUTED, connect, get, get_range, group, put, refusal, with},
+    support::{
+        Alone, Cluster, NODES, ROUTED, connect, get, get_range, group, put, refusal, until, with,
+    },
 };
 use roadstead::{
     client::{self, Client, ClientOptions, KvFailure, Outcome, Rejected},
-    config::Protocol,
+    config::{EtcdConfig, Protocol},
+    jwt::Jwt,
     service::kv::{self, Asker, AuthError, KvError, ROOT},
 };
 use roadstead_proto::{
@@ -19,7 +22,7 @@ use roadstead_proto::{
     },
 };
 use roadstead_tools::{Tool, has};
-use std::{fmt::Debug, net::SocketAddr};
+use std::{fmt::Debug, fs, net::SocketAddr, time::Duration};
 use tokio::sync::mpsc;
 use tonic::{
     Request, Response, Status, codegen::tokio_stream::wrappers::ReceiverStream, transport::Channel,
@@ -276,7 +279,11 @@ async fn native_clients_are_nobody(address: SocketAddr) {
         ClientOptions { endpoints: vec![address.to_string()], ..ClientOptions::default() };
     let native = Client::new(options).group(group(1));
     let write = kv::Request::Put(kv::PutRequest::new("one", ""));
-    for asker in [Asker::Node, Asker::Certificate(ROOT.to_owned())] {
+    for asker in [
+        Asker::Node,
+        Asker::Certificate(ROOT.to_owned()),
+        Asker::Jwt { user: ROOT.to_owned(), revision: u64::MAX },
+    ] {
         let outcome = native.write(write.encode_for(&asker)).await;
         let is_refused =
             matches!(outcome, Outcome::Rejected { reason: Rejected::Malformed { .. } });
@@ -332,7 +339,58 @@ async fn users_hold_everywhere(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
+/// A session of `root` with a server whose users are on.
+async fn as_root(address: SocketAddr) -> Session {
+    let mut s = Session::open(address).await;
+    s.add_user(ROOT, "secret").await;
+    s.grant_role(ROOT, ROOT).await;
+    drop(ask!(s.auth.auth_enable(pb::AuthEnableRequest {})).unwrap());
+    s.be(ROOT, "secret").await;
+    s
+}
+
+async fn jwts_end_with_their_time_and_their_password(protocol: Protocol) {
+    const INVALID: &str = "Unauthenticated etcdserver: invalid auth token";
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let (public, private) = (pair.public_key_pem(), pair.serialize_pem());
+    let keys = |seconds| {
+        let ttl = Duration::from_secs(seconds);
+        Jwt::new("ES256", public.as_bytes(), Some(private.as_bytes()), ttl).unwrap()
+    };
+    let config = EtcdConfig { jwt: Some(keys(300)), ..EtcdConfig::default() };
+    let ours = Alone::with(protocol, config).await;
+    let mut s = as_root(ours.address).await;
+    let kv = s.kv.clone();
+    let read = async |token: &str| kv.clone().range(with("token", token, get("a"))).await;
+    let first = s.token.clone().unwrap();
+    read(&first).await.unwrap();
+
+    if has(Tool::Etcd) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, &private).unwrap();
+        let option = format!("jwt,sign-method=ES256,priv-key={}", file.path().display());
+        let etcd = Etcd::with(&["--auth-token", &option]);
+        read(&as_root(etcd.address).await.token.unwrap()).await.unwrap();
+    }
+
+    let (name, password) = (ROOT.to_owned(), "other".to_owned());
+    let change = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
+    drop(ask!(s.auth.user_change_password(change)).unwrap());
+    assert_eq!(refusal(read(&first).await), INVALID);
+    s.be(ROOT, "other").await;
+    read(s.token.as_ref().unwrap()).await.unwrap();
+
+    let signed = |user: &str, seconds| keys(seconds).sign(user.to_owned(), 1000).unwrap();
+    read(&signed(ROOT, 300)).await.unwrap();
+    assert_eq!(refusal(read(&signed("nobody", 300)).await), INVALID);
+    let brief = signed(ROOT, 1);
+    let expired = until("the token to expire", || async { read(&brief).await.err() }).await;
+    assert_eq!(refusal(Err::<(), _>(expired)), INVALID);
+    ours.shutdown().await;
+}
+
 on_both_protocols! {
+    jwts_end_with_their_time_and_their_password,
     users_hold_everywhere,
     sessions_are_those_with_etcd,
 }

@@ -24,6 +24,10 @@ pub(crate) struct Etcd {
 
 impl Etcd {
     pub(crate) fn start() -> Self {
+        Self::with(&[])
+    }
+
+    pub(crate) fn with(options: &[&str]) -> Self {
         let folder = TempDir::new().unwrap();
         let [client, peer] = [free_address(), free_address()];
         let url = |address: SocketAddr| format!("http://{address}");
@@ -46,7 +50,7 @@ impl Etcd {
             "--initial-advertise-peer-urls",
             &url(peer),
         ]);
-        command.args(["--initial-cluster", &format!("default={}", url(peer))]);
+        command.args(["--initial-cluster", &format!("default={}", url(peer))]).args(options);
         let process =
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let process = process.unwrap_or_else(|error| {

@@ -2,7 +2,12 @@
 //! without a leader, and who asks.
 
 use super::memory::Share;
-use crate::{hex, service::kv::Asker, tls::ClientName};
+use crate::{
+    hex,
+    jwt::{self, Jwt},
+    service::kv::Asker,
+    tls::ClientName,
+};
 use axum::http::{HeaderValue, Request};
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
@@ -22,6 +27,15 @@ const CLIENT_KEY: &str = "roadstead-client";
 /// What a user got for its password, in gRPC and in JSON. Source: etcd's `rpctypes/metadatafields.go`.
 const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
+/// What a node allows requests, whatever their metadata says.
+#[derive(Debug)]
+pub(super) struct Policy {
+    /// How long a request may wait for its outcome.
+    pub(super) timeout: Duration,
+    /// Keys of tokens.
+    pub(super) jwt: Option<Jwt>,
+}
+
 /// The metadata that counts.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
@@ -39,23 +53,20 @@ pub(super) struct Asked {
 
 impl Asked {
     /// Reads the metadata of a client's request, which its connection answers for.
-    pub(super) fn of<T>(
-        request: &tonic::Request<T>,
-        timeout_max: Duration,
-    ) -> Result<Self, Status> {
+    pub(super) fn of<T>(request: &tonic::Request<T>, policy: &Policy) -> Result<Self, Status> {
         let share = request.extensions().get().cloned();
-        Ok(Self { share, ..Self::read(request.metadata(), timeout_max)? })
+        Ok(Self { share, ..Self::read(request.metadata(), policy)? })
     }
 
     /// Reads metadata. A deadline that is malformed counts as none, as gRPC demands no more; a
     /// group that is malformed is refused.
-    pub(super) fn read(metadata: &MetadataMap, timeout_max: Duration) -> Result<Self, Status> {
+    pub(super) fn read(metadata: &MetadataMap, policy: &Policy) -> Result<Self, Status> {
         let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
         let client = || {
             let name = hex::decode(metadata.get(CLIENT_KEY)?.to_str().ok()?)?;
             String::from_utf8(name.to_vec()).ok()
         };
-        let asker = token.map(|token| Asker::Token(token.to_owned()));
+        let asker = token.map(|token| jwt::asker(policy.jwt.as_ref(), token));
         let group = metadata.get(GROUP_KEY).map(|value| {
             let group = value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
             group.ok_or_else(|| {
@@ -68,7 +79,7 @@ impl Asked {
         let timeout = metadata.get(TIMEOUT_KEY).and_then(|value| duration(value.as_bytes()));
         Ok(Self {
             group: group.transpose()?,
-            timeout: timeout.map_or(timeout_max, |timeout| timeout.min(timeout_max)),
+            timeout: timeout.map_or(policy.timeout, |timeout| timeout.min(policy.timeout)),
             require_leader: metadata.get(REQUIRE_LEADER_KEY).is_some_and(|value| value == "true"),
             asker: asker.or_else(|| client().map(Asker::Certificate)).map(Arc::new),
             share: None,
@@ -134,7 +145,7 @@ mod tests {
             }
             name_client(&mut request);
             let metadata = MetadataMap::from_headers(request.into_parts().0.headers);
-            Asked::read(&metadata, MAX).unwrap().asker.map(|asker| Asker::clone(&asker))
+            Asked::read(&metadata, &POLICY).unwrap().asker.map(|asker| Asker::clone(&asker))
         };
         assert_eq!(asker(None, None), None);
         assert_eq!(asker(Some("ann"), None), Some(Asker::Certificate("ann".to_owned())));
@@ -142,11 +153,12 @@ mod tests {
     }
 
     const MAX: Duration = Duration::from_secs(5);
+    const POLICY: Policy = Policy { timeout: MAX, jwt: None };
 
     fn read(pairs: &[(&'static str, &'static str)]) -> Result<Asked, Status> {
         let mut metadata = MetadataMap::new();
         pairs.iter().for_each(|(key, value)| drop(metadata.insert(*key, value.parse().unwrap())));
-        Asked::read(&metadata, MAX)
+        Asked::read(&metadata, &POLICY)
     }
 
     #[test]

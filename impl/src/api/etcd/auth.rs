@@ -1,7 +1,7 @@
 //! The service `Auth`.
 
 use super::{Etcd, error};
-use crate::service::kv::{Access, AuthError, AuthRequest, Permission};
+use crate::service::kv::{Access, AuthRequest, Permission};
 use rand::{TryRng, rngs::SysRng};
 use roadstead_proto::{
     authpb::{self, permission::Type},
@@ -49,11 +49,8 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
         let pb::AuthenticateRequest { name, password } = request.into_inner();
-        let (header, login) = self.login(name).await?;
-        if !self.0.passwords.is_right(password, login.password).await? {
-            return Err(error::of_users(AuthError::Failed));
-        }
-        Ok(Response::new(pb::AuthenticateResponse { header, token: login.token }))
+        let (header, token) = self.login(name, password).await?;
+        Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
 
     async fn user_add(

@@ -117,7 +117,7 @@ impl cluster_server::Cluster for Etcd {
 
 impl Etcd {
     async fn look<T: Sync>(&self, request: &Request<T>) -> Result<Seen, Status> {
-        let group = match self.0.group_without_keys(&Asked::of(request, self.0.timeout)?) {
+        let group = match self.0.group_without_keys(&Asked::of(request, &self.0.policy)?) {
             Ok(group) => Some(self.0.status(group).await?),
             Err(_) => None,
         };
@@ -132,7 +132,7 @@ impl Etcd {
 
     /// A new node becomes a peer for all groups. So besides etcd's rule the admin API's holds.
     async fn look_to_change<T: Sync>(&self, request: &Request<T>) -> Result<(Asked, Seen), Status> {
-        let asked = Asked::of(request, self.0.timeout)?;
+        let asked = Asked::of(request, &self.0.policy)?;
         if !asked.share.as_ref().is_some_and(|share| share.is_admin) {
             return Err(Status::permission_denied(
                 "roadstead: members are changed from the node's own machine, or with a client certificate",

@@ -23,7 +23,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::CampaignRequest>,
     ) -> Answer<election::CampaignResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let election::CampaignRequest { name, lease, value } = request.into_inner();
         let queue = Queue::new(self, asked, &name)?;
         let place = queue.join(lease, value.clone()).await?;
@@ -45,7 +45,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::ProclaimRequest>,
     ) -> Answer<election::ProclaimResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let election::ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(no_leader_key)?;
         let queue = Queue::of_key(self, asked, &leader.key)?;
@@ -57,7 +57,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::LeaderRequest>,
     ) -> Answer<election::LeaderResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (header, _, leader) = queue.front().await?;
         let leader = leader.ok_or_else(|| Status::unknown("election: no leader"))?;
@@ -69,7 +69,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::LeaderRequest>,
     ) -> Answer<BoxStream<election::LeaderResponse>> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (out, responses) = mpsc::channel(1);
         tokio::spawn(async move {
@@ -85,7 +85,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::ResignRequest>,
     ) -> Answer<election::ResignResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let leader = request.into_inner().leader.ok_or_else(no_leader_key)?;
         let queue = Queue::of_key(self, asked, &leader.key)?;
         let (header, _) = queue.txn(leave(leader.key, leader.rev)).await?;

@@ -45,7 +45,7 @@ impl Etcd {
         let asks = |name: &str, value: &str| {
             query.split('&').any(|part| part.split_once('=') == Some((name, value)))
         };
-        let timeout = HEALTH_TIMEOUT.min(self.0.timeout);
+        let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
         let asked = &Asked { timeout, require_leader: false, ..Asked::by_this_node() };
         let mut alarms = self.alarms(asked).await.into_iter().map(|it| it.alarm().as_str_name());
         if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {

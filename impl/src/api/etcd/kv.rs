@@ -10,7 +10,7 @@ type Answer<T> = Result<Response<T>, Status>;
 #[async_trait]
 impl kv_server::Kv for Etcd {
     async fn range(&self, request: tonic::Request<pb::RangeRequest>) -> Answer<pb::RangeResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
         let group = self.0.group_of(asked, [(&request.key, &request.range_end)])?;
         let serializable = request.serializable;
@@ -29,7 +29,7 @@ impl kv_server::Kv for Etcd {
     }
 
     async fn put(&self, request: tonic::Request<pb::PutRequest>) -> Answer<pb::PutResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
         let group = self.0.group_of(asked, [(&request.key, &bytes::Bytes::new())])?;
         let answered = self.0.write(asked, group, &Request::Put(translate::put(request))).await?;
@@ -47,7 +47,7 @@ impl kv_server::Kv for Etcd {
         &self,
         request: tonic::Request<pb::DeleteRangeRequest>,
     ) -> Answer<pb::DeleteRangeResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
         let group = self.0.group_of(asked, [(&request.key, &request.range_end)])?;
         let answered = self
@@ -66,7 +66,7 @@ impl kv_server::Kv for Etcd {
 
     /// A transaction that only reads leaves no entry in the log.
     async fn txn(&self, request: tonic::Request<pb::TxnRequest>) -> Answer<pb::TxnResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let (txn, serializable) = translate::txn(request.into_inner())?;
         let group = self.0.group_of(asked, txn.ranges())?;
         let request = Request::Txn(txn);
@@ -90,7 +90,7 @@ impl kv_server::Kv for Etcd {
         &self,
         request: tonic::Request<pb::CompactionRequest>,
     ) -> Answer<pb::CompactionResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::CompactionRequest { revision, physical } = request.into_inner();
         let group = self.0.group_without_keys(asked)?;
         let answered =

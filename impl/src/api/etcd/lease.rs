@@ -31,7 +31,7 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseGrantRequest>,
     ) -> Answer<pb::LeaseGrantResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::LeaseGrantRequest { ttl, id } = request.into_inner();
         self.grant(asked, id, ttl).await.map(Response::new)
     }
@@ -40,7 +40,7 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseRevokeRequest>,
     ) -> Answer<pb::LeaseRevokeResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let id = request.into_inner().id;
         self.may_revoke(asked, id).await?;
         // It may have ended in some of the groups already.
@@ -61,7 +61,7 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Answer<BoxStream<pb::LeaseKeepAliveResponse>> {
-        let asked = Asked::of(&request, self.0.timeout)?;
+        let asked = Asked::of(&request, &self.0.policy)?;
         let (out, responses) = mpsc::channel(32);
         let (etcd, mut requests) = (self.clone(), request.into_inner());
         tokio::spawn(async move {
@@ -85,7 +85,7 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseTimeToLiveRequest>,
     ) -> Answer<pb::LeaseTimeToLiveResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let mut answer = pb::LeaseTimeToLiveResponse { id, ttl: i64::MAX, ..Default::default() };
         for group in self.0.groups_of(asked)? {
@@ -108,7 +108,7 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseLeasesRequest>,
     ) -> Answer<pb::LeaseLeasesResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let groups = self.0.groups_of(asked)?;
         let first = groups.first().copied().ok_or_else(error::stopped)?;
         let list = Request::Lease(LeaseRequest::List);

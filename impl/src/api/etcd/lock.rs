@@ -12,7 +12,7 @@ impl lock::lock_server::Lock for Etcd {
         &self,
         request: Request<lock::LockRequest>,
     ) -> Result<Response<lock::LockResponse>, Status> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let lock::LockRequest { name, lease } = request.into_inner();
         let place = Queue::new(self, asked, &name)?.join(lease, Bytes::new()).await?;
         let (header, place) = place.reach_front().await?;

@@ -23,7 +23,7 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::StatusRequest>,
     ) -> Answer<pb::StatusResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let group = self.0.group_without_keys(asked)?;
         let status = self.0.status(group).await?;
         let (revision, _) = self.0.revision(asked, group, true).await?;
@@ -48,7 +48,7 @@ impl maintenance_server::Maintenance for Etcd {
     }
 
     async fn alarm(&self, request: tonic::Request<pb::AlarmRequest>) -> Answer<pb::AlarmResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         self.serve_alarm(asked, request.into_inner()).await.map(Response::new)
     }
 
@@ -57,7 +57,7 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::DefragmentRequest>,
     ) -> Answer<pb::DefragmentResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         self.is_root(asked).await?;
         self.0
             .handle
@@ -72,7 +72,7 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::MoveLeaderRequest>,
     ) -> Answer<pb::MoveLeaderResponse> {
-        let asked = &Asked::read(request.metadata(), self.0.timeout)?;
+        let asked = &Asked::read(request.metadata(), &self.0.policy)?;
         self.is_root(asked).await?;
         let group = self.0.group_without_keys(asked)?;
         // No member has an id that is too large for a node's.
@@ -97,7 +97,7 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::SnapshotRequest>,
     ) -> Answer<BoxStream<pb::SnapshotResponse>> {
-        let asked = Asked::of(&request, self.0.timeout)?;
+        let asked = Asked::of(&request, &self.0.policy)?;
         let groups = self.0.groups_of(&asked)?;
         let (out, responses) = mpsc::channel(1);
         let etcd = self.clone();
@@ -120,7 +120,7 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::HashKvRequest>,
     ) -> Answer<pb::HashKvResponse> {
-        let asked = &Asked::of(&request, self.0.timeout)?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
         let group = self.0.group_without_keys(asked)?;
         let request = Request::HashKv(HashKvRequest { revision: request.into_inner().revision });
         let answered = self.0.query(asked, group, &request, true).await?;

@@ -116,7 +116,10 @@ impl Etcd {
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             member_id: options.node.0.into(),
             progress_interval: options.etcd.progress_interval(),
-            timeout: options.timers.request_timeout,
+            policy: asked::Policy {
+                timeout: options.timers.request_timeout,
+                jwt: options.etcd.jwt.clone(),
+            },
         }));
         users::keep_alike(&etcd);
         if let Some(kept) = options.etcd.history {

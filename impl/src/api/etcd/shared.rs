@@ -2,7 +2,7 @@
 
 use super::{
     answer::Answerer,
-    asked::Asked,
+    asked::{Asked, Policy},
     error,
     keyspace::Keyspace,
     memory::{self, Held, Share},
@@ -37,8 +37,7 @@ pub(super) struct Shared {
     pub(super) member_id: u64,
     /// Time between progress notifications of a watch.
     pub(super) progress_interval: Duration,
-    /// How long a request may wait for its outcome.
-    pub(super) timeout: Duration,
+    pub(super) policy: Policy,
 }
 
 /// What a group answered.

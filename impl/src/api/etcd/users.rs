@@ -5,7 +5,7 @@
 //! not routed to before. A copy only ever replaces an older one.
 
 use super::{Etcd, asked::Asked, error, shared::Answered};
-use crate::service::kv::{self, AuthRequest, AuthResponse, Login, Request, Users};
+use crate::service::kv::{self, AuthError, AuthRequest, AuthResponse, Request, Users};
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
@@ -36,7 +36,7 @@ impl Etcd {
         metadata: &MetadataMap,
         request: AuthRequest,
     ) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
-        let asked = &Asked::read(metadata, self.0.timeout)?;
+        let asked = &Asked::read(metadata, &self.0.policy)?;
         if asked.group.is_some() {
             return Err(Status::invalid_argument(
                 "roadstead: users and roles are the same in all groups that keys are routed to; leave \
@@ -66,16 +66,28 @@ impl Etcd {
         Ok(answer)
     }
 
-    /// What it takes to let a user in.
+    /// A token for a password.
     pub(super) async fn login(
         &self,
         name: String,
-    ) -> Result<(Option<pb::ResponseHeader>, Login), Status> {
+        password: String,
+    ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let first = *self.0.all_groups()?.first().ok_or_else(error::stopped)?;
-        let request = Request::Auth(AuthRequest::Login(name));
+        let request = Request::Auth(AuthRequest::Login(name.clone()));
         let asked = &Asked::by_this_node();
         let (header, answer) = answer(&self.0.query(asked, first, &request, false).await?)?;
-        answer.login.map(|login| (header, login)).ok_or_else(|| error::foreign_answer(first))
+        let login = answer.login.ok_or_else(|| error::foreign_answer(first))?;
+        if !self.0.passwords.is_right(password, login.password).await? {
+            return Err(error::of_users(AuthError::Failed));
+        }
+        let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };
+        let token = jwt.sign(name, answer.users_revision).ok_or_else(|| {
+            Status::failed_precondition(
+                "roadstead: this node checks tokens and signs none; get one from their issuer, or \
+                 add private_key to [jwt]",
+            )
+        })?;
+        Ok((header, token))
     }
 
     async fn read_users(

@@ -60,6 +60,8 @@ struct Host {
     request_timeout: Duration,
     read_timeout: Duration,
     body_bytes_max: usize,
+    #[cfg(feature = "graphql")]
+    jwt: Option<crate::jwt::Jwt>,
     /// The thread ends when the sender is dropped.
     thread: OnceLock<io::Result<(runtime::Handle, oneshot::Sender<()>)>>,
 }
@@ -76,6 +78,8 @@ pub(super) fn router(handle: &Handle, options: &NodeOptions) -> Router {
         request_timeout: options.timers.request_timeout,
         read_timeout: options.timers.read_timeout,
         body_bytes_max: options.limits.http_body_bytes,
+        #[cfg(feature = "graphql")]
+        jwt: options.etcd.jwt.clone(),
         thread: OnceLock::new(),
     }))
 }

@@ -31,7 +31,7 @@ where
     B::Error: Into<StdError> + Send,
 {
     let request = tonic::Request::from_http(request);
-    let asked = match Asked::of(&request, etcd.0.timeout) {
+    let asked = match Asked::of(&request, &etcd.0.policy) {
         Ok(asked) => asked,
         Err(status) => return status.into_http(),
     };

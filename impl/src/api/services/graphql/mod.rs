@@ -9,6 +9,7 @@ mod socket;
 use super::{Host, Visitor, group::Group};
 use crate::{
     api::{error::ApiError, types::ErrorCode},
+    jwt,
     service::kv::Asker,
     tls::ClientName,
 };
@@ -49,7 +50,8 @@ pub(super) async fn post(
     let (group, schema) = host.group(&id, visitor, Schema::of).await?;
     let body = group.body(body).await?;
     let token = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token = token.map(|token| Asker::Token(token.trim_start_matches("Bearer ").to_owned()));
+    let token =
+        token.map(|token| jwt::asker(host.jwt.as_ref(), token.trim_start_matches("Bearer ")));
     let asker = token.or(client.map(|Extension(name)| Asker::Certificate(name.to_string())));
     host.aside(execute(Arc::new(group), schema, asker, body)).await?
 }

@@ -36,6 +36,13 @@ pub enum Asker<S = String> {
     Certificate(S),
     /// A node itself, which may do everything. Taken from nodes only.
     Node,
+    /// The user whose [JWT](crate::jwt) a node has checked. Taken from nodes only.
+    Jwt {
+        /// The user.
+        user: S,
+        /// Of [`Users`], when the token was made. A later password ends the token.
+        revision: u64,
+    },
 }
 
 impl<S> Asker<S> {

@@ -102,6 +102,7 @@ impl Auth {
         let name = match asker {
             Some(Asker::Node) => return Ok(Who::Root),
             Some(Asker::Token(text)) => self.users.read_token(text)?,
+            Some(Asker::Jwt { user, revision }) => self.users.with_password_of(user, *revision)?,
             Some(Asker::Certificate(name)) if !name.is_empty() => (*name).to_owned(),
             Some(Asker::Certificate(_)) | None => return Err(AuthError::NoUserName),
         };

@@ -63,6 +63,12 @@ impl Users {
         user.map(|_| token.user).ok_or(AuthError::InvalidToken)
     }
 
+    /// The user, if its password is still the one that it had at this revision.
+    pub(super) fn with_password_of(&self, name: &str, revision: u64) -> Result<String, AuthError> {
+        let user = self.users.get(name).filter(|user| user.since <= revision);
+        user.map(|_| name.to_owned()).ok_or(AuthError::InvalidToken)
+    }
+
     /// What a node needs to let a user in.
     pub(super) fn login(&self, name: &str) -> Result<Login, AuthError> {
         if !self.enabled {
