@@ -21,7 +21,7 @@ use axum::{
     middleware::{self, Next},
     response::IntoResponse,
 };
-use hyper::{body::Incoming, service::Service};
+use hyper::{body::Incoming, server::conn::http1, service::Service};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     server::conn::auto,
@@ -32,10 +32,13 @@ use std::{
     pin::{Pin, pin},
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 /// Bytes of a request's head at most; a longer one is answered 431.
 const HEAD_BYTES_MAX: usize = 32 << 10;
+/// How long a connection may take for which there was only the place of a probe.
+const PROBE_TIME: Duration = Duration::from_secs(3);
 /// Requests that one HTTP/2 connection has under way at most.
 const STREAMS_MAX: u32 = 1024;
 /// Bytes that a client may have sent and the node not read, per stream and per connection.
@@ -87,6 +90,7 @@ async fn serve_connection(
     connection: HttpConnection,
 ) {
     let HttpConnection { stream, remote, proof, slot, mut leaving } = connection;
+    let is_probe = slot.is_probe();
     #[cfg(feature = "etcd")]
     let share = front.grpc.share();
     let visited = Visited {
@@ -97,6 +101,14 @@ async fn serve_connection(
         #[cfg(feature = "etcd")]
         share,
     };
+    if is_probe {
+        let mut once = http1::Builder::new();
+        once.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
+        let serving = once.serve_connection(TokioIo::new(stream), visited);
+        // However it ends, the place is free for the next one.
+        let _ = tokio::time::timeout(PROBE_TIME, serving).await;
+        return;
+    }
     let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), visited));
     let ended = tokio::select! {
         ended = serving.as_mut() => ended,

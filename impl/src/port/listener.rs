@@ -103,7 +103,7 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
             say(&mut stream, tls_wanted().as_bytes(), patience).await;
             CloseReason::PlainText("clients and admin")
         }
-        Ok(Traffic::Http) => match (&inner.http, slot.promote(Class::Http)) {
+        Ok(Traffic::Http) => match (&inner.http, place_for_http(slot, &mut stream).await) {
             (Some(http), Some(slot)) => {
                 let leaving = inner.leaving.subscribe();
                 return http(HttpConnection { stream, remote, proof, slot, leaving });
@@ -152,6 +152,14 @@ async fn introduce(inner: &Inner, tcp: TcpStream) -> Result<Visitor, CloseReason
 
 async fn first_byte(stream: &mut Stream) -> Result<Traffic, CloseReason> {
     stream.peek().await?.map(sniff).ok_or(CloseReason::Ended)
+}
+
+/// The first byte is there already. Of HTTP's methods only `GET` begins so, and HTTP/2 does not.
+async fn place_for_http(slot: ConnectionSlot, stream: &mut Stream) -> Option<ConnectionSlot> {
+    match stream.peek().await {
+        Ok(Some(b'G')) => slot.promote_get(),
+        _ => slot.promote(Class::Http),
+    }
 }
 
 fn refuse(inner: &Inner, remote: SocketAddr, reason: &CloseReason) {

@@ -281,7 +281,7 @@ impl Port {
             connections: ConnectionCounts {
                 strangers: count(Class::Stranger),
                 clients: count(Class::Client),
-                http: count(Class::Http),
+                http: count(Class::Http) + count(Class::Probe),
                 peers: count(Class::Peer),
             },
             clients,

@@ -12,6 +12,8 @@ pub(crate) enum Class {
     Client,
     /// HTTP: API, metrics, dashboard.
     Http,
+    /// One `GET` for which there was no other place.
+    Probe,
     /// A peer; bounded by the configuration, one connection of each lane.
     Peer,
 }
@@ -20,6 +22,10 @@ pub(crate) enum Class {
 /// get: its operator sees the node's status however many clients there are.
 const LOCAL_PLACES: usize = 8;
 
+/// Places beside all others for one `GET` each, from anywhere: an orchestrator whose health check
+/// is refused would restart a node that is only busy.
+const PROBE_PLACES: usize = 8;
+
 /// Counts connections. Strangers have a quarter of the room to themselves: however many clients
 /// there are, a peer can introduce itself.
 ///
@@ -27,7 +33,7 @@ const LOCAL_PLACES: usize = 8;
 /// Any thread gives them back.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    taken: [AtomicUsize; 4],
+    taken: [AtomicUsize; 5],
     max: usize,
 }
 
@@ -67,11 +73,12 @@ impl Slots {
     }
 
     const fn of(&self, class: Class) -> &AtomicUsize {
-        let [strangers, clients, http, peers] = &self.taken;
+        let [strangers, clients, http, probes, peers] = &self.taken;
         match class {
             Class::Stranger => strangers,
             Class::Client => clients,
             Class::Http => http,
+            Class::Probe => probes,
             Class::Peer => peers,
         }
     }
@@ -80,10 +87,29 @@ impl Slots {
 impl ConnectionSlot {
     /// The connection introduced itself; `None` if there is no room for one more of its class.
     pub(crate) fn promote(self, class: Class) -> Option<Self> {
+        self.fits(class).then(|| self.slots.take(class, self.local))
+    }
+
+    /// The connection has begun a `GET`.
+    pub(crate) fn promote_get(self) -> Option<Self> {
+        let class = if self.fits(Class::Http) { Class::Http } else { Class::Probe };
+        self.promote(class)
+    }
+
+    /// Whether the connection may make one request only, and must be closed soon.
+    pub fn is_probe(&self) -> bool {
+        self.class == Class::Probe
+    }
+
+    fn fits(&self, class: Class) -> bool {
         let others = self.slots.count(Class::Client) + self.slots.count(Class::Http);
         let shared = self.slots.max - self.slots.strangers_max().min(self.slots.max);
-        let max = if class == Class::Http && self.local { shared + LOCAL_PLACES } else { shared };
-        (class == Class::Peer || others < max).then(|| self.slots.take(class, self.local))
+        match class {
+            Class::Peer => true,
+            Class::Probe => self.slots.count(class) < PROBE_PLACES,
+            Class::Http if self.local => others < shared + LOCAL_PLACES,
+            Class::Http | Class::Client | Class::Stranger => others < shared,
+        }
     }
 }
 
@@ -129,5 +155,13 @@ mod tests {
         let _strangers: Vec<_> = std::iter::from_fn(|| slots.stranger(FAR)).collect();
         assert!(slots.stranger(FAR).is_none());
         assert_eq!(crowd(&slots, HERE, Class::Http).len(), LOCAL_PLACES);
+    }
+
+    #[test]
+    fn a_get_from_afar_has_a_place_when_clients_have_all_others() {
+        let slots = Slots::new(8);
+        let gets: Vec<_> = std::iter::from_fn(|| slots.stranger(FAR)?.promote_get()).collect();
+        let probes = gets.iter().filter(|slot| slot.is_probe()).count();
+        assert_eq!((gets.len() - probes, probes), (6, PROBE_PLACES));
     }
 }

@@ -41,8 +41,8 @@ pub(crate) struct Around {
     network: Option<String>,
     /// More of an environment.
     variables: Vec<(&'static str, PathBuf)>,
-    /// How many files it may open, if not as many as the test.
-    open_files: Option<u64>,
+    /// Arguments of `ulimit`, if it may not open as many files as the test.
+    open_files: Option<&'static str>,
 }
 
 /// Three nodes, or four with pbft groups.
@@ -70,11 +70,7 @@ impl Process {
                 None => Command::new(program),
                 Some(limit) => {
                     let mut command = Command::new("sh");
-                    command.args([
-                        "-c",
-                        &format!("ulimit -n {limit}; exec \"$0\" \"$@\""),
-                        program,
-                    ]);
+                    command.args(["-c", &format!("ulimit {limit}; exec \"$0\" \"$@\""), program]);
                     command
                 }
             },
@@ -316,8 +312,8 @@ impl Node {
         self.around.variables.push((name, value.into()));
     }
 
-    /// From its next start on it may open so many files and no more.
-    pub(crate) fn limit_open_files(&mut self, limit: u64) {
+    /// From its next start on it may open as many files as these arguments of `ulimit` say.
+    pub(crate) fn limit_open_files(&mut self, limit: &'static str) {
         self.around.open_files = Some(limit);
     }
 

@@ -19,7 +19,7 @@ use std::{
 };
 
 /// A little more than a node needs for itself.
-const OPEN_FILES: u64 = 448;
+const OPEN_FILES: &str = "-n 448";
 const CLIENTS_PER_NODE: usize = 500;
 
 /// A native client that introduces itself and then says nothing; `None` if nobody answers. If there
@@ -77,7 +77,7 @@ fn clients_that_take_all_connections_take_no_file_of_the_databases() {
 #[test]
 fn a_limit_without_room_for_clients_ends_the_start() {
     let mut cluster = Cluster::new(&[1], "");
-    cluster.node(1).limit_open_files(256);
+    cluster.node(1).limit_open_files("-n 256");
     let (code, said) = cluster.node(1).refused();
     assert!(
         code == Some(1)
@@ -85,4 +85,46 @@ fn a_limit_without_room_for_clients_ends_the_start() {
             && said.contains("LimitNOFILE="),
         "{said}"
     );
+}
+
+/// Asks for a path, and leaves the connection open; `None` if it is closed without an answer.
+fn ask(endpoint: &str, method: &str, path: &str) -> Option<(TcpStream, String)> {
+    let mut stream = TcpStream::connect(endpoint).unwrap();
+    write!(stream, "{method} {path} HTTP/1.1\r\nHost: node\r\n\r\n").ok()?;
+    let mut answer = [0; 512];
+    let length = stream.read(&mut answer).ok().filter(|length| *length > 0)?;
+    Some((stream, String::from_utf8_lossy(&answer[..length]).into_owned()))
+}
+
+/// Method: connections from this machine take its own places, too, so that it is like any other.
+#[test]
+fn health_and_metrics_answer_when_every_place_is_taken() {
+    let cluster = Cluster::start(&[1], "[limits]\nmax_connections = 16");
+    let endpoint = cluster.endpoint(1);
+    let mut held = Vec::new();
+    let mut stalled = until("a request that gets no ordinary place", || {
+        held.extend(std::iter::from_fn(|| ask(endpoint, "HEAD", "/livez")));
+        let (stream, answer) = ask(endpoint, "GET", "/livez")?;
+        held.push((stream, String::new()));
+        answer.contains("connection: close").then(|| TcpStream::connect(endpoint).unwrap())
+    });
+    stalled.write_all(b"G").unwrap();
+    for path in ["/livez", "/readyz", "/health", "/v1/status"] {
+        admin::text(endpoint, path).unwrap();
+    }
+    let metrics = admin::text(endpoint, "/metrics").unwrap();
+    for name in ["process_open_fds ", "process_cpu_seconds_total ", "_seconds_bucket{"] {
+        assert!(metrics.contains(name), "{name} in {metrics}");
+    }
+    stalled.set_read_timeout(Some(crate::cluster::DEADLINE)).unwrap();
+    assert_eq!(stalled.read(&mut [0]).unwrap(), 0, "who does not ask loses the place");
+}
+
+#[test]
+fn a_soft_limit_is_raised() {
+    let mut cluster = Cluster::new(&[1], "");
+    cluster.node(1).limit_open_files("-Sn 256");
+    cluster.node(1).start();
+    cluster.node(1).wait_until_up();
+    assert!(admin::metric(cluster.endpoint(1), "process_max_fds").unwrap() > 256.0);
 }
