@@ -1,6 +1,7 @@
 //! `roadstead dev` with real nodes: ready, a node killed and started again by hand, an orderly end,
 //! and the supervisor's own violent end.
 
+use roadstead_tools::{Tool, has};
 use std::{
     fs,
     io::{BufRead, BufReader},
@@ -32,12 +33,17 @@ fn free_port() -> u16 {
 }
 
 fn start(groups: &str) -> Cluster {
+    start_with(&["--groups", groups])
+}
+
+fn start_with(options: &[&str]) -> Cluster {
     let dir = tempfile::tempdir().unwrap();
     let port = free_port();
     let mut command = Command::new(PROGRAM);
     command
-        .args(["dev", "--groups", groups, "--port", &port.to_string(), "--dir"])
-        .arg(dir.path().join("cluster"));
+        .args(["dev", "--port", &port.to_string(), "--dir"])
+        .arg(dir.path().join("cluster"))
+        .args(options);
     let mut supervisor = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(supervisor.stdout.take().unwrap());
     Cluster { dir, port, supervisor, lines }
@@ -207,4 +213,28 @@ fn a_node_that_refuses_to_start_ends_the_command_with_its_reason() {
         "{stderr}"
     );
     assert!((1..=3).all(|node| cluster.is_free(node)));
+}
+
+#[test]
+fn with_tls_nodes_serve_their_own_authority_only_and_name_themselves_so() {
+    let mut cluster = start_with(&["--groups", "1", "--tls"]);
+    cluster.line("ready");
+    let file = |name: &str| cluster.dir.path().join(name).display().to_string();
+    let (ca, endpoint) = (file("cluster/tls/ca.pem"), format!("127.0.0.1:{}", cluster.port));
+    cluster.run(&["kv", "put", "hello", "world", "--cacert", &ca]);
+
+    let run = |args: &[&str]| Command::new(PROGRAM).args(args).output().unwrap();
+    assert!(run(&["certs", "init", &file("other")]).status.success());
+    let refused = run(&["status", "--endpoints", &endpoint, "--cacert", &file("other/ca.pem")]);
+    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+
+    if has(Tool::TlsClients) {
+        let url = format!("https://{endpoint}/v3/cluster/member/list");
+        let curl = ["--silent", "--noproxy", "*", "--cacert", &ca, "--data", "{}", &url];
+        let listed = Command::new("curl").args(curl).output().unwrap().stdout;
+        let listed: serde_json::Value = serde_json::from_slice(&listed).unwrap();
+        for urls in ["peerURLs", "clientURLs"] {
+            assert_eq!(listed["members"][0][urls][0], format!("https://{endpoint}"));
+        }
+    }
 }

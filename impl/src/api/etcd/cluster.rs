@@ -124,10 +124,11 @@ impl Etcd {
         // gRPC for Go, as in etcdctl, puts a member's address into the request's authority as it got
         // it, and HTTP/2 servers other than Go's refuse a scheme there.
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
-        let scheme = if agent.is_some_and(|it| it.contains("grpc-go/")) { "" } else { "http://" };
+        let scheme = if self.0.has_tls { "https://" } else { "http://" };
+        let is_go = agent.is_some_and(|it| it.contains("grpc-go/"));
         let header = self.0.answerer(group.as_ref().map_or(0, |group| group.epoch)).header(0);
         let node = self.0.handle.status().await.ok_or_else(error::stopped)?;
-        Ok(Seen { node, group, scheme, header })
+        Ok(Seen { node, group, scheme, is_go, header })
     }
 
     /// A new node becomes a peer for all groups. So besides etcd's rule the admin API's holds.
@@ -176,8 +177,9 @@ struct Seen {
     node: NodeStatus,
     /// Without a default group every node counts as a member.
     group: Option<GroupStatus>,
-    /// Of URLs for this client.
     scheme: &'static str,
+    /// Whether the client's own URLs must come without the scheme.
+    is_go: bool,
     header: Option<pb::ResponseHeader>,
 }
 
@@ -223,12 +225,13 @@ impl Seen {
             |it: &str| it.parse::<std::net::SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
         let address = self.addresses().remove(&id).filter(|address| !is_any(address));
         let urls = |scheme| address.iter().map(|address| format!("{scheme}{address}")).collect();
-        let has_started = self.has_started(id);
+        let (has_started, for_clients) =
+            (self.has_started(id), if self.is_go { "" } else { self.scheme });
         pb::Member {
             id: id.into(),
             name: if has_started { format!("node-{id}") } else { String::new() },
-            peer_ur_ls: urls("http://"),
-            client_ur_ls: if has_started { urls(self.scheme) } else { Vec::new() },
+            peer_ur_ls: urls(self.scheme),
+            client_ur_ls: if has_started { urls(for_clients) } else { Vec::new() },
             is_learner: self.group.as_ref().is_some_and(|group| group.is_learner(id)),
         }
     }

@@ -115,6 +115,7 @@ impl Etcd {
             keyspace,
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             member_id: options.node.0.into(),
+            has_tls: options.tls.is_some(),
             progress_interval: options.etcd.progress_interval(),
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,

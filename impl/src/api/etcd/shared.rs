@@ -35,6 +35,7 @@ pub(super) struct Shared {
     pub(super) keyspace: Keyspace,
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
+    pub(super) has_tls: bool,
     /// Time between progress notifications of a watch.
     pub(super) progress_interval: Duration,
     pub(super) policy: Policy,
