@@ -3,7 +3,7 @@
 use crate::{
     protocols::on_both_protocols,
     server::Etcd,
-    support::{Alone, Cluster, connect, put, refusal, with},
+    support::{Alone, Cluster, ROUTED, connect, put, refusal, with},
 };
 use roadstead::config::{EtcdConfig, Protocol};
 use roadstead_proto::{
@@ -257,6 +257,11 @@ async fn a_greedy_watcher_leaves_room_for_others(protocol: Protocol) {
     modest.create("from the end of time", far).await;
     modest.kv.put(put("a", "2")).await.unwrap();
     modest.note("still served").await;
+    // 2^63 on the wire.
+    let wrapped = pb::WatchCreateRequest { start_revision: i64::MIN, ..watch("a", "") };
+    modest.send(RequestUnion::CreateRequest(wrapped)).await;
+    let refused = modest.next().await;
+    assert!(refused.canceled && refused.cancel_reason.ends_with("compacted"), "{refused:?}");
     ours.shutdown().await;
 }
 
@@ -361,7 +366,22 @@ async fn thousands_of_watches_are_created_at_once(protocol: Protocol) {
     ours.shutdown().await;
 }
 
+async fn a_watch_follows_its_route_and_spans_no_groups(protocol: Protocol) {
+    let cluster = Cluster::of(protocol).await;
+    let channel = cluster.channel(cluster.follower(3).await).await;
+    let mut session = Session::open(channel, watch(ROUTED, "/orders0")).await;
+    session.send(RequestUnion::CreateRequest(watch("\0", "\0"))).await;
+    let refused = session.next().await;
+    let names = |group| refused.cancel_reason.contains(group);
+    assert!(refused.canceled && names("group 1") && names("group 3"), "{refused:?}");
+    let key = format!("{ROUTED}7");
+    session.kv.put(put(&key, "paid")).await.unwrap();
+    assert_eq!(session.next().await.events[0].kv.as_ref().unwrap().key, key);
+    cluster.shutdown().await;
+}
+
 on_both_protocols! {
+    a_watch_follows_its_route_and_spans_no_groups,
     watches_see_each_change_once_and_in_order,
     sessions_are_those_with_etcd,
     a_greedy_watcher_leaves_room_for_others,

@@ -102,8 +102,11 @@ fn an_older_copy_does_not_decide_without_those_who_know_more() {
         "{status}"
     );
     let printed = roadstead(&["status", "--endpoints", &cluster.endpoints().join(",")]);
+    assert_eq!(printed.status.code(), Some(1), "a group has no leader");
     let printed = String::from_utf8(printed.stdout).unwrap();
     assert!(printed.contains("older copy of itself"), "{printed}");
+    let [live, ready] = ["/livez", "/readyz"].map(|it| crate::admin::text(cluster.endpoint(3), it));
+    assert!(live.is_ok() && ready.unwrap_err().to_string().starts_with("HTTP/1.1 503"));
 
     cluster.node(2).start();
     cluster.wait_for_leaders();

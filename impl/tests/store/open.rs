@@ -249,3 +249,12 @@ fn what_was_put_back_is_refused() {
     change(Some(new_vote));
     assert!(matches!(storage.open().unwrap_err(), OpenError::OtherVotes { .. }));
 }
+
+#[test]
+fn a_new_folder_is_its_owners_alone() {
+    use std::os::unix::fs::PermissionsExt;
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    drop(Store::open(&data, EXPECTED).unwrap());
+    assert_eq!(fs::metadata(data).unwrap().permissions().mode() & 0o777, 0o700);
+}

@@ -20,7 +20,7 @@ use crate::{
 const AFTER_HELP: &str = "\
 FILE comes from `roadstead kv save`, or from `etcdctl snapshot save` with a roadstead node. Each group in it is restored to
 the group of the same number, which must be there and empty, and which nobody should use before the command has ended.
-If it fails in the middle, remove the group, add it again, and begin anew.
+If it fails in the middle, remove the group, add it again with a higher --generation, and begin anew.
 
 Examples:
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft

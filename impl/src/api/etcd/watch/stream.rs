@@ -172,12 +172,16 @@ impl Stream {
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
         }
+        // As etcd 3.6. Taken for "from the first one on", 2^63 would bring the whole history.
+        if request.start_revision < 0 {
+            return Err(error::of_service(kv::KvError::Compacted));
+        }
         let id = self.choose_id(request.watch_id)?;
         let bytes = WATCH_BYTES + 2 * wanted.key.len() + wanted.range_end.len();
         self.taken.add_fairly(bytes)?;
         let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         let has = |filter| request.filters.contains(&(filter as i32));
-        let place = feed.add(&wanted, next.max(1), request.prev_kv, (Arc::clone(&self.waker), id));
+        let place = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
         self.feeds.entry(group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
         if request.progress_notify {
             self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
