@@ -8,6 +8,7 @@ use super::{
     note::received,
     replica::{Payloads, Replica},
     response::{Rejection, Response},
+    slot::Phase,
     transfer::Arrived,
 };
 use crate::{
@@ -71,7 +72,23 @@ impl Shard {
     ) -> Result<(), WireError> {
         let mut result = Ok(());
         self.with(local, |replica, ctx| result = replica.frame(ctx, peer, header, frame));
+        if matches!(header.message_type, MessageType::AppendEntries | MessageType::PreVote) {
+            self.say_if_failed(peer, header, local);
+        }
         result
+    }
+
+    /// A leader or candidate must not count on a member that is connected, but has stopped.
+    fn say_if_failed(&mut self, peer: NodeId, header: &ExtendedHeader, local: Local) {
+        if let Some(Some(slot)) = self.slots.get(local.0 as usize)
+            && matches!(slot.phase, Phase::Failed(_))
+            && self.ctx.links.contains(&peer)
+        {
+            let (from, incarnation) = (self.ctx.options.node, slot.key.incarnation);
+            let route = Route { from, to: peer, group: header.group, incarnation };
+            let answer = NotTaken { refused: header.message_type, index: header.index };
+            encoded(answer.encode_busy(&route, self.ctx.out.peer(peer, Lane::Control)));
+        }
     }
 
     /// The frame's group is not here. The sender is reported, and the connection with all its other
@@ -271,6 +288,9 @@ impl Replica {
             return Ok(());
         }
         self.present_at(from);
+        if matches!(body.message, Message::Recovery { .. }) {
+            self.out_of_order.insert(from);
+        }
         let first = match &body.message {
             Message::AppendEntries { slice, .. } => slice.prev.index.next(),
             _ => Index(0),

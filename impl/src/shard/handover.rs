@@ -230,11 +230,13 @@ impl Replica {
         ctx.heirs.none_here
     }
 
-    /// A member did not take a frame: if it was to lead, it stops.
+    /// A member did not take a frame: if it was to lead, its node stops; otherwise its copy has.
     pub(crate) fn declined(&mut self, ctx: &mut Context, peer: NodeId, refused: MessageType) {
         if refused == MessageType::TimeoutNow {
             ctx.heirs.stopping.insert(peer, ctx.now.plus(DECLINED_MS));
             self.unreachable(ctx, peer);
+        } else {
+            self.out_of_order.insert(peer);
         }
     }
 }

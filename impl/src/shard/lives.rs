@@ -8,7 +8,7 @@ use super::{
 use crate::store::{Append, Entry, EntryKind, Kept, Local, OpenedGroup, Recovered, Write};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
-    raft::{Goal, Role, Unchanged},
+    raft::{Goal, Unchanged},
     trace::Dispatched,
     wire::{
         ExtendedHeader,
@@ -55,9 +55,7 @@ impl Shard {
             Phase::Running(Running::Pbft(_)) => return Err(NotChanged::Fixed),
             _ => return Err(NotChanged::NotHere),
         };
-        let has_forgotten =
-            |id| id == replica.state.id && matches!(replica.state.role, Role::Recovering(_));
-        if replica.config().is_quorum(|id| replica.runs_at(&self.ctx, id) && !has_forgotten(id)) {
+        if replica.config().is_quorum(|id| replica.runs_at(&self.ctx, id)) {
             return Err(NotChanged::HasQuorum);
         }
         if replica.outbox.pending() > 0 {

@@ -148,9 +148,15 @@ impl Replica {
         if first.in_the_end().is_quorum(counts) { Ok(()) } else { Err(NotChanged::NoQuorum) }
     }
 
-    /// Whether a member is this one, or is connected and has the group.
+    /// Whether a member is connected, or is this one, and takes part. A follower hears its leader
+    /// only, so what the others said last may be out of date.
     pub(super) fn runs_at(&self, ctx: &Context, id: NodeId) -> bool {
-        id == self.state.id || (ctx.reaches(self.group, id) && !self.absent_at.contains(&id))
+        if id == self.state.id {
+            return !matches!(self.state.role, Role::Recovering(_));
+        }
+        let follows = self.state.leader().is_some() && !self.leads();
+        let is_out = self.absent_at.contains(&id) || self.out_of_order.contains(&id);
+        ctx.reaches(self.group, id) && (follows || !is_out)
     }
 
     /// After each step of a leader: those whose removal it has committed learn of it.
@@ -164,6 +170,7 @@ impl Replica {
         }
         let config = self.params.config(&self.state.log);
         self.absent_at.retain(|peer| config.part(*peer).is_some());
+        self.out_of_order.retain(|peer| config.part(*peer).is_some());
         self.invited.retain(|peer, _| config.part(*peer).is_some());
     }
 

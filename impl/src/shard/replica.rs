@@ -93,6 +93,8 @@ pub(crate) struct Replica {
     pub(crate) state_kept: u64,
     /// Members that said they do not have this group.
     pub(crate) absent_at: BTreeSet<NodeId>,
+    /// Members whose last word was that their copy has stopped, or has lost data.
+    pub(crate) out_of_order: BTreeSet<NodeId>,
     /// When they were last invited.
     pub(crate) invited: BTreeMap<NodeId, Millis>,
     pub(crate) removed: Option<Removed>,
@@ -557,9 +559,8 @@ impl Replica {
 
     /// A member speaks as one.
     pub(crate) fn present_at(&mut self, peer: NodeId) {
-        if !self.absent_at.is_empty() {
-            self.absent_at.remove(&peer);
-        }
+        self.absent_at.remove(&peer);
+        self.out_of_order.remove(&peer);
     }
 
     /// Stops the group; the shard sees it when the step is over.

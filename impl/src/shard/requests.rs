@@ -84,6 +84,10 @@ impl Replica {
             {
                 Some(Rejection::NotLeader { leader: self.state.leader() })
             }
+            // A state that is empty or old has no users yet, and would let everybody watch.
+            Operation::Query { .. } if is_stale && self.apply.applied < self.state.hard.held => {
+                Some(Rejection::Busy("this member has joined or lost data, and has not caught up"))
+            }
             Operation::Query { .. } => (self.reads.len() >= ctx.options.limits.group_reads)
                 .then_some(Rejection::Busy("too many reads wait")),
             _ if !self.leads() => return self.forward(ctx, request),

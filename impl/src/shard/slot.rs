@@ -258,6 +258,7 @@ fn replica(
         broken: None,
         state_kept: 0,
         absent_at: Default::default(),
+        out_of_order: Default::default(),
         invited: Default::default(),
         removed: None,
         params,

@@ -181,6 +181,8 @@ impl Replica {
             .map(|peer| {
                 if self.absent_at.contains(&peer) {
                     format!("{peer} (does not have the group)")
+                } else if self.out_of_order.contains(&peer) {
+                    format!("{peer} (takes no part: ask it why)")
                 } else {
                     peer.to_string()
                 }

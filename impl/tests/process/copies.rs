@@ -184,7 +184,7 @@ fn a_damaged_group_comes_back_from_its_other_members() {
 
 /// A stopped node's disk is lost; it starts with an empty one in its place, as the operator is told
 /// to do it.
-fn replace_disk(node: &mut Node) {
+pub(crate) fn replace_disk(node: &mut Node) {
     let identity = fs::read_to_string(node.data().join("identity")).unwrap();
     let store = identity.lines().find_map(|line| line.strip_prefix("store = ")).unwrap();
     fs::remove_dir_all(node.data()).unwrap();

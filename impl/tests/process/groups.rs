@@ -209,6 +209,13 @@ fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
         "{}",
         stderr(&removed)
     );
+    // Nor does it count for the quorum that would remain.
+    let leader = until("a leader", || {
+        (1..=3).find(|id| cluster.node(*id).group(9).is_some_and(|it| it["role"] == "leader"))
+    });
+    let healthy = 6 - leader - victim;
+    cluster
+        .refuses(&format!("group members 9 remove {healthy}"), "remove those that are down first");
     load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
 }
 

@@ -370,3 +370,56 @@ fn a_sole_founder_that_lost_its_data_waits_for_those_that_came_later() {
     cluster.leader(1);
     assert!(cluster.does("kv get kept --group 1").contains("yes"));
 }
+
+/// Method: node 4 is invited, and gets nothing: it waits for an answer of node 3, which is dead.
+#[test]
+fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.grow("[etcd]\ndefault_group = 1");
+    cluster.node(4).kill();
+    crate::copies::replace_disk(cluster.node(4));
+    cluster.node(3).kill();
+    cluster.refuses("node replace 3 4", "start node 3;");
+    let read = json!({ "key": "YQ==", "serializable": true });
+    let refused = admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).unwrap_err();
+    assert!(refused.to_string().contains("too many requests"), "{refused}");
+
+    // The advice.
+    for step in ["cancel", "remove 3", "add 4"] {
+        cluster.does(&format!("group members 1 {step} --wait"));
+    }
+    until("a read", || admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).ok());
+}
+
+#[test]
+fn a_group_is_recovered_while_the_nodes_that_lost_their_disks_run() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.does("kv put kept yes");
+    cluster.wait_until_level();
+    [1, 2].into_iter().for_each(|id| cluster.node(id).kill());
+    [1, 2].into_iter().for_each(|id| crate::copies::replace_disk(cluster.node(id)));
+    until("the survivor to hear of it", || {
+        let why = cluster.node(3).group(1)?["unavailable"].as_str()?.to_owned();
+        (why.matches("takes no part").count() == 2).then_some(())
+    });
+    assert!(cluster.does("group recover 1 --yes").ends_with("the voters are 1, 2, 3\n"));
+    cluster.node(3).kill();
+    assert!(cluster.does("kv get kept --timeout 30").contains("yes"));
+}
+
+/// Both have seen the same members, and go to different nodes.
+#[test]
+fn of_two_changes_at_once_one_is_made() {
+    let cluster = Cluster::new(&[1], "").start_steady();
+    let ask = |node: u32, voters: [u32; 2]| {
+        let change = json!({ "on": 0, "voters": voters, "learners": [6 - voters[0] - voters[1]] });
+        admin::send(cluster.endpoint(node), "POST", "/v1/groups/1/members", &change)
+    };
+    let outcomes = std::thread::scope(|scope| {
+        let other = scope.spawn(|| ask(1, [1, 2]));
+        [ask(3, [2, 3]), other.join().unwrap()]
+    });
+    let (done, refused): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(Result::is_ok);
+    assert_eq!(done.len(), 1, "{done:?} {refused:?}");
+    assert!(format!("{refused:?}").contains("were changed meanwhile"), "{refused:?}");
+}

@@ -13,7 +13,7 @@ use super::{
     group::addresses,
 };
 use crate::{
-    api::types::{Configuration, GroupList, GroupStatus, MembersChange, Role},
+    api::types::{Configuration, GroupList, GroupState, GroupStatus, MembersChange, Role},
     config::HostPort,
 };
 use std::{collections::BTreeMap, time::Duration};
@@ -130,10 +130,23 @@ impl Nodes {
         Ok(())
     }
 
-    /// Fails if a node that is to become a voter, and has answered before, lacks the group.
+    /// Fails if a node that is to become a voter, and has answered before, lacks the group or takes no
+    /// part in it.
     async fn have_joined(&self, seen: &Seen, change: &MembersChange) -> Result<(), Failure> {
         let (id, views) = (seen.status.id, self.views(seen.status.id).await);
         let mut joiners = change.voters.iter().filter(|it| !seen.status.members.contains(it));
+        let waits = |it: &&Seen| {
+            it.status.state == GroupState::Recovering && joiners.clone().any(|id| *id == it.node)
+        };
+        if let Some(Seen { node, status }) = views.iter().find(waits) {
+            return Err(Failure::unavailable(
+                format!("node {node} waits: {}", status.unavailable.as_deref().unwrap_or_default()),
+                format!(
+                    "if that node is lost: `roadstead group members {id} cancel`, `remove` it, and \
+                     then `add {node}`"
+                ),
+            ));
+        }
         let lacks =
             |node| self.addresses.contains_key(&node) && views.iter().all(|it| it.node != node);
         let Some(node) = joiners.find(|node| lacks(**node)) else { return Ok(()) };

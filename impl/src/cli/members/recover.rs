@@ -53,10 +53,13 @@ pub(in crate::cli) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let (best, plan) = plan(args, nodes.views(args.id).await)?;
         if args.yes {
             nodes.post(&best, "recover", &()).await?;
-            let mut change = nodes.group(args.id).await?.configuration()?.unchanged();
-            change.voters.clone_from(&plan.survivors);
-            nodes.post(&best, "members", &change).await?;
-            nodes.wait(args.id, &change).await?;
+            // One by one: two that have lost data would wait for each other.
+            for survivor in &plan.survivors {
+                let seen = nodes.group(args.id).await?;
+                let change = seen.configuration()?.unchanged().with_voter(*survivor);
+                nodes.post(&seen, "members", &change).await?;
+                nodes.wait(args.id, &change).await?;
+            }
         }
         Ok(plan)
     })?;

@@ -160,6 +160,8 @@ fn a_member_that_forgot_takes_no_part(kind: Kind) {
     }
     assert_eq!(status.state, GroupState::Recovering);
     assert!(status.unavailable.unwrap().contains(&format!("start node {away};")));
+    let early = group.read(node, Stale);
+    assert!(matches!(group.answer(early, 5), Response::Rejected(Rejection::Busy(_))));
     group.connect(away);
     group.rests_with(0);
 }
