@@ -51,18 +51,28 @@ impl PublicKey {
     }
 }
 
-/// The text is not a public key, or one under which anybody could sign.
+/// Why a text is not taken as a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is no public key; write {}", PublicKey::ALLOWED)]
-pub struct NotPublicKey;
+pub enum NotPublicKey {
+    /// It is none.
+    #[error("this is no public key; write {}", PublicKey::ALLOWED)]
+    Malformed,
+    /// It would prove nothing.
+    #[error(
+        "this is a key of small order, under which anybody could sign; its owner makes another with \
+         `roadstead keys new`"
+    )]
+    SmallOrder,
+}
 
 impl FromStr for PublicKey {
     type Err = NotPublicKey;
 
     fn from_str(text: &str) -> Result<Self, NotPublicKey> {
-        let bytes = text.strip_prefix(PUBLIC).and_then(hex::decode).ok_or(NotPublicKey)?;
-        let bytes = <[u8; 32]>::try_from(&bytes[..]).map_err(|_| NotPublicKey)?;
-        Self::from_bytes(&bytes).ok_or(NotPublicKey)
+        let bytes = text.strip_prefix(PUBLIC).and_then(hex::decode);
+        let key = bytes.and_then(|bytes| VerifyingKey::try_from(&bytes[..]).ok());
+        Self::from_bytes(key.ok_or(NotPublicKey::Malformed)?.as_bytes())
+            .ok_or(NotPublicKey::SmallOrder)
     }
 }
 
@@ -262,8 +272,9 @@ mod tests {
     fn keys_under_which_anybody_could_sign_are_refused() {
         // The neutral element: every signature of a certain form fits it.
         let weak = format!("{PUBLIC}01{}", "00".repeat(31));
-        for text in [&weak[..], "", "ed25519:", "ed25519:00ff", "0".repeat(64).as_str()] {
-            assert_eq!(text.parse::<PublicKey>(), Err(NotPublicKey), "{text}");
+        assert_eq!(weak.parse::<PublicKey>(), Err(NotPublicKey::SmallOrder));
+        for text in ["", "ed25519:", "ed25519:00ff", "0".repeat(64).as_str()] {
+            assert_eq!(text.parse::<PublicKey>(), Err(NotPublicKey::Malformed), "{text}");
         }
     }
 }

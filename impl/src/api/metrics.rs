@@ -384,3 +384,12 @@ fn groups(registry: &mut Registry, groups: &[GroupStatus]) {
         (vec![("group", group.to_string()), ("member", member.to_string())], 1.0)
     });
 }
+
+/// What the exposition says of these groups.
+#[cfg(all(test, feature = "cli"))]
+pub(crate) fn metrics_of(statuses: &[GroupStatus]) -> String {
+    let (mut registry, mut text) = (Registry::default(), String::new());
+    groups(&mut registry, statuses);
+    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+    text
+}

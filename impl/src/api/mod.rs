@@ -23,5 +23,7 @@ mod server;
 mod services;
 pub mod types;
 
+#[cfg(all(test, feature = "cli"))]
+pub(crate) use metrics::metrics_of;
 #[cfg(feature = "http")]
 pub(crate) use server::serve;

@@ -440,6 +440,18 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn a_member_that_equivocates_is_named_in_status_and_metrics() {
+        use super::{Equivocation, problems};
+        let (signed, signatures) = Default::default();
+        let equivocations = vec![Equivocation { member: 3, view: 7, signed, signatures }];
+        let group = GroupStatus { equivocations, ..group(1, Role::Follower, Some(2), 4, 9) };
+        let line = format!("group 1, node 1: member 3, view 7: {}", Equivocation::ADVICE);
+        assert_eq!(Vec::from_iter(problems(1, &group)), [line]);
+        let metrics = crate::api::metrics_of(&[group]);
+        assert!(metrics.contains(r#"group_equivocation{group="1",member="3"} 1"#), "{metrics}");
+    }
+
+    #[test]
     fn a_leader_that_does_not_answer_is_believed_while_its_followers_reach_it() {
         let followers = |believed, connected: &[u32]| {
             [1, 3].map(|id| node(id, connected, vec![group(1, Role::Follower, believed, 4, 9)]))

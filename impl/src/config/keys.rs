@@ -13,7 +13,9 @@ use crate::keys::{Keyring, PublicKey, SecretKey};
 
 /// The key of one `[[peer]]`.
 pub(super) fn of_peer(peer: &Section<'_>) -> Result<Option<PublicKey>, ConfigError> {
-    peer.parsed("key", PublicKey::ALLOWED, |text| text.parse().ok())
+    let Some(text) = peer.string("key", PublicKey::ALLOWED)? else { return Ok(None) };
+    let key = text.parse::<PublicKey>();
+    key.map(Some).map_err(|error| peer.refuse("key", Problem::Key { why: error.to_string() }))
 }
 
 /// This node's secret, with the keys that the file lists. `None` if it has none: then there can be no

@@ -3,11 +3,13 @@
 use crate::{
     free_port::free_address,
     legacy_wire::{Hand, alone, append_from_the_start},
+    protocols::{self, on_both_protocols},
     support::{Cluster, DEADLINE, until, until_group_failed},
     write_until_done,
 };
 use bytes::Bytes;
 use roadstead::{
+    config::Protocol,
     launcher::Launcher,
     node::{GroupOptions, NodeOptions, Services},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
@@ -205,20 +207,26 @@ async fn a_dump_goes_where_the_options_say() {
 }
 
 /// Goal: whoever asks a stopped group for a snapshot is told why there is none, and does not wait.
-#[tokio::test]
-async fn a_stopped_group_refuses_a_snapshot() {
-    let launcher = fragile(NodeOptions::in_memory(NodeId(1), free_address())).await;
-    let group = launcher.group(GroupId::new(1).unwrap()).await.unwrap();
-    for command in ["a", "b", "c"] {
-        let _ = group.write(command).await;
+async fn a_stopped_group_refuses_a_snapshot(protocol: Protocol) {
+    let cluster = Cluster::smallest(protocol, &[]).await;
+    let options = protocols::group(protocol, 1, "fragile", &cluster.nodes());
+    for node in cluster.nodes() {
+        cluster.node(node).add_group(options.clone(), Fragile::default()).await.unwrap();
     }
+    let (leader, group) = (cluster.leader(1).await, cluster.group(NodeId(1), 1).await);
+    for command in ["a", "b"] {
+        write_until_done(&group, command).await;
+    }
+    let _ = group.write("c").await;
     until_group_failed(&group).await;
+    let (header, _) = only(&cluster.data(leader).join("dumps")).await;
+    assert!(header.reason.contains("the third command is too much"), "{}", header.reason);
     let refused = tokio::time::timeout(DEADLINE, group.snapshot())
         .await
         .expect("an answer comes")
         .unwrap_err();
     assert!(refused.to_string().contains("the third command is too much"), "{refused}");
-    launcher.shutdown(Duration::from_secs(1)).await.unwrap();
+    cluster.shutdown().await;
 }
 
 /// Goal: a panic of the node's thread ends the node, and what led to it is there. Method: a service
@@ -268,14 +276,18 @@ async fn a_node_that_fails_again_and_again_does_not_fill_its_disk() {
 }
 
 /// A cluster on which nothing is wrong leaves nothing.
-#[tokio::test]
-async fn a_healthy_node_leaves_no_dump() {
-    let mut cluster = Cluster::start(3, &[1]).await;
+async fn a_healthy_node_leaves_no_dump(protocol: Protocol) {
+    let mut cluster = Cluster::of(protocol, &[1]).await;
     let leader = cluster.leader(1).await;
     write_until_done(&cluster.group(leader, 1).await, "add 1").await;
     cluster.stop_node(leader).await;
-    for node in [1, 2, 3].map(NodeId) {
+    for node in protocols::nodes(protocol) {
         assert!(!cluster.data(node).join("dumps").exists());
     }
     cluster.shutdown().await;
+}
+
+on_both_protocols! {
+    a_stopped_group_refuses_a_snapshot,
+    a_healthy_node_leaves_no_dump,
 }

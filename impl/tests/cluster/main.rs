@@ -1,5 +1,8 @@
 //! Nodes in one process, on real sockets and real disks.
 
+#[expect(dead_code, reason = "shared with the tests of processes")]
+#[path = "../process/admin.rs"]
+mod admin;
 mod dumps;
 #[path = "../free_port/mod.rs"]
 mod free_port;
@@ -22,7 +25,7 @@ use roadstead::{
     shard::Response,
     store::RegistryError,
 };
-use roadstead_spec::{GroupId, NodeId};
+use roadstead_spec::NodeId;
 use std::time::Duration;
 use support::{Cluster, Counter, until};
 
@@ -195,6 +198,9 @@ on_both_protocols! {
     reads_on_followers_outlive_their_leader,
     a_follower_that_was_away_for_longer_than_the_log_reaches_gets_a_snapshot,
     groups_come_and_go_at_run_time_and_survive_a_restart,
+    a_group_brings_its_own_state_machine_and_claims_it_after_a_restart,
+    what_cannot_be_a_group_is_refused_and_changes_nothing,
+    a_service_of_the_embedder_is_added_over_the_admin_api,
 }
 
 #[tokio::test]
@@ -208,11 +214,26 @@ async fn a_group_alone_on_one_node_needs_nobody() {
     cluster.shutdown().await;
 }
 
-#[tokio::test]
-async fn a_group_brings_its_own_state_machine_and_claims_it_after_a_restart() {
-    let mut cluster = Cluster::start(1, &[]).await;
-    let options = GroupOptions::raft(GroupId::new(5).unwrap(), "of the embedder", &[NodeId(1)]);
-    let group = cluster.node(NodeId(1)).add_group(options.clone(), Counter).await.unwrap();
+async fn a_service_of_the_embedder_is_added_over_the_admin_api(protocol: Protocol) {
+    let cluster = Cluster::smallest(protocol, &[]).await;
+    let members: Vec<u32> = cluster.nodes().iter().map(|node| node.0).collect();
+    let group = serde_json::json!({
+        "id": 9, "service": "counter", "members": members, "consensus_protocol": protocol.name()
+    });
+    for node in cluster.nodes() {
+        admin::send(&cluster.address(node).to_string(), "POST", "/v1/groups", &group).unwrap();
+    }
+    assert_eq!(write_until_done(&cluster.group(NodeId(1), 9).await, "add 4").await, "4");
+    cluster.shutdown().await;
+}
+
+async fn a_group_brings_its_own_state_machine_and_claims_it_after_a_restart(protocol: Protocol) {
+    let mut cluster = Cluster::smallest(protocol, &[]).await;
+    let options = protocols::group(protocol, 5, "of the embedder", &cluster.nodes());
+    for node in cluster.nodes() {
+        cluster.node(node).add_group(options.clone(), Counter).await.unwrap();
+    }
+    let group = cluster.group(NodeId(1), 5).await;
     assert_eq!(write_until_done(&group, "add 4").await, "4");
     cluster.stop_node(NodeId(1)).await;
     cluster.start_node(NodeId(1)).await;
@@ -239,24 +260,23 @@ async fn a_group_brings_its_own_state_machine_and_claims_it_after_a_restart() {
     cluster.shutdown().await;
 }
 
-#[tokio::test]
-async fn what_cannot_be_a_group_is_refused_and_changes_nothing() {
-    let cluster = Cluster::start(1, &[1]).await;
-    let node = cluster.node(NodeId(1));
-    let id = GroupId::new(9).unwrap();
-    let with = |members: &[u32], service: &str| {
-        GroupOptions::raft(id, service, &members.iter().map(|id| NodeId(*id)).collect::<Vec<_>>())
+async fn what_cannot_be_a_group_is_refused_and_changes_nothing(protocol: Protocol) {
+    let cluster = Cluster::smallest(protocol, &[1]).await;
+    let (node, all) = (cluster.node(NodeId(1)), cluster.nodes());
+    let with = |members: &[NodeId]| protocols::group(protocol, 9, "counter", members);
+    let and = |member| with(&[&all[..], &[NodeId(member)]].concat());
+    let others = with(&[2, 3, 4, 5].map(NodeId));
+    let (too_few, strangers) = match protocol {
+        Protocol::Raft => ((with(&[]), "1 to 7 voters"), (others, "not among the members")),
+        Protocol::Pbft => ((with(&all[..3]), "at least 4 members"), (others, "5 has no key")),
     };
     for (options, word) in [
-        (with(&[1, 2], "counter"), "member 2 has no address"),
-        (with(&[2], "counter"), "not among the members"),
-        (with(&[], "counter"), "1 to 7 voters"),
-        (with(&[1, 1], "counter"), "twice"),
-        (with(&[1], "no such service"), "no service"),
-        (
-            GroupOptions { group: GroupId::new(1).unwrap(), ..with(&[1], "counter") },
-            "exists already",
-        ),
+        (and(5), "member 5 has no"),
+        strangers,
+        too_few,
+        (and(1), "twice"),
+        (protocols::group(protocol, 9, "no such service", &all), "no service"),
+        (protocols::group(protocol, 1, "counter", &all), "exists already"),
     ] {
         let error = node.add_group_of_service(options).await.unwrap_err().to_string();
         assert!(error.contains(word), "{error:?} should say {word:?}");

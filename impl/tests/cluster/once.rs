@@ -71,11 +71,11 @@ async fn a_write_whose_answer_is_lost_happens_once(protocol: Protocol) {
 
 on_both_protocols! {
     a_write_whose_answer_is_lost_happens_once,
+    a_client_that_the_table_has_forgotten_goes_on,
 }
 
-#[tokio::test]
-async fn a_client_that_the_table_has_forgotten_goes_on() {
-    let cluster = Cluster::start(1, &[1]).await;
+async fn a_client_that_the_table_has_forgotten_goes_on(protocol: Protocol) {
+    let cluster = Cluster::smallest(protocol, &[1]).await;
     let options = ClientOptions::of([cluster.address(NodeId(1)).to_string()]);
     let client = || Client::new(options.clone()).group(GROUP).with_timeout(DEADLINE);
     let (quiet, busy) = (client(), client());

@@ -47,6 +47,7 @@ async fn a_member_takes_what_its_leader_has_accepted(protocol: Protocol) {
 
 /// The leader's answer to a forwarded write is large, then larger than any frame. Other writes on
 /// the same link go on, and nobody waits for a deadline.
+/// Raft only: a PBFT member answers its own clients, so no answer travels between nodes.
 #[tokio::test]
 async fn large_answers_to_forwarded_writes_cost_no_link() {
     let cluster = Cluster::start(3, &[1]).await;

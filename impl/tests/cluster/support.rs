@@ -106,7 +106,15 @@ impl Cluster {
         cluster
     }
 
-    /// The same, not started yet.
+    /// One node with Raft; PBFT needs four.
+    pub(crate) async fn smallest(protocol: Protocol, groups: &[i32]) -> Self {
+        match protocol {
+            Protocol::Raft => Self::start(1, groups).await,
+            Protocol::Pbft => Self::of(protocol, groups).await,
+        }
+    }
+
+    /// As [`Cluster::of`], not started yet.
     pub(crate) fn prepare_of(protocol: Protocol, groups: &[i32]) -> Self {
         let nodes = protocols::nodes(protocol);
         let groups = groups.iter().map(|id| protocols::group(protocol, *id, "counter", &nodes));

@@ -45,11 +45,20 @@ fn years(log: &str) -> Vec<i32> {
 
 #[test]
 fn a_clock_that_is_set_back_and_forth_disturbs_nobody() {
-    if !has(Tool::Faketime) {
-        return;
+    if has(Tool::Faketime) {
+        set_back_and_forth(Cluster::new(&[1, 2], ""));
     }
+}
+
+#[test]
+fn a_clock_that_is_set_back_and_forth_changes_no_view() {
+    if has(Tool::Faketime) {
+        set_back_and_forth(Cluster::pbft(&[1, 2], "").steady());
+    }
+}
+
+fn set_back_and_forth(mut cluster: Cluster) {
     let library = library();
-    let mut cluster = Cluster::new(&[1, 2], "");
     let clocks: Vec<_> = cluster.nodes.iter().map(|node| node.folder.join("clock")).collect();
     for (node, clock) in cluster.nodes.iter_mut().zip(&clocks) {
         set_clock(clock, "+0");
@@ -78,7 +87,7 @@ fn a_clock_that_is_set_back_and_forth_disturbs_nobody() {
     let before = state(&cluster);
     for (round, offset) in ["-3650d", "+3650d", "-1h"].into_iter().enumerate() {
         // One node alone, then the others, too.
-        for place in (0..3).map(|place| (place + round) % 3) {
+        for place in (0..clocks.len()).map(|place| (place + round) % clocks.len()) {
             set_clock(&clocks[place], offset);
             let begun = Instant::now();
             while begun.elapsed() < LONG {

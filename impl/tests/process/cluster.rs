@@ -124,7 +124,12 @@ impl Cluster {
 
     /// Four nodes with pbft groups, and keys.
     pub(crate) fn pbft(groups: &[i32], extra: &str) -> Self {
-        Self::placed(&free_endpoints(4), groups, extra, |_, _, address| address.to_owned())
+        Self::pbft_of(4, groups, extra)
+    }
+
+    /// The same with more.
+    pub(crate) fn pbft_of(nodes: usize, groups: &[i32], extra: &str) -> Self {
+        Self::placed(&free_endpoints(nodes), groups, extra, |_, _, address| address.to_owned())
     }
 
     /// The same as [`Cluster::new`]; `link` says where a node reaches a peer, given both ids and where the peer really
@@ -168,15 +173,21 @@ impl Cluster {
         Self { nodes, groups: groups.to_vec(), _folder: folder }
     }
 
-    /// Starts all nodes with the default timers, for tests that allow no election: under
-    /// load a debug build may stall for longer than the fast ones allow.
-    pub(crate) fn start_steady(mut self) -> Self {
+    /// With the default timers, for tests that allow no election: under load a debug build may stall
+    /// for longer than the fast ones allow.
+    pub(crate) fn steady(self) -> Self {
         for node in &self.nodes {
             let text = fs::read_to_string(node.config()).unwrap();
             fs::write(node.config(), text.replace("profile = \"fast\"\n", "")).unwrap();
         }
-        self.start_all();
         self
+    }
+
+    /// The same, started.
+    pub(crate) fn start_steady(self) -> Self {
+        let mut cluster = self.steady();
+        cluster.start_all();
+        cluster
     }
 
     /// Three running nodes whose groups have leaders.
@@ -419,8 +430,8 @@ fn config(
             text.push_str(&format!("key = \"{key}\"\n"));
         }
     }
-    let (members, protocol) =
-        if keys.is_empty() { (MEMBERS, "raft") } else { ("[1, 2, 3, 4]", "pbft") };
+    let all = format!("{:?}", Vec::from_iter(1..=keys.len()));
+    let (members, protocol) = if keys.is_empty() { (MEMBERS, "raft") } else { (&*all, "pbft") };
     for group in groups {
         text.push_str(&format!(
             "\n[[group]]\nid = {group}\nmembers = {members}\nconsensus_protocol = \"{protocol}\"\n"

@@ -9,8 +9,8 @@ use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Goal: two primaries in a row that do not answer cost writers some seconds, and no write. Method:
-/// the first one dies; the next one in turn dies as soon as it leads, when the first is back.
+/// Goal: a primary that does not answer costs writers some seconds, and no write. Method: each in
+/// turn dies when the one before is back.
 #[test]
 fn primaries_that_die_are_replaced() {
     let mut cluster = Cluster::pbft(&[1], "");
@@ -28,6 +28,25 @@ fn primaries_that_die_are_replaced() {
         cluster.node(primary).wait_until_up();
     }
     load.acknowledged(100);
+    load.stop();
+    cluster.wait_until_level();
+    load.check_all();
+}
+
+/// Goal: the view change goes on when the next primary is silent, too. Method: seven members, so that
+/// two may fail.
+#[test]
+fn two_silent_primaries_in_a_row_are_passed_over() {
+    let mut cluster = Cluster::pbft_of(7, &[1], "").start_steady();
+    let mut load = Load::new(&cluster, &[1], 2, PATIENCE);
+    load.start();
+    load.acknowledged(10);
+    let primary = cluster.leader(1);
+    let silent = [primary % 7 + 1, primary];
+    silent.into_iter().for_each(|id| cluster.node(id).kill());
+    cluster.leader(1);
+    load.acknowledged(10);
+    silent.into_iter().for_each(|id| cluster.node(id).start());
     load.stop();
     cluster.wait_until_level();
     load.check_all();
@@ -97,7 +116,14 @@ fn what_cannot_work_is_refused_before_the_port_opens() {
     let file = cluster.nodes[0].config();
     let good = fs::read_to_string(&file).unwrap();
     let second = good.lines().find(|line| line.starts_with("key = \"ed25519:")).unwrap().to_owned();
+    let third = good.lines().filter(|line| line.starts_with("key = \"ed25519:")).nth(1).unwrap();
+    let neutral_point = format!("key = \"ed25519:01{}\"", "00".repeat(31));
     let cases = [
+        (good.replace(third, &second), "nodes 2 and 3 have the same key"),
+        (
+            good.replace(&second, &neutral_point),
+            "a key of small order, under which anybody could sign",
+        ),
         (good.replace("key = \"node.key\"\n", ""), "this node has no key (`roadstead keys new"),
         (
             good.replacen(&second, "", 1),

@@ -28,12 +28,16 @@ fn secret(node: u32) -> SecretKey {
 
 /// The seal of one of four members, or of a fifth node.
 fn seal(node: u32, cluster: u128) -> Seal {
+    seal_in(node, cluster, (7, 1))
+}
+
+fn seal_in(node: u32, cluster: u128, (group, generation): (i32, u64)) -> Seal {
     let nodes = (1..=5).map(|id| (NodeId(id), secret(id).public())).collect();
     let keys = Arc::new(Keyring { cluster, own: secret(node), nodes });
     let record = GroupRecord {
         local: Local(1),
-        group: GroupId::new(7).unwrap(),
-        generation: 1,
+        group: GroupId::new(group).unwrap(),
+        generation,
         incarnation: Incarnation(1),
         service: "kv".to_owned(),
         protocol: Protocol::Pbft,
@@ -85,6 +89,10 @@ fn a_signature_stands_for_one_thing() {
     }
     assert!(!seal_of_all.has_signed(NodeId(3), &Statement::of(&prepare), &signature));
     assert!(!seal(1, 2).has_signed(NodeId(2), &Statement::of(&prepare), &signature), "a cluster");
+    for other in [(8, 1), (7, 2)] {
+        let seal = seal_in(1, 1, other);
+        assert!(!seal.has_signed(NodeId(2), &Statement::of(&prepare), &signature), "{other:?}");
+    }
     let committed = Statement::committed(at(5, 1));
     assert!(!seal_of_all.has_signed(NodeId(2), &committed, &signature));
 }
