@@ -8,8 +8,8 @@ use roadstead_spec::{
     wire::{
         BodyError, ExtendedHeader, Header, Limits, MessageType, Version, WireError,
         body::{
-            Bundle, ClientRequest, ClientResponse, Forward, ForwardResponse, NoSpace, NotTaken,
-            Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer, SnapshotChunk,
+            Bundle, ClientRequest, ClientResponse, Forward, ForwardResponse, Members, NoSpace,
+            NotTaken, Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer, SnapshotChunk,
             encode_raft, incarnation_of, pack_entries, unpack_entries,
         },
         next_frame,
@@ -20,7 +20,10 @@ const ROUTE: Route =
     Route { from: NodeId(1), to: NodeId(2), group: GroupId::DEFAULT, incarnation: Incarnation(3) };
 
 pub(crate) fn target(mut data: &[u8]) {
-    let message_type = MessageType::ALL[usize::from(byte(&mut data)) % MessageType::ALL.len()];
+    // By its number, so that saved inputs keep their meaning when types are added.
+    let kind = byte(&mut data);
+    let any = MessageType::ALL[usize::from(kind) % MessageType::ALL.len()];
+    let message_type = MessageType::from_u8(kind).unwrap_or(any);
     let accepted = byte(&mut data) & 1 == 1;
     let (term, index) = (number(&mut data), number(&mut data));
     let header = ExtendedHeader {
@@ -122,6 +125,7 @@ fn between_nodes(header: &ExtendedHeader, body: &[u8]) {
     round_trip!(Forward<'_>, header, body);
     round_trip!(ForwardResponse<'_>, header, body);
     round_trip!(PbftBody<'_>, header, body);
+    round_trip!(Members, header, body);
     if let Ok(entries) = unpack_entries(body) {
         let parts = entries.into_iter().map(|it| (it.view, it.kind, &body[it.payload]));
         assert_eq!(pack_entries(parts), body);
