@@ -1,5 +1,5 @@
 //! Every service on every protocol, with processes and through the command line. A service is a row; all
-//! rows go through all columns.
+//! rows go through all columns. `SERVICE=utxo` runs one row.
 
 use crate::{
     cluster::{Cluster, Node, until},
@@ -115,7 +115,8 @@ fn table(protocol: Protocol, cluster: fn(&[i32], &str) -> Cluster) {
         String::from_iter([head].into_iter().chain(cells).map(|cell| format!("{cell:10}"))) + "\n"
     };
     let mut table = line(protocol.name(), COLUMNS.iter().map(|(name, _)| *name).collect());
-    for row in ROWS {
+    let only = std::env::var("SERVICE").ok();
+    for row in ROWS.iter().filter(|row| only.as_ref().is_none_or(|only| only == row.service)) {
         let mut cells = Vec::new();
         let lived = catch_unwind(AssertUnwindSafe(|| {
             let mut life = Life::new(row, protocol, cluster(&[GROUP], SMALL));
@@ -129,7 +130,7 @@ fn table(protocol: Protocol, cluster: fn(&[i32], &str) -> Cluster) {
     }
     // Not by `println`, which the test runner shows only of tests that fail.
     io::stderr().write_all(format!("\n{table}").as_bytes()).unwrap();
-    assert!(!table.contains("FAILED"));
+    assert!(table.contains("ok") && !table.contains("FAILED"));
 }
 
 struct Life {
