@@ -80,7 +80,7 @@ mod tests {
     use roadstead_spec::trace::Digest;
 
     #[test]
-    fn a_term_has_one_leader_for_ever() {
+    fn a_term_never_has_a_second_leader() {
         let mut history = History::default();
         assert!(
             history.leads(Term(2), NodeId(1)).is_ok() && history.leads(Term(3), NodeId(2)).is_ok()

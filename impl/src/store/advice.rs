@@ -1,5 +1,5 @@
 //! What an operator can do about a data folder that is lost: said in one place, tried by
-//! `impl/tests/process/disks.rs`.
+//! `impl/tests/process/copies.rs`.
 
 /// For a folder of which nobody can say what it has forgotten.
 pub(super) const REPLACE: &str = "move the folder away, keep it, and start the node with `--replaces ID`, ID being the `store` that the folder's file \

@@ -178,7 +178,7 @@ fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
 }
 
 #[test]
-fn a_full_leader_passes_the_lead_on_and_a_full_quorum_refuses() {
+fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
     let mut cluster = Cluster::new(&[1], "");
     let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
     cluster.start_all();

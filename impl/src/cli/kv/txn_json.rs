@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn what_is_malformed_is_refused() {
         let deep = r#"{"success": [{"txn": "#.repeat(16) + "{}" + &"}]}".repeat(16);
         for bad in [
             r#"{"sucess": []}"#,

@@ -172,7 +172,7 @@ impl Stream {
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
         }
-        // As etcd 3.6. Taken for "from the first one on", 2^63 would bring the whole history.
+        // 2^63 is negative on the wire. Source: etcd-io/etcd#20693.
         if request.start_revision < 0 {
             return Err(error::of_service(kv::KvError::Compacted));
         }
