@@ -15,6 +15,7 @@
 //! section.
 
 mod agreement;
+mod answers;
 mod checkpoint;
 mod effect;
 mod event;
@@ -31,6 +32,7 @@ mod tests;
 mod view_change;
 mod votes;
 
+pub use answers::AnswerVotes;
 pub use checkpoint::StateVotes;
 pub use effect::{Append, Effect, Invariant};
 pub use event::Event;

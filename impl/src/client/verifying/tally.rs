@@ -6,15 +6,14 @@ use crate::{
     signing::{check_receipt, in_short},
 };
 use bytes::Bytes;
-use roadstead_spec::{GroupId, wire::body::Receipt};
-use std::collections::BTreeMap;
+use roadstead_spec::{GroupId, pbft::AnswerVotes, wire::body::Receipt};
 
 pub(super) struct Tally<'a> {
     group: GroupId,
     members: &'a Members,
     request: Bytes,
     /// By member: what it signed, and the answer itself if it had that.
-    signed: BTreeMap<usize, (Receipt<'static>, Option<Bytes>)>,
+    signed: AnswerVotes<Receipt<'static>, Option<Bytes>>,
     /// What the last member did that signed nothing.
     failure: String,
 }
@@ -25,7 +24,7 @@ impl<'a> Tally<'a> {
             group,
             members,
             request,
-            signed: BTreeMap::new(),
+            signed: AnswerVotes::default(),
             failure: "they disagree".to_owned(),
         }
     }
@@ -40,7 +39,7 @@ impl<'a> Tally<'a> {
                         Receipt::Answer(_, bytes) => Some(answer.slice_ref(bytes)),
                         Receipt::Digest(..) | Receipt::Expired => None,
                     };
-                    self.signed.insert(member, (in_short(receipt), whole));
+                    self.signed.count(member, in_short(receipt), whole);
                     return;
                 }
                 "its answer is not signed with the listed key".to_owned()
@@ -51,16 +50,9 @@ impl<'a> Tally<'a> {
         self.failure = format!("{address}: {why}");
     }
 
-    /// The receipt with the most signatures, and their number.
-    fn best(&self) -> (Receipt<'static>, usize) {
-        let receipts = || self.signed.values().map(|(receipt, _)| *receipt);
-        let counted = receipts().map(|one| (one, receipts().filter(|other| *other == one).count()));
-        counted.max_by_key(|(_, count)| *count).unwrap_or((Receipt::Expired, 0))
-    }
-
     /// Signatures that are still needed at least.
     pub(super) fn missing(&self) -> usize {
-        (self.members.faults() + 1).saturating_sub(self.best().1)
+        self.signed.missing(self.members.all().len())
     }
 
     pub(super) fn is_answered(&self) -> bool {
@@ -69,8 +61,8 @@ impl<'a> Tally<'a> {
 
     /// If nobody else answers.
     pub(super) fn outcome(&self) -> Outcome {
-        let (best, _) = self.best();
-        let answer = self.signed.values().filter(|(of, _)| *of == best).find_map(|it| it.1.clone());
+        let best = self.signed.best().map_or(Receipt::Expired, |(receipt, _)| receipt);
+        let answer = self.signed.of(best).find_map(Option::clone);
         let why = match (best, answer) {
             _ if self.missing() > 0 => Unknown::Unverified(self.failure.clone()),
             (Receipt::Digest(at, _), Some(answer)) => {
