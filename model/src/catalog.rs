@@ -36,6 +36,7 @@ const MODELS: &[Register] = &[
     crate::lease::register,
     crate::checkpoint::register,
     crate::sessions::register,
+    crate::clients::register,
 ];
 
 /// All models with their configurations, walks and mutants.

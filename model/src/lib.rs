@@ -10,6 +10,7 @@ pub mod bug;
 pub mod catalog;
 pub mod checkpoint;
 pub mod cli;
+pub mod clients;
 pub mod composed;
 pub mod dispatcher;
 pub mod engine;

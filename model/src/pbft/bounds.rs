@@ -92,6 +92,9 @@ const FIVE: Bounds = Bounds { members: 5, ..QUICK };
 /// For walks: seven members, of which two lie.
 const SEVEN: Bounds = Bounds { members: 7, liars: &[1, 3], ..WIDE };
 
+/// For walks: as many batches as a log of the model holds, in six views.
+const LONG: Bounds = Bounds { views: 6, length: 8, crashes: 4, ..WIDE };
+
 /// For walks: after each step faults may stop.
 const LIVE: Bounds = Bounds { liveness: true, ..WIDE };
 
@@ -125,6 +128,8 @@ pub fn register(catalog: &mut Catalog) {
     walk("pbft-walk-log", "as pbft-log, not exhausted", LOG, 300_000);
     walk("pbft-walk-7", "as pbft-walk; 7 members, two lie", SEVEN, 300_000);
     walk("pbft-walk-live", "as pbft-walk; faults stop after each step", LIVE, 100_000);
+    let (words, plan) = ("4 members, 6 views, 8 batches, 4 crashes", Plan::steps(1, 300_000));
+    model.walks("pbft-walk-long", Tier::Ci, words, PbftModel::new(LONG), plan.length(600));
     bug::register(model, mutants::ALL, |mutant, put_in| {
         let mut build = Build::PAPER;
         put_in(&mut build);

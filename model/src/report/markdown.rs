@@ -14,6 +14,7 @@ way to violate an invariant that its row names. Breadth-first search gives the s
 script is a trace that search does not find within its budget. Negative controls are changes that are no bugs: nothing may kill them.
 
 Bugs of the disk, the host, the port and the clients have [a document of their own](mutants-of-the-runtime.md).
+So have [the bugs of PBFT's runtime](mutants-of-pbft.md).
 ";
 
 /// A trace of so many sentences is shown whole; of a longer one, the beginning and the end.

@@ -23,7 +23,7 @@ const OWN: [u8; 16] = [0; 16];
 const FORGED: [u8; 16] = [1; 16];
 
 /// What a mutant may replace.
-type Judge = for<'a> fn(&'a Table, &Stamp, [u8; 16], Index) -> Verdict<'a>;
+pub(crate) type Judge = for<'a> fn(&'a Table, &Stamp, [u8; 16], Index) -> Verdict<'a>;
 
 /// A log of so many entries, and a table of so many bytes.
 #[derive(Clone, Copy, Debug)]
@@ -50,12 +50,14 @@ struct Attempt {
     forged: bool,
 }
 
+pub(crate) const EXECUTED_ONCE: Invariant = Invariant {
+    id: "I-O1",
+    statement: "a numbered command is executed at most once",
+    source: "Dissertation §6.3",
+};
+
 const INVARIANTS: &[Invariant] = &[
-    Invariant {
-        id: "I-O1",
-        statement: "a numbered command is executed at most once",
-        source: "Dissertation §6.3",
-    },
+    EXECUTED_ONCE,
     Invariant {
         id: "I-O2",
         statement: "a command that comes again gets the answer of its own execution",

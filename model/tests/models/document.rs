@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/model.md");
-const MODELS: [(&str, &str); 9] = [
+const MODELS: [(&str, &str); 10] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -20,6 +20,7 @@ const MODELS: [(&str, &str); 9] = [
     ("lease", "## Leases"),
     ("checkpoint", "## Checkpoints"),
     ("sessions", "## The client table"),
+    ("clients", "## Verifying clients"),
 ];
 
 /// Goal: the document lists every invariant of a model, in its words, and no other. Method: the
