@@ -1,10 +1,10 @@
-//! A node that lies. It runs production's code, so it knows all that a member knows, and what leaves
-//! it is changed: it tells different things to different members, signs for what nobody proposed,
-//! keeps silent, says old things again, and sends wrong states. Everything is signed with its own
-//! key, since a signature that does not fit is dropped and harms nobody.
+//! A node that lies. It runs production's code, so it knows all that a member knows, and what
+//! leaves it is changed: it tells different things to different members, signs for what nobody
+//! proposed, keeps silent, says old things again, and sends wrong states. Everything is signed with
+//! its own key, since a signature that does not fit is dropped and harms nobody.
 //!
-//! Small changes of real messages find more than made-up ones: Winter et al., "Randomized Testing of
-//! Byzantine Fault Tolerant Algorithms" (OOPSLA 2023).
+//! Small changes of real messages find more than made-up ones: Winter et al., "Randomized Testing
+//! of Byzantine Fault Tolerant Algorithms" (OOPSLA 2023).
 
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
@@ -198,7 +198,8 @@ fn another_message(
         |rng: &mut StdRng, view: Term| Term(view.0.saturating_add_signed(rng.random_range(-1..=1)));
     let message = match signed.message.clone() {
         Message::PrePrepare { view, prev, .. } => {
-            // Another batch for the same place: the same without its last bundles, or one of its own.
+            // Another batch for the same place: the same without its last bundles, or one of its
+            // own.
             let mut entries = unpack(&Bytes::copy_from_slice(entries)).ok()?;
             if rng.random() {
                 let number = (rng.random_range(1..9), rng.random());

@@ -19,8 +19,8 @@ fn the_first_seeds_hold() {
     }
 }
 
-/// Goal: pbft groups survive what Raft's do, and a member that lies besides. Method: seeds with a liar
-/// and without one, and one in which no view could begin without a member that lacked a state.
+/// Goal: pbft groups survive what Raft's do, and a member that lies besides. Method: seeds with a
+/// liar and without one, and one in which no view could begin without a member that lacked a state.
 #[test]
 fn members_that_lie_change_nothing() {
     for seed in [1, 2, 3, 76] {

@@ -33,9 +33,9 @@ pub struct Command {
     pub id: EntryId,
     /// What the client proposed.
     pub payload: Bytes,
-    /// Whether the answer is needed on this member: somebody waits for it, or it is kept for a client
-    /// that may ask again. If not, an empty one will do, and what only the answer needs may be left
-    /// out. The data must come out the same in either case.
+    /// Whether the answer is needed on this member: somebody waits for it, or it is kept for a
+    /// client that may ask again. If not, an empty one will do, and what only the answer needs may
+    /// be left out. The data must come out the same in either case.
     pub awaited: bool,
 }
 
@@ -80,8 +80,8 @@ pub trait StateWrite: StateRead {
     fn delete(&mut self, key: Bytes);
 }
 
-/// Tells something by the bytes of a command or query. It is called on the node's one event loop, so
-/// it must only look at them.
+/// Tells something by the bytes of a command or query. It is called on the node's one event loop,
+/// so it must only look at them.
 pub type Tells = fn(&[u8]) -> bool;
 
 /// Says in one line what a command does; `None` if it is malformed.
@@ -159,8 +159,8 @@ pub trait StateMachine: Send + 'static {
     /// Answers a read; it changes nothing. Bytes that are malformed get an answer that says so.
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError>;
 
-    /// Whether the machine wants to know how time passes; asked after each apply. By default it does
-    /// not.
+    /// Whether the machine wants to know how time passes; asked after each apply. By default it
+    /// does not.
     fn waits_for_time(&self) -> bool {
         false
     }
@@ -168,16 +168,16 @@ pub trait StateMachine: Send + 'static {
     /// So much time has passed on this member since the last call, or since the machine began to
     /// wait for it. Called about twice a second.
     ///
-    /// Members do not agree on time, so what this changes must show in no data and in no answer to a
-    /// command. What is to happen on all members is returned as commands: the group's leader
+    /// Members do not agree on time, so what this changes must show in no data and in no answer to
+    /// a command. What is to happen on all members is returned as commands: the group's leader
     /// proposes them, and those of other members are dropped.
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
         let _ = elapsed;
         Vec::new()
     }
 
-    /// An entry of a new leader was applied, so clients may have been unable to write for some time.
-    /// Called right before [`StateMachine::time_passed`], and under the same rule.
+    /// An entry of a new leader was applied, so clients may have been unable to write for some
+    /// time. Called right before [`StateMachine::time_passed`], and under the same rule.
     fn leader_changed(&mut self) {}
 
     /// Whether a query takes longer than other groups should wait, which is a millisecond or so. It

@@ -1,8 +1,8 @@
 //! The model of PBFT's checkpoints, on production's `StateVotes` and quorums.
 //!
-//! Members agree on the log (the PBFT model). What one has heard changes nothing for others, so only the
-//! first one listens. The last one lies: it signs any state for any checkpoint, and offers it with all
-//! signatures that there are.
+//! Members agree on the log (the PBFT model). What one has heard changes nothing for others, so
+//! only the first one listens. The last one lies: it signs any state for any checkpoint, and offers
+//! it with all signatures that there are.
 
 use crate::{
     Invariant, Model, Moved, Seen, Sometimes,

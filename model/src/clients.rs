@@ -1,9 +1,9 @@
 //! The model of PBFT's verifying clients, on production's `AnswerVotes` and `spec::sessions`.
 //!
-//! Members agree on the log (the PBFT model), so each entry is executed once here, for all of them. The
-//! first member lies. As the primary it orders what was sent as it likes, and one request twice. It signs
-//! any answer. The others apply the log at their own pace. What they signed may reach any client at any
-//! time, any number of times.
+//! Members agree on the log (the PBFT model), so each entry is executed once here, for all of them.
+//! The first member lies. As the primary it orders what was sent as it likes, and one request
+//! twice. It signs any answer. The others apply the log at their own pace. What they signed may
+//! reach any client at any time, any number of times.
 
 use crate::{
     Invariant, Model, Moved, Seen, Sometimes,
@@ -26,7 +26,8 @@ const MEMBERS: usize = 4;
 const LIAR: usize = 0;
 const REPLAYS: usize = 1;
 
-/// Name, client and number of each request. A write adds one to a counter; all answer with its value.
+/// Name, client and number of each request. A write adds one to a counter; all answer with its
+/// value.
 const REQUESTS: [(&str, u64, u64); 3] = [("write 1", 1, 1), ("write 2", 1, 2), ("the read", 2, 1)];
 const READ: usize = 2;
 
@@ -135,7 +136,8 @@ impl Clients {
         self.orders_reads || request != READ
     }
 
-    /// Every answer that a member has signed, with its request. The liar's are for the one that is asked.
+    /// Every answer that a member has signed, with its request. The liar's are for the one that is
+    /// asked.
     fn signed(&self, state: &State, member: usize, asked: usize) -> Vec<(usize, Answer)> {
         let applied = state.applied[member];
         match member {

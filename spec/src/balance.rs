@@ -28,8 +28,9 @@ mod tests {
     use super::*;
     use alloc::{collections::BTreeMap, vec::Vec};
 
-    /// Goal: nodes lead equally many groups, also while one of them is away. Method: count who comes
-    /// first, and who comes second behind whom, over groups that are numbered one after the other.
+    /// Goal: nodes lead equally many groups, also while one of them is away. Method: count who
+    /// comes first, and who comes second behind whom, over groups that are numbered one after the
+    /// other.
     #[test]
     fn groups_in_a_row_spread_evenly() {
         for voters in 1..=VOTERS_MAX {

@@ -15,8 +15,8 @@ pub const GRACE_MAX_MS: u64 = 300_000;
 /// One member's count of one lease's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// The lease was granted, renewed or loaded. Its time begins at the *next* reading of the clock:
-    /// the last one may be older than the client's request.
+    /// The lease was granted, renewed or loaded. Its time begins at the *next* reading of the
+    /// clock: the last one may be older than the client's request.
     Renewed,
     /// It runs out at this time.
     Running(u64),

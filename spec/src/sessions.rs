@@ -5,8 +5,8 @@
 //! is read: when the table is full, the session that was used least recently goes.
 //!
 //! To forget is safe because a command names a *floor*, and is executed only behind that index. If
-//! the table remembers all that a session did behind the floor and does not know the command, it was
-//! never executed.
+//! the table remembers all that a session did behind the floor and does not know the command, it
+//! was never executed.
 
 use crate::{EntryId, Index};
 use alloc::{collections::BTreeMap, vec::Vec};

@@ -82,8 +82,8 @@ impl Cursor {
         }
     }
 
-    /// The revision of a progress notification, if one may be sent. A client that reconnects goes on
-    /// after it: a higher one would lose changes, a lower one repeat some.
+    /// The revision of a progress notification, if one may be sent. A client that reconnects goes
+    /// on after it: a higher one would lose changes, a lower one repeat some.
     pub const fn progress(self, window: Window) -> Option<i64> {
         match self {
             Self::Synced => Some(window.through),

@@ -1,5 +1,6 @@
 //! What one decided batch costs four validators in one thread: our PBFT core, and the driver of
-//! Malachite (Tendermint). Both send nine messages, and are given a digest in the place of the batch.
+//! Malachite (Tendermint). Both send nine messages, and are given a digest in the place of the
+//! batch.
 //!
 //! "signed" adds the same work to both: each validator hashes the batch, and each message is signed
 //! once and checked by the three others. Neither has a disk or a network here. Malachite does more:

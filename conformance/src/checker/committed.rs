@@ -55,8 +55,8 @@ impl Committed {
         !self.translated
     }
 
-    /// The configuration of which a quorum holds all that is committed, when a member with `own` knows
-    /// of this commit index.
+    /// The configuration of which a quorum holds all that is committed, when a member with `own`
+    /// knows of this commit index.
     pub(super) fn deciding(&mut self, commit: Index, own: &Config) -> &Config {
         self.config.take_if(|_| self.runs.last().is_none_or(|run| run.last < commit));
         self.config.get_or_insert_with(|| own.clone())

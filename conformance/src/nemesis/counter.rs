@@ -1,6 +1,6 @@
-//! Native clients that count: each put raises the version of one key by one. They send a write again
-//! whenever its answer is lost, and it must count once (I-O1). Those of a PBFT group verify, and ask
-//! the liar as they ask the others.
+//! Native clients that count: each put raises the version of one key by one. They send a write
+//! again whenever its answer is lost, and it must count once (I-O1). Those of a PBFT group verify,
+//! and ask the liar as they ask the others.
 
 use super::{Options, process::secret};
 use roadstead::{

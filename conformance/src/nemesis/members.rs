@@ -31,7 +31,8 @@ impl Members {
         self.0 = JoinSet::from_iter([restore(addresses, groups)]);
     }
 
-    /// Waits until every node is a voter of every group (I-V4). What is wrong, if that does not come.
+    /// Waits until every node is a voter of every group (I-V4). What is wrong, if that does not
+    /// come.
     pub(super) async fn restored(&mut self) -> Option<String> {
         let late = timeout(DEADLINE, self.0.join_next()).await.is_err();
         late.then(|| format!("I-V4 is violated: not all nodes are voters again after {DEADLINE:?}"))

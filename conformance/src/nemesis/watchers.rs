@@ -1,7 +1,7 @@
 //! Clients that watch all keys of a group, and go from node to node (I-K1).
 //!
-//! Each write of the other clients changes one key, so each revision is one event. A watcher must get
-//! revision after revision, each with what its writer was told and what the other watchers got.
+//! Each write of the other clients changes one key, so each revision is one event. A watcher must
+//! get revision after revision, each with what its writer was told and what the other watchers got.
 
 use super::clients::{Shared, connect, number, to};
 use crate::linear::Value;

@@ -31,8 +31,8 @@ pub struct Hunted {
 }
 
 impl Hunted {
-    /// Runs one. Any change of the runtime's timing makes another run of a seed, so a mutant that its
-    /// own seed does not show is given the others. A control must hold with its own.
+    /// Runs one. Any change of the runtime's timing makes another run of a seed, so a mutant that
+    /// its own seed does not show is given the others. A control must hold with its own.
     pub fn of(injected: Injected) -> Self {
         let own = Self::once(injected);
         if own.is_good() || injected.sign.is_none() {

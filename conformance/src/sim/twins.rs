@@ -1,8 +1,8 @@
-//! One node runs twice, with one key, and each other node is connected with one of the two at a time.
-//! So unchanged code proposes two things, votes twice and forgets its locks.
+//! One node runs twice, with one key, and each other node is connected with one of the two at a
+//! time. So unchanged code proposes two things, votes twice and forgets its locks.
 //!
-//! Bano et al., "Twins: BFT Systems Made Robust" (OPODIS 2021). The twin is one more machine, with an
-//! id of its own that no node ever sees.
+//! Bano et al., "Twins: BFT Systems Made Robust" (OPODIS 2021). The twin is one more machine, with
+//! an id of its own that no node ever sees.
 
 use super::{
     cluster::Cluster,

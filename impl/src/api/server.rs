@@ -44,8 +44,8 @@ const STREAMS_MAX: u32 = 1024;
 /// Bytes that a client may have sent and the node not read, per stream and per connection.
 ///
 /// h2 counts each unread frame as 256 bytes, and closes a connection on which they make half of its
-/// window. A keep-alive has 7 bytes or more, and clients send thousands at once. With this ratio the
-/// stream's window is full first, and the client waits.
+/// window. A keep-alive has 7 bytes or more, and clients send thousands at once. With this ratio
+/// the stream's window is full first, and the client waits.
 const STREAM_WINDOW: u32 = 128 << 10;
 const CONNECTION_WINDOW: u32 = 80 * STREAM_WINDOW;
 

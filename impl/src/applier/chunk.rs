@@ -7,8 +7,8 @@ use super::job::TransferId;
 /// Consecutive items of a snapshot.
 ///
 /// `items`: per item key length u32, value length u32 (big-endian), key, value; keys are relative
-/// to the group and ascend. The first chunk may begin with the table of what was executed, as an item
-/// without a key whose key length is `u32::MAX`.
+/// to the group and ascend. The first chunk may begin with the table of what was executed, as an
+/// item without a key whose key length is `u32::MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
     /// Place in the transfer; the first is 0.

@@ -9,8 +9,8 @@ use roadstead_spec::Index;
 use sha2::{Digest, Sha256};
 use std::ops::ControlFlow;
 
-/// The last entry that is applied in this view, and SHA-256 over the machine's keys and values, each
-/// behind its length. It reads all of them.
+/// The last entry that is applied in this view, and SHA-256 over the machine's keys and values,
+/// each behind its length. It reads all of them.
 pub(crate) fn digest(
     view: &dyn Read,
     local: Local,

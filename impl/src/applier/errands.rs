@@ -1,7 +1,9 @@
-//! Work that other groups must not wait for: a query that takes long, and all that a slow machine does.
+//! Work that other groups must not wait for: a query that takes long, and all that a slow machine
+//! does.
 //!
-//! The group goes to another thread, machine and all, so that nobody can change what it reads. Meanwhile
-//! its jobs wait, and no other group's. What it writes comes back with it and is committed here.
+//! The group goes to another thread, machine and all, so that nobody can change what it reads.
+//! Meanwhile its jobs wait, and no other group's. What it writes comes back with it and is
+//! committed here.
 
 #[cfg(test)]
 mod tests;

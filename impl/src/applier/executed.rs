@@ -33,8 +33,9 @@ pub(super) struct Executed {
     clients: Table,
     /// Records that are newer than what is stored.
     changed: BTreeSet<Record>,
-    /// The newest answers to verifying clients that the table keeps only a digest of. Otherwise only the
-    /// member whose copy was executed could give them, and that may be the liar. Not replicated.
+    /// The newest answers to verifying clients that the table keeps only a digest of. Otherwise
+    /// only the member whose copy was executed could give them, and that may be the liar. Not
+    /// replicated.
     large: VecDeque<(EntryId, Bytes)>,
 }
 

@@ -222,8 +222,8 @@ impl Group {
         taken
     }
 
-    /// Applies what is queued, up to about this cost, and puts data and applied entry into the batch,
-    /// all or nothing.
+    /// Applies what is queued, up to about this cost, and puts data and applied entry into the
+    /// batch, all or nothing.
     pub(super) fn apply(
         &mut self,
         cost_max: usize,

@@ -165,8 +165,8 @@ fn errand_threads(
     Ok((sender, (0..count).map(spawn).collect::<io::Result<_>>()?))
 }
 
-/// Lowers this thread's priority, so that it gets a third of what others get of a busy processor. Only on
-/// Linux threads have priorities of their own. If it fails they share equally.
+/// Lowers this thread's priority, so that it gets a third of what others get of a busy processor.
+/// Only on Linux threads have priorities of their own. If it fails they share equally.
 fn give_way() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 5);

@@ -1,11 +1,12 @@
 //! Large writes to one group wait in the client, not on the network.
 //!
 //! More of them than a link carries within their timeout would all be sent, and all time out: the
-//! link is full, and nothing is written. So a few are under way, and one that has waited for so long
-//! that it cannot end in time is not sent.
+//! link is full, and nothing is written. So a few are under way, and one that has waited for so
+//! long that it cannot end in time is not sent.
 //!
-//! After one has timed out, the next waits for a random time. Many clients that time out together would
-//! otherwise connect again together, and their first bytes alone fill a slow link for a second.
+//! After one has timed out, the next waits for a random time. Many clients that time out together
+//! would otherwise connect again together, and their first bytes alone fill a slow link for a
+//! second.
 
 use rand::{RngExt, make_rng, rngs::StdRng};
 use std::{
@@ -56,7 +57,8 @@ impl Large {
         }
         let (bytes, patience) = (bytes.min(BYTES_MAX) as u32, deadline - Instant::now());
         let room = timeout_at(deadline, self.room.acquire_many(bytes)).await.ok()?.ok()?;
-        // One that has hardly waited goes in any case, and finds out whether things have got better.
+        // One that has hardly waited goes in any case, and finds out whether things have got
+        // better.
         let needed = Duration::from_millis(2 * self.took_ms.load(Relaxed)).min(patience / 10 * 9);
         let begun = Instant::now();
         (deadline - begun >= needed).then(|| UnderWay { of: self, begun, deadline, _room: room })

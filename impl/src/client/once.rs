@@ -15,7 +15,8 @@ use tokio::time::Instant;
 /// Numbers that a command may get. Then it goes without one, and no full table keeps it out.
 const NUMBERS_MAX: usize = 3;
 
-/// A command with its number: however often it is [sent](GroupClient::send), it happens at most once.
+/// A command with its number: however often it is [sent](GroupClient::send), it happens at most
+/// once.
 #[derive(Debug)]
 pub struct Ticket {
     /// `None` once it was executed.
@@ -40,8 +41,8 @@ impl GroupClient {
     }
 
     /// Writes the command of a ticket of this group. After [`Outcome::Unknown`], or a future that
-    /// was dropped, send it again: the answer is that of its one execution. Once the group has forgotten
-    /// this client the outcome stays unknown.
+    /// was dropped, send it again: the answer is that of its one execution. Once the group has
+    /// forgotten this client the outcome stays unknown.
     pub async fn send(&self, ticket: &mut Ticket) -> Outcome {
         let expired =
             || End::Rejected(self.timed_out("the ticket has expired; take another".to_owned()));

@@ -24,8 +24,8 @@ pub struct ClientOptions {
     pub inflight_bytes_max: usize,
     /// Sizes of frames.
     pub frames: Limits,
-    /// How to speak TLS; `None`: plain text. Learned addresses must be among the names of the nodes'
-    /// certificates, too.
+    /// How to speak TLS; `None`: plain text. Learned addresses must be among the names of the
+    /// nodes' certificates, too.
     pub tls: Option<ClientTls>,
 }
 

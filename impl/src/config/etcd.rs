@@ -21,7 +21,8 @@ pub struct EtcdConfig {
     /// Prefixes with groups of their own; each prefix once. Of several that cover a key the longest
     /// counts.
     pub routes: Vec<Route>,
-    /// How long superseded values and deleted keys can be read and watched. Absent: until a client compacts.
+    /// How long superseded values and deleted keys can be read and watched. Absent: until a client
+    /// compacts.
     pub history: Option<Duration>,
     /// See [`EtcdConfig::progress_interval`].
     pub progress: Option<Duration>,

@@ -1,5 +1,5 @@
-//! A group's genesis: a file of which every member has a copy. The configuration names its hash, so a
-//! copy that differs is refused before the port opens.
+//! A group's genesis: a file of which every member has a copy. The configuration names its hash, so
+//! a copy that differs is refused before the port opens.
 
 use super::{
     error::{ConfigError, Problem},

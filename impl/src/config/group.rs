@@ -83,8 +83,8 @@ pub struct GroupConfig {
     pub id: GroupId,
     /// 1 at first; a higher one makes a new group under an id that was removed before.
     pub generation: u64,
-    /// What it replicates: the name of one of the node's services. Whether there is such a service, the node
-    /// knows that opens the group: a program may bring its own.
+    /// What it replicates: the name of one of the node's services. Whether there is such a service,
+    /// the node knows that opens the group: a program may bring its own.
     pub service: String,
     /// How.
     pub protocol: Protocol,

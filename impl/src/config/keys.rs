@@ -18,8 +18,8 @@ pub(super) fn of_peer(peer: &Section<'_>) -> Result<Option<PublicKey>, ConfigErr
     key.map(Some).map_err(|error| peer.refuse("key", Problem::Key { why: error.to_string() }))
 }
 
-/// This node's secret, with the keys that the file lists. `None` if it has none: then there can be no
-/// pbft group.
+/// This node's secret, with the keys that the file lists. `None` if it has none: then there can be
+/// no pbft group.
 pub(super) fn read(
     top: &Section<'_>,
     folder: &Path,

@@ -1,7 +1,7 @@
 //! Tokens of etcd's users as JSON Web Tokens (RFC 7519), with etcd's claims.
 //!
-//! The node that a client talks to checks signature and time, since no command looks at a clock. The
-//! state machine checks the rest: the user, its password and its permissions
+//! The node that a client talks to checks signature and time, since no command looks at a clock.
+//! The state machine checks the rest: the user, its password and its permissions
 //! (`docs/decisions/0024-users-in-every-group.md`).
 
 #[cfg_attr(not(feature = "etcd"), path = "absent.rs")]

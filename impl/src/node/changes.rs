@@ -18,8 +18,8 @@ const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 impl Handle {
     /// Asks for other members of a Raft group; any member can be asked. `on` is the
-    /// [index](crate::api::types::Configuration::index) of the configuration that the caller has seen.
-    /// Returns when the goal is committed. The group then goes there by itself.
+    /// [index](crate::api::types::Configuration::index) of the configuration that the caller has
+    /// seen. Returns when the goal is committed. The group then goes there by itself.
     ///
     /// # Errors
     /// [`GroupError::NotChanged`]; or the group is not here.

@@ -1,5 +1,5 @@
-//! What an operator sees of a group, whatever its service and protocol: entries, and the digest of its
-//! state.
+//! What an operator sees of a group, whatever its service and protocol: entries, and the digest of
+//! its state.
 
 use super::{event_loop::EventLoop, options::GroupError};
 use crate::{

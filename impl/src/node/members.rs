@@ -123,7 +123,8 @@ impl EventLoop {
         }
     }
 
-    /// Takes those that are newer than what is known, and passes them on. The ticket of their write.
+    /// Takes those that are newer than what is known, and passes them on. The ticket of their
+    /// write.
     pub(super) fn learn_addresses(&mut self, addresses: Vec<(NodeId, Address)>) -> Option<u64> {
         let change = self.parts.registry.plan_addresses(addresses)?;
         self.use_addresses();

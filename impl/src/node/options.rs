@@ -86,7 +86,8 @@ pub struct GroupOptions {
     pub protocol: Protocol,
     /// The first members, this node among them. It stays the same when members change.
     pub members: Vec<NodeId>,
-    /// See [`StateMachine::genesis`]; empty for most services. Members with different ones never talk.
+    /// See [`StateMachine::genesis`]; empty for most services. Members with different ones never
+    /// talk.
     pub genesis: String,
     /// No member has the group, under any generation. Otherwise a folder that has forgotten
     /// something may have held it, and then the member takes part only when all others have said

@@ -47,8 +47,8 @@ pub struct PortTimers {
     /// Connecting to a peer. A look-up of its name may take longer: what it finds serves a later
     /// attempt.
     pub connect: Duration,
-    /// From accept to the end of the negotiation (the first byte and the TLS handshake included), and
-    /// from connect to it; there the TLS handshake has this time for itself.
+    /// From accept to the end of the negotiation (the first byte and the TLS handshake included),
+    /// and from connect to it; there the TLS handshake has this time for itself.
     pub handshake: Duration,
     /// A frame that has begun must bring [`super::session::PROGRESS_BYTES_MIN`] more bytes, or its
     /// end, within this.

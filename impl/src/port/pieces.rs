@@ -1,6 +1,6 @@
-//! Large answers on their way to a client: they leave in pieces, in turn, and whatever is small goes
-//! first. Sent whole, one of 64 MiB would hold up all others on its connection for five seconds at
-//! 100 Mbit/s.
+//! Large answers on their way to a client: they leave in pieces, in turn, and whatever is small
+//! goes first. Sent whole, one of 64 MiB would hold up all others on its connection for five
+//! seconds at 100 Mbit/s.
 
 use bytes::{Buf, Bytes};
 use roadstead_spec::NodeId;

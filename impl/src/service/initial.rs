@@ -1,5 +1,5 @@
-//! The state that a genesis describes. Only commands write to the store, so it lies in memory until the
-//! first of them.
+//! The state that a genesis describes. Only commands write to the store, so it lies in memory until
+//! the first of them.
 
 use crate::state_machine::{StateMachineError, StateRead, StateWrite, VisitState};
 use bytes::Bytes;

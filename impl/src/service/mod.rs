@@ -1,6 +1,7 @@
 //! The services that come with Roadstead, by the names that configuration knows them by.
 //!
-//! [`SERVICES`] is the one list: configuration, `roadstead dev`, the nodes and the tests of all services read it.
+//! [`SERVICES`] is the one list: configuration, `roadstead dev`, the nodes and the tests of all
+//! services read it.
 
 use crate::state_machine::StateMachine;
 

@@ -17,8 +17,8 @@ const PASSED_ON_MAX: usize = 1_000;
 /// Time between two looks at what is still to be done.
 const LOOK_MS: u64 = 5;
 /// Nobody asks any more if so many looks in a row find no request: longer than those pause who
-/// repeat requests. Looks are counted, not time: between two of them sockets are read, but on a busy
-/// machine much time may pass in which nothing is.
+/// repeat requests. Looks are counted, not time: between two of them sockets are read, but on a
+/// busy machine much time may pass in which nothing is.
 const SILENT_LOOKS: u32 = 20;
 /// Some never stop asking.
 const REFUSING_LOOKS_MAX: u32 = 200;

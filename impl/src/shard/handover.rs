@@ -37,7 +37,8 @@ pub(crate) struct Heirs {
     features: BTreeMap<NodeId, u64>,
     /// Those that stop, and until when that is believed.
     stopping: BTreeMap<NodeId, Millis>,
-    /// Those that have come back and were not given their groups yet, and since when they are there.
+    /// Those that have come back and were not given their groups yet, and since when they are
+    /// there.
     back: BTreeMap<NodeId, Millis>,
     /// This node stops, and takes no lead.
     pub(crate) none_here: bool,
@@ -48,8 +49,8 @@ impl Heirs {
         self.features.insert(peer, features);
     }
 
-    /// A node that `leads` nothing yet has nothing to give back: the peer takes part in all elections
-    /// from now on. So no leader moves in a cluster whose nodes have started together.
+    /// A node that `leads` nothing yet has nothing to give back: the peer takes part in all
+    /// elections from now on. So no leader moves in a cluster whose nodes have started together.
     pub(crate) fn up(&mut self, now: Millis, peer: NodeId, leads: bool) {
         if leads {
             self.back.insert(peer, now);

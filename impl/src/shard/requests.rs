@@ -22,8 +22,8 @@ use roadstead_spec::{
     },
 };
 
-/// Why a group takes no write of so many bytes. `waiting`: how many writes of it have no outcome yet,
-/// and their bytes.
+/// Why a group takes no write of so many bytes. `waiting`: how many writes of it have no outcome
+/// yet, and their bytes.
 pub(crate) fn overloaded(
     ctx: &Context,
     apply: &Progress,

@@ -60,8 +60,8 @@ pub struct NewGroup {
     pub group: GroupId,
     /// Raised on all members to make a new group under an old number.
     pub generation: u64,
-    /// Hash of (cluster, group, generation, founding members, genesis); drawn anew when the group is
-    /// recovered.
+    /// Hash of (cluster, group, generation, founding members, genesis); drawn anew when the group
+    /// is recovered.
     pub incarnation: Incarnation,
     /// Which service its state machine is, such as `kv`.
     pub service: String,

@@ -103,8 +103,8 @@ impl Authority {
     }
 }
 
-/// P-256: a node signs with it in each handshake, and with rcgen's default, P-384, that takes it many
-/// times as long.
+/// P-256: a node signs with it in each handshake, and with rcgen's default, P-384, that takes it
+/// many times as long.
 fn new_key() -> Result<KeyPair, Error> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

@@ -76,9 +76,10 @@ fn own(
     })
 }
 
-/// Checks that other nodes will accept this certificate: when they dial they take it for a server's,
-/// when they are dialled for a client's. `at`: a time in which it is valid. That it has expired
-/// stops no start, since the node may still serve. Returns what verifies others' certificates.
+/// Checks that other nodes will accept this certificate: when they dial they take it for a
+/// server's, when they are dialled for a client's. `at`: a time in which it is valid. That it has
+/// expired stops no start, since the node may still serve. Returns what verifies others'
+/// certificates.
 fn verify(
     options: &TlsOptions,
     node: NodeId,

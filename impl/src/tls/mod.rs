@@ -5,7 +5,8 @@
 //! ([`ClientName`]). docs/tls.md says how to turn it on and what it protects; decision 26 says why
 //! it is built this way.
 //!
-//! Without the cargo feature `tls` the options are there and cannot be used: [`TlsError::NotBuilt`].
+//! Without the cargo feature `tls` the options are there and cannot be used:
+//! [`TlsError::NotBuilt`].
 
 mod error;
 mod options;

@@ -91,8 +91,8 @@ struct Watcher {
     age: Option<Age>,
 }
 
-/// Looks at the files until the sender is dropped, on a thread of its own: a disk may take its time.
-/// `seen` is what was there before `current` was read.
+/// Looks at the files until the sender is dropped, on a thread of its own: a disk may take its
+/// time. `seen` is what was there before `current` was read.
 pub(super) fn watch(
     options: TlsOptions,
     node: NodeId,
@@ -154,8 +154,8 @@ mod tests {
 
     const NODE: NodeId = NodeId(1);
 
-    /// Goal: files that are replaced one after the other are used together, and a broken one changes
-    /// nothing. Method: a look after each write.
+    /// Goal: files that are replaced one after the other are used together, and a broken one
+    /// changes nothing. Method: a look after each write.
     #[test]
     fn new_files_count_once_they_rest_and_fit() {
         let dir = tempfile::tempdir().unwrap();

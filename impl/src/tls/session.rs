@@ -7,7 +7,8 @@ use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 impl Cipher for Connection {
     fn receive(&mut self, from: &mut dyn Read) -> io::Result<()> {
         let read = self.read_tls(from);
-        // Even if nothing came: a session that has failed says so again, instead of waiting for more.
+        // Even if nothing came: a session that has failed says so again, instead of waiting for
+        // more.
         self.process_new_packets().map_err(|error| io::Error::other(reason_of(&error)))?;
         read.map(drop)
     }

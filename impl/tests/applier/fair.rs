@@ -179,8 +179,8 @@ impl StateMachine for Heavy {
     }
 }
 
-/// Goal: neither other groups nor checkpoints wait for a slow machine, and its own jobs keep their order.
-/// Method: as above; closing a group applies what is queued, so that is asked for, too.
+/// Goal: neither other groups nor checkpoints wait for a slow machine, and its own jobs keep their
+/// order. Method: as above; closing a group applies what is queued, so that is asked for, too.
 #[test]
 fn a_slow_machine_holds_up_its_own_group_only() {
     let ((to_done, done), (began, begins), (end, ends)) = (channel(), channel(), channel());

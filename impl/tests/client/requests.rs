@@ -18,8 +18,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// Writes until a write times out for this reason. How far a request gets in its time depends on the
-/// machine, so each has twice as much as the last.
+/// Writes until a write times out for this reason. How far a request gets in its time depends on
+/// the machine, so each has twice as much as the last.
 pub(crate) async fn times_out_for(reason: &str, group: GroupClient) {
     let mut told = Vec::new();
     for timeout in (0..8).map(|doubled| Duration::from_millis(50 << doubled)) {

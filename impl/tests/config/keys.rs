@@ -15,8 +15,8 @@ fn file(keys: &[Option<String>]) -> String {
     text + "\n[[group]]\nid = 5\nmembers = [1, 2, 3, 4]\n"
 }
 
-/// Goal: a pbft group starts only where every member can sign, and nobody for another. Method: files
-/// with one fault each.
+/// Goal: a pbft group starts only where every member can sign, and nobody for another. Method:
+/// files with one fault each.
 #[test]
 fn every_member_has_a_key_of_its_own() {
     let folder = tempfile::tempdir().unwrap();

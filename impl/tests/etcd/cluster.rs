@@ -406,7 +406,8 @@ async fn physical_compaction_waits_until_the_data_is_gone(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-/// Goal: old revisions go by themselves, and young ones stay. Method: write until the first one is gone.
+/// Goal: old revisions go by themselves, and young ones stay. Method: write until the first one is
+/// gone.
 async fn history_is_kept_for_as_long_as_configured(protocol: Protocol) {
     let kept = Duration::from_secs(1);
     let node =

@@ -98,7 +98,8 @@ async fn sessions_are_those_with_etcd(protocol: Protocol) {
     ours.shutdown().await;
 }
 
-/// Goal: a lease ends on time, also with another leader, and in every group that keys are routed to.
+/// Goal: a lease ends on time, also with another leader, and in every group that keys are routed
+/// to.
 async fn leases_outlive_leaders_and_end_on_time(protocol: Protocol) {
     const TTL: i64 = 3;
     let mut cluster = Cluster::of(protocol).await;

@@ -53,7 +53,8 @@ impl Cluster {
         Self::of(Protocol::Raft).await
     }
 
-    /// As many nodes as the protocol needs, with groups 1 and 3, whose leaders are known everywhere.
+    /// As many nodes as the protocol needs, with groups 1 and 3, whose leaders are known
+    /// everywhere.
     pub(crate) async fn of(protocol: Protocol) -> Self {
         Self::with(protocol, DEADLINE).await
     }

@@ -198,8 +198,8 @@ async fn sessions_are_those_with_etcd(protocol: Protocol) {
 }
 
 /// Goal: no gap, no repetition and no disorder, whoever leads and however slowly somebody reads.
-/// Method: the leader is stopped twice under a writer; one watch begins in the middle and reads only
-/// at the end.
+/// Method: the leader is stopped twice under a writer; one watch begins in the middle and reads
+/// only at the end.
 async fn watches_see_each_change_once_and_in_order(protocol: Protocol) {
     const WRITES: usize = 600;
     let mut cluster = Cluster::of(protocol).await;

@@ -294,8 +294,8 @@ fn legacy_vote(src: i32, dst: i32) -> Vec<u8> {
 }
 
 /// Goal: beside another group that is busy, large requests of many clients are not all read, and
-/// those that wait do not pile up. Method: ten clients begin a megabyte each, and stall. Four are read
-/// at once, and then one every two seconds.
+/// those that wait do not pile up. Method: ten clients begin a megabyte each, and stall. Four are
+/// read at once, and then one every two seconds.
 #[test]
 fn large_requests_that_get_no_turn_are_closed() {
     run(async {

@@ -132,8 +132,8 @@ impl Cluster {
         Self::placed(&free_endpoints(nodes), groups, extra, |_, _, address| address.to_owned())
     }
 
-    /// The same as [`Cluster::new`]; `link` says where a node reaches a peer, given both ids and where the peer really
-    /// is.
+    /// The same as [`Cluster::new`]; `link` says where a node reaches a peer, given both ids and
+    /// where the peer really is.
     pub(crate) fn linked(
         groups: &[i32],
         extra: &str,
@@ -173,8 +173,8 @@ impl Cluster {
         Self { nodes, groups: groups.to_vec(), _folder: folder }
     }
 
-    /// With the default timers, for tests that allow no election: under load a debug build may stall
-    /// for longer than the fast ones allow.
+    /// With the default timers, for tests that allow no election: under load a debug build may
+    /// stall for longer than the fast ones allow.
     pub(crate) fn steady(self) -> Self {
         for node in &self.nodes {
             let text = fs::read_to_string(node.config()).unwrap();

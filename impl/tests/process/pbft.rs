@@ -33,8 +33,8 @@ fn primaries_that_die_are_replaced() {
     load.check_all();
 }
 
-/// Goal: the view change goes on when the next primary is silent, too. Method: seven members, so that
-/// two may fail.
+/// Goal: the view change goes on when the next primary is silent, too. Method: seven members, so
+/// that two may fail.
 #[test]
 fn two_silent_primaries_in_a_row_are_passed_over() {
     let mut cluster = Cluster::pbft_of(7, &[1], "").start_steady();

@@ -108,7 +108,8 @@ fn a_token_moves_and_a_snapshot_holds_it() {
     );
 }
 
-/// Goal: bytes that others have made have the sender and the price that Ethereum gives them, and happen once.
+/// Goal: bytes that others have made have the sender and the price that Ethereum gives them, and
+/// happen once.
 #[test]
 fn the_example_of_eip_155_is_paid_once() {
     let mut chain = chain();

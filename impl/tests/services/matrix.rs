@@ -1,5 +1,5 @@
-//! Every service on every protocol, with processes and through the command line. A service is a row; all
-//! rows go through all columns. `SERVICE=utxo` runs one row.
+//! Every service on every protocol, with processes and through the command line. A service is a
+//! row; all rows go through all columns. `SERVICE=utxo` runs one row.
 
 use crate::{
     cluster::{Cluster, Node, until},
@@ -18,8 +18,8 @@ use std::{
     thread,
 };
 
-/// What the users of a service do. Commands are those of `roadstead`; `#` stands for a number, and `@` for
-/// what `prepare` has printed.
+/// What the users of a service do. Commands are those of `roadstead`; `#` stands for a number, and
+/// `@` for what `prepare` has printed.
 struct Row {
     service: &'static str,
     genesis: fn() -> String,

@@ -71,8 +71,8 @@ impl Cluster {
     }
 }
 
-/// Goal: the whole way of a write, with everybody's identity proven. Method: three nodes on disk; the
-/// leader ends and another one takes over.
+/// Goal: the whole way of a write, with everybody's identity proven. Method: three nodes on disk;
+/// the leader ends and another one takes over.
 #[tokio::test]
 async fn three_nodes_elect_write_and_lose_their_leader() {
     let mut cluster = Cluster::start().await;

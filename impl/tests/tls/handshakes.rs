@@ -137,8 +137,9 @@ fn stranger(address: SocketAddr) -> TcpStream {
 }
 
 /// Goal: a crowd of new clients does not hold up heartbeats. Method: all of them begin a handshake
-/// at once; frames go to and fro between two nodes, turn after turn, before half of the crowd has an
-/// answer. A node that computes handshakes between two frames answers all of it within a few turns.
+/// at once; frames go to and fro between two nodes, turn after turn, before half of the crowd has
+/// an answer. A node that computes handshakes between two frames answers all of it within a few
+/// turns.
 #[test]
 fn a_crowd_of_handshakes_does_not_hold_up_peers() {
     run(async {

@@ -59,8 +59,8 @@ fn nodes_that_prove_who_they_are_exchange_frames() {
     });
 }
 
-/// Goal: whoever has node 3's certificate is not node 2. Method: a port that says it is node 2 shows
-/// that of node 3; node 1 refuses it by name, both when it is dialled and when it dials.
+/// Goal: whoever has node 3's certificate is not node 2. Method: a port that says it is node 2
+/// shows that of node 3; node 1 refuses it by name, both when it is dialled and when it dials.
 #[test]
 fn a_certificate_of_another_node_is_refused_by_name() {
     run(async {

@@ -1,8 +1,9 @@
 //! The lease model: one lease, on production's `spec::lease`.
 //!
 //! Members agree on the log (the Raft model). Each applies it as late as it likes, reads its clock
-//! when it likes, and may restart. Any of them may become the leader, however little it has applied.
-//! A proposal may be lost. Clocks run at the true rate; only differences of their readings count.
+//! when it likes, and may restart. Any of them may become the leader, however little it has
+//! applied. A proposal may be lost. Clocks run at the true rate; only differences of their readings
+//! count.
 //!
 //! Follows `impl/src/service/kv/leases.rs` and `impl/src/applier/clock.rs`.
 
@@ -76,7 +77,8 @@ struct Member {
     timer: Timer,
     /// The last reading of its clock, and the term of what it had applied then.
     read: (u64, Term),
-    /// On its way to the log: the end of the lease, with the renewal and the term that were applied.
+    /// On its way to the log: the end of the lease, with the renewal and the term that were
+    /// applied.
     proposal: Option<(u64, Term)>,
 }
 

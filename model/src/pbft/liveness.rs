@@ -1,7 +1,8 @@
-//! No state is a dead end (I-B12). Faults stop, those that lie fall silent, and the others move to the next
-//! view whose primary is one of them. Then all of them must commit a new batch.
+//! No state is a dead end (I-B12). Faults stop, those that lie fall silent, and the others move to
+//! the next view whose primary is one of them. Then all of them must commit a new batch.
 //!
-//! That timers bring them into one view for long enough is assumed here, and seen in the simulation.
+//! That timers bring them into one view for long enough is assumed here, and seen in the
+//! simulation.
 
 use super::{
     Action, Bounds, Content, Group, PbftModel, check::holds, possible, signed::small, turn,

@@ -5,8 +5,8 @@
 //! state. Neither does a member that lies: its signature is there whenever it helps, on anything.
 //! What is left are the others, and what they signed.
 //!
-//! - [`PbftModel`] is a [`Model`] under [`Bounds`], built of a [`Build`]: production's functions, or
-//!   a bug put back from outside.
+//! - [`PbftModel`] is a [`Model`] under [`Bounds`], built of a [`Build`]: production's functions,
+//!   or a bug put back from outside.
 //! - [`Group`] is its state.
 //! - [`steps`] shows its steps to `proof/check runs`.
 //!

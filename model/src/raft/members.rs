@@ -1,7 +1,7 @@
 //! Groups whose members change: the goals that an operator may ask for, and data that is deleted.
 //!
-//! Founders, joiners and goals name particular servers, so these scopes have no symmetry. They begin
-//! with a leader whose first entry is committed everywhere.
+//! Founders, joiners and goals name particular servers, so these scopes have no symmetry. They
+//! begin with a leader whose first entry is committed everywhere.
 
 use super::{
     Action, Bounds, Budget, Disk, Group, TIGHT,

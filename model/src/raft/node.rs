@@ -384,7 +384,8 @@ impl Turn<'_> {
         if is_member && !self.model.build.environment.lets_strangers_in {
             return Ok(());
         }
-        // Only a member asks for votes, so an outsider must be one that the receiver does not know yet.
+        // Only a member asks for votes, so an outsider must be one that the receiver does not know
+        // yet.
         let asks = matches!(message, Message::RequestVote { .. });
         if asks && !is_member && self.model.bounds.changes.is_none() {
             return Ok(());

@@ -155,8 +155,8 @@ pub fn applied_is_durable(disk: &Disk, id: NodeId, through: Index) -> Result<(),
     })
 }
 
-/// I-R17b at a start, Raft paper §7: a state machine begins where its log goes on; what the log no longer
-/// holds it has applied.
+/// I-R17b at a start, Raft paper §7: a state machine begins where its log goes on; what the log no
+/// longer holds it has applied.
 pub fn machine_reaches_log(disk: &Disk, id: NodeId) -> Result<(), Broken> {
     let base = disk.log.base().index;
     holds("I-R17b", disk.snapshot.index >= base, || {

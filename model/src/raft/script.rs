@@ -37,8 +37,8 @@ enum End {
     Open,
     /// It broke an invariant.
     Broken(Broken),
-    /// Its last action is not possible there: the core does not do what the trace expects. Whoever takes the
-    /// actions again says so, with those that are possible.
+    /// Its last action is not possible there: the core does not do what the trace expects. Whoever
+    /// takes the actions again says so, with those that are possible.
     Impossible,
 }
 
@@ -54,7 +54,8 @@ impl Script {
 }
 
 impl Stage<'_> {
-    /// Takes an action. The trace ends with the first one that is not possible, or breaks an invariant.
+    /// Takes an action. The trace ends with the first one that is not possible, or breaks an
+    /// invariant.
     pub fn act(&mut self, action: Action) {
         if !matches!(self.end, End::Open) {
             return;

@@ -1,8 +1,8 @@
 //! The model of the client table, on production's `spec::sessions`.
 //!
-//! Members agree on the log (the models of the protocols). A client may name any floor. Each command
-//! may get into the log at any time, any number of times, also after later ones. A member that lies
-//! may put another command under its stamp.
+//! Members agree on the log (the models of the protocols). A client may name any floor. Each
+//! command may get into the log at any time, any number of times, also after later ones. A member
+//! that lies may put another command under its stamp.
 
 mod catalog;
 

@@ -1,8 +1,8 @@
 //! The watch model: one client's watch of one key, on production's `spec::watch::Cursor`.
 //!
-//! Members agree on the history (the Raft model), so a change of leader is only this to a watch: its
-//! member stalls, applies, or jumps ahead by a snapshot, and the client may go to a member
-//! that is anywhere in the history. Watches share nothing but the window, so one is enough.
+//! Members agree on the history (the Raft model), so a change of leader is only this to a watch:
+//! its member stalls, applies, or jumps ahead by a snapshot, and the client may go to a member that
+//! is anywhere in the history. Watches share nothing but the window, so one is enough.
 //!
 //! Follows `impl/src/api/etcd/watch/feed.rs` and `stream.rs`.
 

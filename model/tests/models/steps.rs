@@ -9,8 +9,8 @@ use roadstead_model::raft::{
 use std::convert::Infallible;
 
 /// Goal: who judges the steps sees what left a member before its disk was ready. Method: of a model
-/// whose disks take no time, each vote comes behind the write that it rests on; of one with the bug,
-/// some do not.
+/// whose disks take no time, each vote comes behind the write that it rests on; of one with the
+/// bug, some do not.
 #[test]
 fn a_vote_is_seen_behind_its_write() {
     assert_eq!(votes_before_their_write(Build::PAPER), 0);

@@ -25,8 +25,8 @@ pub fn quorums_overlap(transition: &Transition<'_>) -> Result<(), Broken> {
     holds("I-C1", overlap, || format!("{old} is followed by {new}"))
 }
 
-/// I-C2, dissertation §4.1 with Ongaro's correction of 2015: a configuration is appended only behind
-/// a committed one, by a leader that has committed an entry of its term.
+/// I-C2, dissertation §4.1 with Ongaro's correction of 2015: a configuration is appended only
+/// behind a committed one, by a leader that has committed an entry of its term.
 pub fn one_change_at_a_time(transition: &Transition<'_>) -> Result<(), Broken> {
     let Some((_, new)) = appended(transition) else { return Ok(()) };
     let before = transition.before;
@@ -36,8 +36,8 @@ pub fn one_change_at_a_time(transition: &Transition<'_>) -> Result<(), Broken> {
     })
 }
 
-/// I-C3: a change begins only from the configuration that its request names, and heads for its goal;
-/// no later step changes the goal.
+/// I-C3: a change begins only from the configuration that its request names, and heads for its
+/// goal; no later step changes the goal.
 pub fn changes_follow_their_request(transition: &Transition<'_>) -> Result<(), Broken> {
     let Some((old, new)) = appended(transition) else { return Ok(()) };
     let fact = match transition.event {

@@ -163,8 +163,8 @@ impl<R: Rules> Step<'_, R> {
         self.enter_late(made);
     }
 
-    /// The log behind `fork` goes. If something of it is locked in this view, only a later one can have
-    /// committed something else: this member leaves its own.
+    /// The log behind `fork` goes. If something of it is locked in this view, only a later one can
+    /// have committed something else: this member leaves its own.
     fn give_up_locked(&mut self, fork: Index) {
         let Hard { view, lock, .. } = self.state.hard;
         if lock.view == view && fork < lock.at.index {
@@ -184,8 +184,8 @@ impl<R: Rules> Step<'_, R> {
         }
     }
 
-    /// More is committed, in a log whose last entry this view made. A view that this member was about
-    /// to enter may have gone on without it.
+    /// More is committed, in a log whose last entry this view made. A view that this member was
+    /// about to enter may have gone on without it.
     fn enter_late(&mut self, made: View) {
         self.state.learned = made;
         if let Phase::Entering { changes } = &self.state.phase {

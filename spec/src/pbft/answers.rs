@@ -1,5 +1,5 @@
-//! Votes for the answer to one request, as a client counts them. Paper §4.1: it "waits for f + 1 replies
-//! with valid signatures from different replicas, and with the same t and r" (I-B6).
+//! Votes for the answer to one request, as a client counts them. Paper §4.1: it "waits for f + 1
+//! replies with valid signatures from different replicas, and with the same t and r" (I-B6).
 //!
 //! The caller checks signatures, and that they are for this request: that is the paper's t.
 

@@ -1,12 +1,14 @@
 //! Votes for states. Paper §4.3.
 //!
-//! A state that a [weak quorum](super::Rules::weak_quorum) has signed is right, and may be installed. One
-//! that a [quorum](super::Rules::quorum) has signed is *stable*: the log before it may go (I-B7).
+//! A state that a [weak quorum](super::Rules::weak_quorum) has signed is right, and may be
+//! installed. One that a [quorum](super::Rules::quorum) has signed is *stable*: the log before it
+//! may go (I-B7).
 
 use crate::{Index, NodeId};
 use alloc::collections::BTreeMap;
 
-/// The newest vote of each member: after which entry, for which state `S`, with which signature `P`.
+/// The newest vote of each member: after which entry, for which state `S`, with which signature
+/// `P`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StateVotes<S, P>(BTreeMap<NodeId, (Index, S, P)>);
 

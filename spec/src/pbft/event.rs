@@ -33,8 +33,8 @@ pub enum Event {
         /// Through here it is the own log, as that is now.
         fork: Index,
     },
-    /// So many members signed that `end` is committed that one of them does not lie, and all entries
-    /// through it that the log lacks are there: this member was away.
+    /// So many members signed that `end` is committed that one of them does not lie, and all
+    /// entries through it that the log lacks are there: this member was away.
     Learned {
         /// What is committed.
         end: Position,
@@ -43,8 +43,8 @@ pub enum Event {
         /// Through here it is the own log, as that is now.
         fork: Index,
     },
-    /// The same, but it was away for longer than the logs reach: the state that the log through `at`
-    /// leads to is there, in the place of that log.
+    /// The same, but it was away for longer than the logs reach: the state that the log through
+    /// `at` leads to is there, in the place of that log.
     Restored {
         /// What is committed.
         at: Position,

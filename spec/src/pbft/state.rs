@@ -45,7 +45,8 @@ pub struct State {
     pub hard: Hard,
     /// The log.
     pub log: Log,
-    /// The view that made the last committed entry, if this member has yet to enter that view; else 0.
+    /// The view that made the last committed entry, if this member has yet to enter that view;
+    /// else 0.
     pub learned: View,
     /// What it does in its view.
     pub phase: Phase,

@@ -242,9 +242,9 @@ fn the_next_primary_shows_where_its_view_begins() {
     assert!(!member.take(Event::Propose { end: at(1, 7) }).is_empty());
 }
 
-/// Goal: what is committed never changes, whatever is signed. A quorum of a view that is over, and a
-/// primary that lies, only show another log; when others have committed it, more members lie than the
-/// group tolerates, and this one stops.
+/// Goal: what is committed never changes, whatever is signed. A quorum of a view that is over, and
+/// a primary that lies, only show another log; when others have committed it, more members lie than
+/// the group tolerates, and this one stops.
 #[test]
 fn what_is_committed_never_changes() {
     let mut member = Member::of_four();
@@ -290,8 +290,8 @@ fn what_others_committed_is_learned() {
     assert_eq!(halted, [Effect::Halt { invariant: Invariant::CommittedEntryChanged }]);
 }
 
-/// Goal: a member that learns what a view committed before it could enter that view takes part in it
-/// all the same, and in no view that is over. Method: what the model found.
+/// Goal: a member that learns what a view committed before it could enter that view takes part in
+/// it all the same, and in no view that is over. Method: what the model found.
 #[test]
 fn a_view_that_went_on_is_entered_late() {
     let (view, none) = (Term(2), at(0, 0));

@@ -115,9 +115,10 @@ impl<R: Rules> Step<'_, R> {
         self.out.push(Effect::Fetch { wanted: begins });
     }
 
-    /// More is committed than what the view shall begin with, and this member has learned it. If the view
-    /// made the last entry of that, its beginning is part of it, and this member goes on from there. If
-    /// not, the others are in a later view, or the primary showed them another beginning.
+    /// More is committed than what the view shall begin with, and this member has learned it. If
+    /// the view made the last entry of that, its beginning is part of it, and this member goes on
+    /// from there. If not, the others are in a later view, or the primary showed them another
+    /// beginning.
     fn follow(&mut self, view: View) {
         if self.state.learned != view {
             return;

@@ -10,7 +10,8 @@ use core::{
 use serde::{Deserialize, Serialize};
 
 /// The configuration entries of a log, or of a part of one, ascending by index. A log also keeps
-/// the newest one that its snapshot covers. Empty, and free, in a group whose members never changed.
+/// the newest one that its snapshot covers. Empty, and free, in a group whose members never
+/// changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Configs(Vec<(Index, Config)>);

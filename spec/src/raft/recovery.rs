@@ -101,7 +101,8 @@ impl<R: Rules> Step<'_, R> {
         }
     }
 
-    /// All members that this one remembers may be gone. Whoever leads or campaigns knows the others.
+    /// All members that this one remembers may be gone. Whoever leads or campaigns knows the
+    /// others.
     pub(super) fn ask_newcomer(&mut self, from: NodeId, message: &Message) {
         if let (
             Role::Recovering(recovering),
@@ -116,7 +117,8 @@ impl<R: Rules> Step<'_, R> {
     }
 
     /// Another member asks how far it may have been. What this one says must outlive a crash: the
-    /// asker counts on it. One that lacks entries that it held may lack configurations, and says nothing.
+    /// asker counts on it. One that lacks entries that it held may lack configurations, and says
+    /// nothing.
     pub(super) fn on_recovery(&mut self, from: NodeId, nonce: u64) {
         if !R::may_campaign(self.state.hard, &self.state.log) {
             return;

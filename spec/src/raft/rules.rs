@@ -190,8 +190,8 @@ pub trait Rules {
 
     // Changes of the members, see `membership.rs`.
 
-    /// Whether a member may append a configuration: it leads, has no heir, and has committed both the
-    /// configuration before and an entry of its term. Dissertation §4.1; Ongaro, "bug in
+    /// Whether a member may append a configuration: it leads, has no heir, and has committed both
+    /// the configuration before and an entry of its term. Dissertation §4.1; Ongaro, "bug in
     /// single-server membership changes" (raft-dev, 2015).
     fn may_configure(state: &State) -> bool {
         state.as_leader().is_some_and(|leader| {
@@ -199,8 +199,8 @@ pub trait Rules {
         })
     }
 
-    /// The configuration with which a change begins, if `on` is the index of the newest one and that
-    /// is not joint. Dissertation §4.3.
+    /// The configuration with which a change begins, if `on` is the index of the newest one and
+    /// that is not joint. Dissertation §4.3.
     ///
     /// # Errors
     /// Why it does not begin.
@@ -219,13 +219,14 @@ pub trait Rules {
         next
     }
 
-    /// What a leader knows of a new member: nothing, also if it was one before. Dissertation §4.2.1.
+    /// What a leader knows of a new member: nothing, also if it was one before. Dissertation
+    /// §4.2.1.
     fn progress_of_joiner(log: &LogShape) -> Progress {
         Progress::unknown(log)
     }
 
-    /// Whether a learner can vote without stalling the group: it holds the newest configuration, and
-    /// one message brings the rest. Dissertation §4.2.1.
+    /// Whether a learner can vote without stalling the group: it holds the newest configuration,
+    /// and one message brings the rest. Dissertation §4.2.1.
     fn has_caught_up(params: &Params, state: &State, learner: &Progress) -> bool {
         membership::has_caught_up(params, state, learner)
     }

@@ -152,7 +152,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Of a member of which nothing is known: the leader asks whether its log ends as this one does.
+    /// Of a member of which nothing is known: the leader asks whether its log ends as this one
+    /// does.
     pub fn unknown(log: &LogShape) -> Self {
         let (next, flow) = (log.last().next(), Flow::Probe { sent: false });
         Self { matched: Index(0), next, round: Round(0), heard: false, flow }

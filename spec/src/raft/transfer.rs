@@ -25,7 +25,8 @@ use super::{
 use crate::{EntryId, NodeId, Term};
 
 impl<R: Rules> Step<'_, R> {
-    /// Another member is to lead. Whether the transfer has begun is told by [`super::Leader::heir`].
+    /// Another member is to lead. Whether the transfer has begun is told by
+    /// [`super::Leader::heir`].
     pub(super) fn transfer(&mut self, to: NodeId) {
         if !R::may_transfer(self.state, to) || !self.config().is_voter(to) {
             return;
@@ -38,8 +39,8 @@ impl<R: Rules> Step<'_, R> {
         }
     }
 
-    /// Tells a member to campaign if it is the heir and has all that it needs to win. Said again with
-    /// each of its answers, since messages get lost.
+    /// Tells a member to campaign if it is the heir and has all that it needs to win. Said again
+    /// with each of its answers, since messages get lost.
     pub(super) fn tell_heir(&mut self, to: NodeId) {
         let State { hard, log, role: Role::Leader(leader), .. } = &*self.state else { return };
         let heir = leader.peers.get(to).filter(|_| leader.heir == Some(to));

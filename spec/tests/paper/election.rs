@@ -112,8 +112,8 @@ fn a_candidate_asks_behind_its_own_vote() {
     assert_eq!(gates(&effects), [Gate::AfterPersist, Gate::AfterPersist]);
 }
 
-/// Paper §5.2 and §5.4.1: a refusal is no vote. Whoever was refused for its log leaves the vote to the next
-/// candidate of the term.
+/// Paper §5.2 and §5.4.1: a refusal is no vote. Whoever was refused for its log leaves the vote to
+/// the next candidate of the term.
 #[test]
 fn a_refusal_leaves_the_vote_free() {
     let mut member = Member::with(3, 4, &[1, 4]);
@@ -303,8 +303,8 @@ fn a_pre_vote_is_checked_by_the_log() {
 
 /// Dissertation §4.2.3: "if a server receives a RequestVote request within the minimum election
 /// timeout of hearing from a current leader, it does not update its term or grant its vote" (for
-/// pre-votes; a real request comes only from who was granted a majority of them, or an heir). A leader is not
-/// asked either.
+/// pre-votes; a real request comes only from who was granted a majority of them, or an heir). A
+/// leader is not asked either.
 #[test]
 fn a_heard_leader_is_not_disturbed() {
     let mut member = Member::following(3, 3, &[1]);

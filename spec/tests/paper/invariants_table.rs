@@ -49,8 +49,8 @@ fn the_table_holds_every_invariant_and_nothing_else() {
     );
 }
 
-/// Goal: the document calls nothing proved that is not. Method: the ids that it calls so are those of
-/// the properties that `proof/check` proves.
+/// Goal: the document calls nothing proved that is not. Method: the ids that it calls so are those
+/// of the properties that `proof/check` proves.
 #[test]
 fn what_is_called_proved_is_proved() {
     let protocols =

@@ -24,7 +24,8 @@ const REQUIRE_LEADER_KEY: &str = "hasleader";
 /// sets it; see [`name_client`].
 const CLIENT_KEY: &str = "roadstead-client";
 
-/// What a user got for its password, in gRPC and in JSON. Source: etcd's `rpctypes/metadatafields.go`.
+/// What a user got for its password, in gRPC and in JSON. Source: etcd's
+/// `rpctypes/metadatafields.go`.
 const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
 /// What a node allows requests, whatever their metadata says.

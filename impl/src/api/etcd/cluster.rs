@@ -65,7 +65,8 @@ impl cluster_server::Cluster for Etcd {
     ) -> Answer<pb::MemberRemoveResponse> {
         let (asked, seen) = self.look_to_change(&request).await?;
         let id = seen.find(request.get_ref().id)?;
-        // It would keep its vote until the other one has caught up, and the caller would switch it off.
+        // It would keep its vote until the other one has caught up, and the caller would switch it
+        // off.
         let waits = |it: &GroupStatus| {
             it.everybody().iter().any(|id| !it.members.contains(id) && !it.is_learner(*id))
         };
@@ -121,8 +122,8 @@ impl Etcd {
             Ok(group) => Some(self.0.status(group).await?),
             Err(_) => None,
         };
-        // gRPC for Go, as in etcdctl, puts a member's address into the request's authority as it got
-        // it, and HTTP/2 servers other than Go's refuse a scheme there.
+        // gRPC for Go, as in etcdctl, puts a member's address into the request's authority as it
+        // got it, and HTTP/2 servers other than Go's refuse a scheme there.
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
         let scheme = if self.0.has_tls { "https://" } else { "http://" };
         let is_go = agent.is_some_and(|it| it.contains("grpc-go/"));

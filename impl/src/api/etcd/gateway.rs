@@ -163,7 +163,8 @@ fn method(path: &str) -> Option<MethodDescriptor> {
     service.methods().find(|known| known.name() == method)
 }
 
-/// The messages of a body, framed as gRPC frames them: one, or several if the method takes a stream.
+/// The messages of a body, framed as gRPC frames them: one, or several if the method takes a
+/// stream.
 fn messages(method: &MethodDescriptor, body: &[u8]) -> Result<Bytes, Status> {
     let invalid =
         |error: serde_json::Error| Status::invalid_argument(format!("invalid JSON: {error}"));

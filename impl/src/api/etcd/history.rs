@@ -1,7 +1,8 @@
 //! Old revisions go by themselves, as with etcd's `--auto-compaction-retention`.
 //!
-//! A node notes now and then at which revision the groups are that it leads, and compacts each to the newest
-//! revision that is old enough. Who leads anew begins anew: revisions then live longer, never shorter.
+//! A node notes now and then at which revision the groups are that it leads, and compacts each to
+//! the newest revision that is old enough. Who leads anew begins anew: revisions then live longer,
+//! never shorter.
 
 use super::{Etcd, asked::Asked};
 use crate::service::kv::{CompactRequest, Request};
@@ -60,7 +61,8 @@ impl Etcd {
             let old = noted.revisions.pop_front().unwrap_or_default();
             if old > noted.compacted {
                 let request = Request::Compact(CompactRequest { revision: old });
-                // Refused when somebody has compacted it further. What fails is repeated with the next revision.
+                // Refused when somebody has compacted it further. What fails is repeated with the
+                // next revision.
                 let _ = self.0.write(&asked, group, &request).await;
                 noted.compacted = old;
             }

@@ -1,4 +1,5 @@
-//! The service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and `snapshot save` ask.
+//! The service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and `snapshot save`
+//! ask.
 
 use super::{ETCD_VERSION, Etcd, asked::Asked, error};
 use crate::{

@@ -66,7 +66,8 @@ impl Queue {
         };
         let key: Bytes = [&self.prefix[..], format!("{lease:x}").as_bytes()].concat().into();
         let put = PutRequest { lease, ..PutRequest::new(key.clone(), value) };
-        // An earlier call may still wait, on another node. A new version keeps it from deleting the key.
+        // An earlier call may still wait, on another node. A new version keeps it from deleting the
+        // key.
         let adopt = PutRequest { lease, ignore_value: true, ..PutRequest::new(key.clone(), "") };
         let txn = TxnRequest {
             compare: vec![created(&key, 0)],
@@ -171,7 +172,8 @@ impl Drop for Place {
         }
         let mut txn = leave(self.key.clone(), self.created);
         txn.compare.push(Compare { target: CompareTarget::Version(1), ..created(&self.key, 0) });
-        // The client's patience is over, and does not count. If this fails, the key ends with its lease.
+        // The client's patience is over, and does not count. If this fails, the key ends with its
+        // lease.
         let mut queue = self.queue.clone();
         (queue.asked.timeout, queue.asked.require_leader) = (queue.etcd.0.policy.timeout, false);
         tokio::spawn(async move { queue.txn(txn).await.map(drop) });

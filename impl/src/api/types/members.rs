@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 /// The newest configuration of a Raft group that a member holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
-    /// Index of its entry; 0: the founders. It is committed when the group's `commit` has reached it.
+    /// Index of its entry; 0: the founders. It is committed when the group's `commit` has reached
+    /// it.
     pub index: u64,
     /// The voters once a change that is under way is over, ascending.
     pub voters: Vec<u32>,

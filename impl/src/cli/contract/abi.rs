@@ -5,7 +5,8 @@ use alloy_dyn_abi::{DynSolValue, FunctionExt, Specifier};
 use alloy_json_abi::{ContractObject, Function, Param};
 use serde_json::{Value, json};
 
-/// What deploys a compiled contract: JSON with `abi` and `bytecode`, as Foundry and Hardhat write it.
+/// What deploys a compiled contract: JSON with `abi` and `bytecode`, as Foundry and Hardhat write
+/// it.
 pub(in crate::cli) fn deployment(compiled: &str, arguments: &[String]) -> Result<Data, Failure> {
     let wrong = |why: String| {
         Failure::Usage(format!("{why}; name a JSON file with \"abi\" and \"bytecode\""))

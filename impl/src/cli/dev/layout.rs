@@ -182,8 +182,8 @@ fn keys(places: &[Place]) -> Result<BTreeMap<u32, PublicKey>, Failure> {
     places.iter().map(key).collect()
 }
 
-/// What was asked for, or what the folder's groups have: a group keeps its protocol and its service for
-/// its life.
+/// What was asked for, or what the folder's groups have: a group keeps its protocol and its service
+/// for its life.
 fn choose<T: PartialEq + fmt::Display>(
     args: &Args,
     kept: &[NodeConfig],

@@ -56,8 +56,8 @@ pub(super) struct Args {
     /// else 7400]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: Option<u16>,
-    /// Speak TLS; the folder `tls` of the cluster gets a test authority and certificates [default: as
-    /// the folder's nodes do]
+    /// Speak TLS; the folder `tls` of the cluster gets a test authority and certificates [default:
+    /// as the folder's nodes do]
     #[arg(long)]
     tls: bool,
     /// Record everything that the nodes are told and do, to be checked later (docs/replay.md)

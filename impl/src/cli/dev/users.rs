@@ -1,5 +1,5 @@
-//! What a service needs before anybody can try it: two users with keys, a genesis, and commands to begin
-//! with.
+//! What a service needs before anybody can try it: two users with keys, a genesis, and commands to
+//! begin with.
 
 use super::layout::failed;
 use crate::{cli::failure::Failure, config::genesis_sha256, keys::SecretKey};

@@ -1,4 +1,5 @@
-//! `roadstead utxo` and `roadstead ledger`. Transactions are signed here: no secret leaves this process.
+//! `roadstead utxo` and `roadstead ledger`. Transactions are signed here: no secret leaves this
+//! process.
 
 mod read;
 mod write;

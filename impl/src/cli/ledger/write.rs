@@ -88,7 +88,8 @@ impl Transfer {
     }
 }
 
-/// Makes these outputs, and one for the change behind them. Returns the transaction's number and id.
+/// Makes these outputs, and one for the change behind them. Returns the transaction's number and
+/// id.
 pub(in crate::cli) async fn pay(
     client: &ServiceClient,
     keys: &[SecretKey],

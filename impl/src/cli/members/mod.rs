@@ -130,8 +130,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Fails if a node that is to become a voter, and has answered before, lacks the group or takes no
-    /// part in it.
+    /// Fails if a node that is to become a voter, and has answered before, lacks the group or takes
+    /// no part in it.
     async fn have_joined(&self, seen: &Seen, change: &MembersChange) -> Result<(), Failure> {
         let (id, views) = (seen.status.id, self.views(seen.status.id).await);
         let mut joiners = change.voters.iter().filter(|it| !seen.status.members.contains(it));

@@ -1,4 +1,5 @@
-//! `roadstead node replace`, `address`, `forget` and `drain`: what is done to a node in all its groups.
+//! `roadstead node replace`, `address`, `forget` and `drain`: what is done to a node in all its
+//! groups.
 
 use super::{
     Nodes,

@@ -67,7 +67,8 @@ impl Members {
         if members.len() < PBFT_MEMBERS_MIN { Err(BadMembers::TooFew) } else { Ok(Self(members)) }
     }
 
-    /// From the tables `[[peer]]` and `[[group]]` of a node's configuration; the rest may be missing.
+    /// From the tables `[[peer]]` and `[[group]]` of a node's configuration; the rest may be
+    /// missing.
     ///
     /// # Errors
     /// When they do not describe the group and all its members.

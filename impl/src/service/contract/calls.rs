@@ -159,8 +159,8 @@ impl Block {
     }
 }
 
-/// Executes a signed transaction; the answer is its hash, and whether it has succeeded. Sent again, it
-/// gets the same answer.
+/// Executes a signed transaction; the answer is its hash, and whether it has succeeded. Sent again,
+/// it gets the same answer.
 pub fn send(transaction: Data) -> Call<(B256, bool), Refusal> {
     of(&Request::Send(transaction))
 }

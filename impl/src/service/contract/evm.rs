@@ -75,8 +75,9 @@ impl Evm<'_> {
         Ok(output(self.try_with(message, self.gas_of(message))?)?)
     }
 
-    /// What was spent is not always enough: each call keeps a 64th back (EIP-150), and a contract may
-    /// look at what is left. So the guess is tried, and doubled until it works: ten times at most.
+    /// What was spent is not always enough: each call keeps a 64th back (EIP-150), and a contract
+    /// may look at what is left. So the guess is tried, and doubled until it works: ten times at
+    /// most.
     pub(super) fn estimate(&self, message: &Message) -> Result<u64, Stop<Refusal>> {
         let most = self.gas_of(message);
         let result = self.try_with(message, most)?;

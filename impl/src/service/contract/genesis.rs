@@ -5,7 +5,8 @@ use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// Most gas that a genesis may allow. It bounds the time and the memory of one execution. Source: EIP-7825.
+/// Most gas that a genesis may allow. It bounds the time and the memory of one execution. Source:
+/// EIP-7825.
 pub const GAS_MAX: u64 = 1 << 24;
 /// What the cheapest transaction takes.
 const GAS_MIN: u64 = 21_000;

@@ -1,8 +1,8 @@
 //! Contracts for Ethereum's virtual machine, run by revm: the service `contract`.
 //!
-//! A command is a signed transaction in Ethereum's bytes (EIP-2718). Each valid one makes a block of its
-//! own, which is final at once. Members cut the log into batches in different places, so a batch can be no
-//! block. Time is what the leader has last written into the log.
+//! A command is a signed transaction in Ethereum's bytes (EIP-2718). Each valid one makes a block
+//! of its own, which is final at once. Members cut the log into batches in different places, so a
+//! batch can be no block. Time is what the leader has last written into the log.
 
 pub mod calls;
 mod chain;

@@ -4,8 +4,8 @@ use super::{BYTES_MAX, Data};
 use crate::service::call::Stop;
 use serde::{Deserialize, Serialize};
 
-/// Nothing has changed. Texts begin as geth's do where clients look for them. The order of the variants
-/// is the format of answers: append only.
+/// Nothing has changed. Texts begin as geth's do where clients look for them. The order of the
+/// variants is the format of answers: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The bytes are no request, or a query that writes.

@@ -1,11 +1,11 @@
 //! Leases: keys that vanish when nobody keeps them.
 //!
-//! Members agree on which leases there are, on their keys, and on the place in the log of each one's
-//! last renewal. They do not agree on what time it is, so no command looks at a clock. Each member
-//! counts for itself how long a lease was not renewed, and the leader proposes to end those whose
-//! time is over. The proposal names the renewal that it has seen: if another one comes before it in
-//! the log, it changes nothing. So no lease ends early, whoever leads and however often leaders
-//! change. [`roadstead_spec::lease`] decides.
+//! Members agree on which leases there are, on their keys, and on the place in the log of each
+//! one's last renewal. They do not agree on what time it is, so no command looks at a clock. Each
+//! member counts for itself how long a lease was not renewed, and the leader proposes to end those
+//! whose time is over. The proposal names the renewal that it has seen: if another one comes before
+//! it in the log, it changes nothing. So no lease ends early, whoever leads and however often
+//! leaders change. [`roadstead_spec::lease`] decides.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

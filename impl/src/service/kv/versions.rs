@@ -42,8 +42,9 @@ impl TxnResponse {
     }
 }
 
-/// The newest versions of a key since it was created, newest first. `read` finds nothing at a revision
-/// that is compacted. All reads but the first are of the past, so the result is that of one moment.
+/// The newest versions of a key since it was created, newest first. `read` finds nothing at a
+/// revision that is compacted. All reads but the first are of the past, so the result is that of
+/// one moment.
 ///
 /// # Errors
 /// The first one of `read`.

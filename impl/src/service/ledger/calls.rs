@@ -80,8 +80,8 @@ pub fn list(asset: Option<Id>, after: u64, limit: u32) -> Call<Vec<Recorded>, Re
     call(&Request::List { asset, after, limit })
 }
 
-/// What somebody owns, of all assets or of one, ordered by asset and id. `after` is the last output of
-/// the answer before.
+/// What somebody owns, of all assets or of one, ordered by asset and id. `after` is the last output
+/// of the answer before.
 pub fn unspent(
     owner: Owner,
     asset: Option<Id>,

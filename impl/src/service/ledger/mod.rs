@@ -1,8 +1,10 @@
-//! Assets that are created and transferred by signed transactions: the services `ledger` and `utxo`.
+//! Assets that are created and transferred by signed transactions: the services `ledger` and
+//! `utxo`.
 //!
-//! A transaction spends outputs of earlier ones and makes new ones of the same sum. Source: Nakamoto 2008,
-//! §2 and §9; assets and metadata as in BigchainDB 2.0. In a `ledger` anybody may create an asset. A `utxo`
-//! group has one asset, which its genesis creates; all other rules are the same.
+//! A transaction spends outputs of earlier ones and makes new ones of the same sum. Source:
+//! Nakamoto 2008, §2 and §9; assets and metadata as in BigchainDB 2.0. In a `ledger` anybody may
+//! create an asset. A `utxo` group has one asset, which its genesis creates; all other rules are
+//! the same.
 
 mod books;
 pub mod calls;

@@ -6,8 +6,8 @@ use super::{
 use crate::{keys::PublicKey, service::call::Stop};
 use std::collections::BTreeSet;
 
-/// Checks a transaction with this id, and returns the owners of its inputs. Signatures cost most, so
-/// they come last.
+/// Checks a transaction with this id, and returns the owners of its inputs. Signatures cost most,
+/// so they come last.
 pub(super) fn check(
     books: &Books<'_>,
     transaction: &Transaction,

@@ -80,8 +80,8 @@ pub struct Transaction {
 }
 
 impl Body {
-    /// Its name in the group with this [`About::group`](super::About::group). It covers every field.
-    /// What is hashed is a text, so that clients in any language can make it.
+    /// Its name in the group with this [`About::group`](super::About::group). It covers every
+    /// field. What is hashed is a text, so that clients in any language can make it.
     pub fn id(&self, group: Id) -> Id {
         let mut text = format!("roadstead transaction 1\ngroup {group}\n");
         match &self.operation {

@@ -137,8 +137,8 @@ pub(super) fn link(entry: &Entry) -> Option<ChainDigest> {
 }
 
 /// How many of these entries, which begin where a bundle may begin, are whole bundles. A state
-/// machine gets whole bundles only: it must know whether they were executed before. And nothing behind
-/// a checkpoint at the same time: its state there is looked at.
+/// machine gets whole bundles only: it must know whether they were executed before. And nothing
+/// behind a checkpoint at the same time: its state there is looked at.
 pub(super) fn whole(entries: &[Entry]) -> usize {
     let mut rest = entries;
     loop {

@@ -1,9 +1,11 @@
 //! Entries that this member lacks. Anybody may send them, and nobody is believed:
 //!
 //! - The end of what a quorum signed is known by its digest: what comes must hash to it.
-//! - Whoever holds the COMMITs of a quorum shows them to those that missed them: that end is committed.
-//! - What was committed while this member was away comes in pieces. The others sign how far they have
-//!   committed; when so many signed for a piece that one of them does not lie, it is committed.
+//! - Whoever holds the COMMITs of a quorum shows them to those that missed them: that end is
+//!   committed.
+//! - What was committed while this member was away comes in pieces. The others sign how far they
+//!   have committed; when so many signed for a piece that one of them does not lie, it is
+//!   committed.
 //!
 //! One question is under way at a time. Whoever does not answer it, or wrongly, is followed by the
 //! next member.
@@ -32,13 +34,13 @@ use roadstead_spec::{
 };
 use std::{cmp::Reverse, collections::BTreeMap};
 
-/// Payload bytes of one piece, unless it is a single batch that has more. All members cut in the same
-/// place, or their signatures would not fit together: so this is part of the protocol.
+/// Payload bytes of one piece, unless it is a single batch that has more. All members cut in the
+/// same place, or their signatures would not fit together: so this is part of the protocol.
 const PIECE_BYTES: usize = 1 << 20;
 /// Entries of one piece at most, likewise.
 const PIECE_ENTRIES: usize = 16_384;
-/// Uncommitted entries that a quorum may have signed for: more cannot be open. What lies further ahead
-/// is committed by then, and comes in pieces.
+/// Uncommitted entries that a quorum may have signed for: more cannot be open. What lies further
+/// ahead is committed by then, and comes in pieces.
 const OPEN_ENTRIES_MAX: u64 =
     2 * super::OPEN_BATCHES_MAX as u64 * super::batch::BATCH_ENTRIES_MAX as u64;
 

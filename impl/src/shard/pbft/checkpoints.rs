@@ -1,9 +1,9 @@
 //! Checkpoints. Paper §4.3.
 //!
 //! A checkpoint is an entry of the log, so no arithmetic says where one lies, and an idle group can
-//! have one. Every member takes the digest of its state there and signs it. When a quorum has signed
-//! the same, the log before it may go, and whoever was away for longer gets that state instead
-//! ([`super::state`]).
+//! have one. Every member takes the digest of its state there and signs it. When a quorum has
+//! signed the same, the log before it may go, and whoever was away for longer gets that state
+//! instead ([`super::state`]).
 
 use super::{Replica, seal::Statement};
 use crate::{
@@ -23,12 +23,13 @@ use roadstead_spec::{
 use sha2::{Digest, Sha256};
 use std::collections::VecDeque;
 
-/// Bytes of the pieces in which a state is read. All members must cut in the same places, so this is
-/// part of the protocol.
+/// Bytes of the pieces in which a state is read. All members must cut in the same places, so this
+/// is part of the protocol.
 pub(super) const PIECE_BYTES: usize = 128 << 10;
 /// Shortest time between two checkpoints that a primary orders.
 const PAUSE_MS: u64 = 1_000;
-/// Election timeouts without an ordered checkpoint after which members that rest take one by themselves.
+/// Election timeouts without an ordered checkpoint after which members that rest take one by
+/// themselves.
 const REST: u64 = 4;
 
 /// A checkpoint entry, or the end of a log that rests.
@@ -96,8 +97,8 @@ impl Replica {
         self.state.log.committed().index.0.saturating_sub(since.0)
     }
 
-    /// Whether the log has so many times its limit. What a digest costs grows with the state, so the log
-    /// must have grown as much.
+    /// Whether the log has so many times its limit. What a digest costs grows with the state, so
+    /// the log must have grown as much.
     fn is_log_long(&self, ctx: &Context, times: u64) -> bool {
         let (limits, bytes) = (&ctx.options.limits, self.size.bytes() / times);
         let is_long = self.entries_since_stable() / times >= limits.snapshot_entries
@@ -105,7 +106,8 @@ impl Replica {
         is_long && bytes >= self.checkpoints.state_bytes
     }
 
-    /// A primary that orders no checkpoints would fill all disks. It is asked for one, and then replaced.
+    /// A primary that orders no checkpoints would fill all disks. It is asked for one, and then
+    /// replaced.
     pub(super) fn look_at_log(&mut self, ctx: &Context) {
         let is_overdue = self.is_log_long(ctx, 2);
         self.checkpoints.overdue =
@@ -117,8 +119,9 @@ impl Replica {
         self.is_state_wanted() || self.peers.values().any(|it| it.standing.wants_checkpoint)
     }
 
-    /// Somebody lacks a state, and no primary orders a checkpoint: perhaps no view can begin without that
-    /// member. Then nothing new is committed either, and all take their state where they stand.
+    /// Somebody lacks a state, and no primary orders a checkpoint: perhaps no view can begin
+    /// without that member. Then nothing new is committed either, and all take their state where
+    /// they stand.
     pub(super) fn take_at_rest(&mut self, ctx: &mut Context) {
         let wait = REST * ctx.options.timers.election_timeout.as_millis() as u64;
         let (at, view) = (self.chain.committed(), self.chain.committed_view());
@@ -141,8 +144,8 @@ impl Replica {
         }
     }
 
-    /// The state machine was given everything through a checkpoint, and nothing behind it: a view of
-    /// its state is taken there.
+    /// The state machine was given everything through a checkpoint, and nothing behind it: a view
+    /// of its state is taken there.
     pub(super) fn take_checkpoint(&mut self, ctx: &mut Context) {
         let given = self.apply.given;
         self.checkpoints.ordered.retain(|ordered| ordered.at.index >= given);

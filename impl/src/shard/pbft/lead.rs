@@ -73,8 +73,8 @@ pub(super) fn note(newest: &mut BTreeMap<NodeId, (u64, u64)>, entry: &Entry) -> 
 }
 
 impl Replica {
-    /// A member has commands for the primary. Whoever is not the primary passes them on, and sees to
-    /// it that they get into the log.
+    /// A member has commands for the primary. Whoever is not the primary passes them on, and sees
+    /// to it that they get into the log.
     pub(super) fn gather(&mut self, ctx: &mut Context, entries: Vec<Entry>) {
         let Some(header) = check_bundle(&self.seal, &entries) else {
             ctx.counters.malformed += 1;
@@ -95,8 +95,9 @@ impl Replica {
         }
     }
 
-    /// Two proposals for one place would be [evidence](super::evidence) against this member. It could
-    /// make them if a crash took the view from its disk, or a state the proposals from its log.
+    /// Two proposals for one place would be [evidence](super::evidence) against this member. It
+    /// could make them if a crash took the view from its disk, or a state the proposals from its
+    /// log.
     fn may_contradict_itself(&self) -> bool {
         let last = self.state.log.last().index;
         let is_first = (self.state.hard.view, last) == (Hard::FIRST.view, Index(0));

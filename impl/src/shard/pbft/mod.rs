@@ -274,8 +274,8 @@ impl Replica {
 const FORGOTTEN: &str = "this node's data folder is an older copy of itself, or replaces a lost one: a member of a pbft group that forgot what it \
 signed must not sign again, and the others go on without it. To have all members again, make a new group (raise `generation` on all members) and copy the data";
 
-/// Term and vote, as the store has them for every protocol: the view, and the primary with whom this
-/// member entered it. A new group begins in view 1, which nobody needs to write down.
+/// Term and vote, as the store has them for every protocol: the view, and the primary with whom
+/// this member entered it. A new group begins in view 1, which nobody needs to write down.
 fn stored(hard: Hard, primary: NodeId) -> HardState {
     HardState::new(hard.view, hard.entered.then_some(primary))
 }

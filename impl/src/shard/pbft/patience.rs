@@ -1,8 +1,9 @@
 //! When a member complains about its view: its clients' commands, or somebody else's, are not
-//! committed in time; the primary is silent; or the next view does not begin. Paper §4.4 and §4.5.2.
+//! committed in time; the primary is silent; or the next view does not begin. Paper §4.4 and
+//! §4.5.2.
 //!
-//! With each view that ends without a new commit the patience doubles, so that it becomes long enough
-//! for whatever network there is.
+//! With each view that ends without a new commit the patience doubles, so that it becomes long
+//! enough for whatever network there is.
 
 use super::Replica;
 use crate::shard::{context::Context, timers::Millis};
@@ -65,8 +66,8 @@ impl Patience {
         self.watched.entry(by).or_insert((number, now));
     }
 
-    /// Whether this member hears no quorum. It stays in its view, since nobody leaves one alone, but
-    /// for its clients there is no primary.
+    /// Whether this member hears no quorum. It stays in its view, since nobody leaves one alone,
+    /// but for its clients there is no primary.
     pub(super) fn is_cut_off(&self) -> bool {
         self.cut_off
     }

@@ -17,8 +17,8 @@ pub(super) struct Record {
     pub(super) votes: Vec<Vote>,
     /// The log was committed through here: at the next start its digests are computed from here on.
     pub(super) committed: Position,
-    /// The same of a state that is being installed: it takes the place of the log, and either both are
-    /// there at the next start or neither.
+    /// The same of a state that is being installed: it takes the place of the log, and either both
+    /// are there at the next start or neither.
     pub(super) restored: Option<Position>,
     /// Locked entries that this member's log has lost since: a later view may begin with them, and
     /// perhaps nobody else has them.

@@ -1,9 +1,9 @@
 //! What this node's own clients wait for: commands in bundles that it signed, until they are
 //! executed here.
 //!
-//! A bundle that seems lost is sent again, and executed once. One that was passed over, since a later
-//! one came first, is asked anew under another number. So a view change costs a client time and
-//! nothing else.
+//! A bundle that seems lost is sent again, and executed once. One that was passed over, since a
+//! later one came first, is asked anew under another number. So a view change costs a client time
+//! and nothing else.
 
 use crate::{
     shard::{

@@ -47,8 +47,8 @@ impl Replica {
         }
     }
 
-    /// After a start between two views: not everybody may have heard that this member left the earlier
-    /// one, and it has signed nothing since.
+    /// After a start between two views: not everybody may have heard that this member left the
+    /// earlier one, and it has signed nothing since.
     pub(super) fn leave_again(&mut self, ctx: &mut Context) {
         if !self.state.hard.entered {
             let (view, lock) = (self.state.hard.view, Paper::reports(&self.state));
@@ -97,8 +97,8 @@ impl Replica {
         self.send(ctx, to, lane, &PbftBody::Signed { signed: signed.clone(), entries });
     }
 
-    /// Proposals must not overtake each other: behind a large one the next ones go by the same lane,
-    /// until it is committed.
+    /// Proposals must not overtake each other: behind a large one the next ones go by the same
+    /// lane, until it is committed.
     fn lane(&mut self, message: &Message, bytes: usize) -> Lane {
         let Message::PrePrepare { end, .. } = message else { return Lane::Control };
         let is_behind = self.bulk_through > self.state.log.committed().index;
@@ -109,8 +109,8 @@ impl Replica {
         Lane::Bulk
     }
 
-    /// Sends commands of a bundle. It does not overtake a large one of this node, which would have to
-    /// be signed and sent anew.
+    /// Sends commands of a bundle. It does not overtake a large one of this node, which would have
+    /// to be signed and sent anew.
     pub(super) fn send_requests(&self, ctx: &mut Context, to: &[NodeId], entries: &[Entry]) {
         let packed = pack(entries);
         let on_their_way = self.requests.unplaced().map(|own| bytes_of(&own.entries));

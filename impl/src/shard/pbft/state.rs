@@ -1,9 +1,10 @@
 //! The state of a checkpoint on its way to a member that lacks more than the logs have.
 //!
-//! Whoever lacks one asks the others in turn. The one that is asked has a checkpoint ordered, keeps a
-//! view of its state there, and offers it when so many have signed its digest that one of them does
-//! not lie. The receiver asks for one piece after the other, stages them beside the data in use, and
-//! throws them away if they do not have that digest: a member that lies costs one transfer.
+//! Whoever lacks one asks the others in turn. The one that is asked has a checkpoint ordered, keeps
+//! a view of its state there, and offers it when so many have signed its digest that one of them
+//! does not lie. The receiver asks for one piece after the other, stages them beside the data in
+//! use, and throws them away if they do not have that digest: a member that lies costs one
+//! transfer.
 
 use super::{
     Replica,

@@ -97,8 +97,8 @@ fn a_signature_stands_for_one_thing() {
     assert!(!seal_of_all.has_signed(NodeId(2), &committed, &signature));
 }
 
-/// Goal: a lock counts with a quorum of good signatures, whatever lies beside them (CometBFT #1823),
-/// and not with one signature twice, or for another log (BFT-SMaRt b63112bf).
+/// Goal: a lock counts with a quorum of good signatures, whatever lies beside them (CometBFT
+/// #1823), and not with one signature twice, or for another log (BFT-SMaRt b63112bf).
 #[test]
 fn a_lock_needs_a_quorum_that_signed_it() {
     let lock = Certificate { view: Term(1), at: at(5, 1) };
@@ -119,8 +119,8 @@ fn a_lock_needs_a_quorum_that_signed_it() {
     assert!(is_proved(&seal(1, 1), QUORUM, &signed(4, empty)), "everybody has the empty log");
 }
 
-/// Goal: one invalid VIEW-CHANGE among valid ones spoils a NEW-VIEW, and so does a highest lock that
-/// nobody signed.
+/// Goal: one invalid VIEW-CHANGE among valid ones spoils a NEW-VIEW, and so does a highest lock
+/// that nobody signed.
 #[test]
 fn a_new_view_shows_what_its_members_signed() {
     let (view, lock) = (Term(2), Certificate { view: Term(1), at: at(5, 1) });
@@ -229,8 +229,8 @@ fn a_command_is_answered_or_comes_back() {
     assert!(requests.is_empty() && requests.applied(Index(30), vec![]).passed_over.is_empty());
 }
 
-/// Goal: a bundle that was lost or overtaken does not keep its place among those under way. With four
-/// of them its node would serve nobody any more.
+/// Goal: a bundle that was lost or overtaken does not keep its place among those under way. With
+/// four of them its node would serve nobody any more.
 #[test]
 fn a_bundle_that_never_reaches_the_log_comes_back() {
     let mut requests = Requests::default();

@@ -66,8 +66,8 @@ impl Votes {
         }
     }
 
-    /// The COMMITs of a quorum for the same end of the log, the furthest one: it is committed, whatever
-    /// view this member is in.
+    /// The COMMITs of a quorum for the same end of the log, the furthest one: it is committed,
+    /// whatever view this member is in.
     pub(super) fn committed(&self, quorum: usize) -> Option<(Position, Vec<&Signed>)> {
         let equal = |one: &Signed| {
             let equal: Vec<&Signed> =

@@ -1,5 +1,5 @@
-//! One node for the tests of one group: a shard, a real applier, and a log in memory. A test can hold
-//! up the disk and the applier.
+//! One node for the tests of one group: a shard, a real applier, and a log in memory. A test can
+//! hold up the disk and the applier.
 
 use super::{
     group::{GROUP, Kind},

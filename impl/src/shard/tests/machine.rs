@@ -7,8 +7,8 @@ use bytes::Bytes;
 use std::time::Duration;
 
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
-/// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may not.
-/// `differ` is not deterministic.
+/// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may
+/// not. `differ` is not deterministic.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,

@@ -317,7 +317,8 @@ fn clients_may_not_ask_what_is_for_nodes(kind: Kind) {
     assert_eq!(group.count(write, 60), 2, "the node itself may");
 }
 
-/// Goal: a number hides nothing from the checks of a command, and reaches no member that cannot read it.
+/// Goal: a number hides nothing from the checks of a command, and reaches no member that cannot
+/// read it.
 #[test]
 fn a_numbered_command_is_checked_as_any_other() {
     use roadstead_spec::{

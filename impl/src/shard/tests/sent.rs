@@ -21,7 +21,8 @@ pub(super) struct Sent {
     pub(super) bytes: usize,
 }
 
-/// The name of its type or of its PBFT message; `Heartbeat` for an append of version 1 without entries.
+/// The name of its type or of its PBFT message; `Heartbeat` for an append of version 1 without
+/// entries.
 pub(super) fn name(frame: &Frame) -> String {
     let header = match &frame.header {
         Header::Extended(header) => header,

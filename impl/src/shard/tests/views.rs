@@ -193,7 +193,8 @@ fn a_member_that_hears_no_quorum_says_so() {
     group.rests_with(0);
 }
 
-/// Method: two members hear no primary for a while, and only one of them hears the other's complaint.
+/// Method: two members hear no primary for a while, and only one of them hears the other's
+/// complaint.
 #[test]
 fn a_member_that_left_a_view_alone_is_followed() {
     let mut group = Group::new(Pbft);

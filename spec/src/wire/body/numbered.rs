@@ -1,5 +1,5 @@
-//! A command that is executed once ([`crate::sessions`]), and its answer. Between client and applier
-//! both travel as opaque bytes.
+//! A command that is executed once ([`crate::sessions`]), and its answer. Between client and
+//! applier both travel as opaque bytes.
 
 use super::{Signature, as_bytes, get, put};
 use crate::{EntryId, sessions::Stamp, wire::error::BodyError};

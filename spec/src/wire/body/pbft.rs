@@ -55,8 +55,8 @@ pub struct Signed {
     pub changes: Vec<Signature>,
 }
 
-/// Where a member stands. Said with each heartbeat; whoever hears it answers with what the other one
-/// lacks.
+/// Where a member stands. Said with each heartbeat; whoever hears it answers with what the other
+/// one lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
     /// Its view.
@@ -115,9 +115,9 @@ pub struct Checkpoint {
     pub signature: Signature,
 }
 
-/// A state on its way to a member that lacks more than the logs have. The receiver asks for one piece
-/// after the other, and believes nobody: all of them together must have the digest that a quorum
-/// signed.
+/// A state on its way to a member that lacks more than the logs have. The receiver asks for one
+/// piece after the other, and believes nobody: all of them together must have the digest that a
+/// quorum signed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StateTransfer<'a> {
     /// "I need your state."

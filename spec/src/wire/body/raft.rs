@@ -141,8 +141,8 @@ pub fn encode_raft<'a>(
 const APPEND_ENTRIES: u8 = 4;
 const RECOVERY_RESPONSE: u8 = 9;
 
-/// Configurations travel as payloads only, and a roster only if there is one: so groups whose members
-/// never changed send what releases before [`super::FEATURE_MEMBERS`] read.
+/// Configurations travel as payloads only, and a roster only if there is one: so groups whose
+/// members never changed send what releases before [`super::FEATURE_MEMBERS`] read.
 fn put_message(message: &Message, body: &mut Vec<u8>) -> Result<(), BodyError> {
     match message {
         Message::AppendEntries { term, slice, commit, round } => {

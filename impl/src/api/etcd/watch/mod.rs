@@ -3,8 +3,8 @@
 //! Changes lie in the store under their revisions, and a watch is a place in that order. So nothing
 //! is queued for a client that does not read: its place stays, and the store has what it missed.
 //! What all watches of a group have in common is its [`feed`](feed::Feed), which reads each change
-//! once and wakes those that want it; a [`stream`](stream::Stream) sends. Locks and elections wait for
-//! changes in the same way ([`changed()`]).
+//! once and wakes those that want it; a [`stream`](stream::Stream) sends. Locks and elections wait
+//! for changes in the same way ([`changed()`]).
 
 mod changed;
 mod feed;

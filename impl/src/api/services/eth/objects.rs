@@ -1,4 +1,5 @@
-//! Blocks, transactions, receipts and logs as clients expect them. There are no tries, so roots are 0.
+//! Blocks, transactions, receipts and logs as clients expect them. There are no tries, so roots
+//! are 0.
 
 use crate::service::contract::{About, Address, B256, Block, Found, envelope};
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Transaction, Typed2718};

@@ -1,5 +1,5 @@
-//! What a query may cost. async-graphql's own limits come too late: its parser calls itself for each
-//! bracket, and its checks expand all fragments before they count.
+//! What a query may cost. async-graphql's own limits come too late: its parser calls itself for
+//! each bracket, and its checks expand all fragments before they count.
 
 use super::{
     super::group::{ANSWERED, Group},
@@ -15,10 +15,11 @@ use std::sync::Arc;
 pub(super) const QUERY_BYTES_MAX: usize = 16 << 10;
 /// Opening brackets of a query, wherever they stand.
 const BRACKETS_MAX: usize = 256;
-/// Fields and fragments, with each fragment counted wherever it is used. GraphiQL's question for the
-/// schema must fit.
+/// Fields and fragments, with each fragment counted wherever it is used. GraphiQL's question for
+/// the schema must fit.
 const SELECTIONS_MAX: usize = 900;
-/// Arguments of a field: the library reports an error for each of them and each other field of its name.
+/// Arguments of a field: the library reports an error for each of them and each other field of its
+/// name.
 const ARGUMENTS_MAX: usize = 4;
 /// Every error of a field repeats the aliases above it.
 const ALIAS_BYTES_MAX: usize = 64;
@@ -58,8 +59,8 @@ fn values(value: &Value) -> usize {
     }
 }
 
-/// No directive belongs on a definition, but the library copies its variables before it says so. And it
-/// panics over the default of a list of an unknown type.
+/// No directive belongs on a definition, but the library copies its variables before it says so.
+/// And it panics over the default of a list of an unknown type.
 fn check_definitions(document: &ExecutableDocument) -> ServerResult<()> {
     let operations = || document.operations.iter().map(|(_, it)| &it.node);
     let variables = || operations().flat_map(|it| &it.variable_definitions).map(|it| &it.node);

@@ -1,6 +1,7 @@
 //! Subscriptions over a WebSocket. Source: the protocol `graphql-transport-ws` of graphql-ws.
 //!
-//! async-graphql's own loop takes any number of subscriptions, and runs them before [`limits`] has seen them.
+//! async-graphql's own loop takes any number of subscriptions, and runs them before [`limits`] has
+//! seen them.
 
 use super::{Group, error, ledger, limits};
 use crate::api::error::ApiError;

@@ -1,4 +1,5 @@
-//! Transfers of an ERC-20 token. Each client deploys one of its own, so the group's gas must be free.
+//! Transfers of an ERC-20 token. Each client deploys one of its own, so the group's gas must be
+//! free.
 
 use super::{Ask, Failed, Request};
 use crate::{

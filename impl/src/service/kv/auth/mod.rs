@@ -6,8 +6,8 @@
 //!
 //! A user shows a password once and a token from then on. The state machine signs tokens and checks
 //! them itself, with a secret that all members have, so nobody has to remember them. A token holds
-//! until its user gets another password or is deleted, and none outlives the next *enable*: no clock
-//! is looked at.
+//! until its user gets another password or is deleted, and none outlives the next *enable*: no
+//! clock is looked at.
 
 mod permits;
 mod ranges;
