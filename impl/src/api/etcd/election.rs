@@ -30,14 +30,14 @@ impl election::election_server::Election for Etcd {
         if place.found.as_ref().is_some_and(|found| *found != value) {
             proclaim(&queue, (&place.key, place.created, place.lease), value).await?;
         }
-        let (header, place) = place.reach_front().await?;
+        let (_, place) = place.reach_front().await?;
         let leader = election::LeaderKey {
             name,
             key: place.key.clone(),
             rev: place.created,
             lease: place.lease,
         };
-        Ok(Response::new(election::CampaignResponse { header, leader: Some(leader) }))
+        Ok(Response::new(election::CampaignResponse { header: place.joined, leader: Some(leader) }))
     }
 
     /// The leader says something else.

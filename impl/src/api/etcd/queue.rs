@@ -32,6 +32,8 @@ pub(super) struct Place {
     /// The revision that created it.
     pub(super) created: i64,
     pub(super) lease: i64,
+    /// Of the write that joined the queue.
+    pub(super) joined: Header,
     /// The value that an earlier call with the same lease has left.
     pub(super) found: Option<Bytes>,
     is_kept: bool,
@@ -74,7 +76,7 @@ impl Queue {
             success: vec![RequestOp::Put(put)],
             failure: vec![RequestOp::Put(adopt), RequestOp::Range(RangeRequest::key(key.clone()))],
         };
-        let (_, mut answer) = self.txn(txn).await?;
+        let (joined, mut answer) = self.txn(txn).await?;
         let (created, found) = match answer.responses.pop() {
             Some(ResponseOp::Range(mut found)) => {
                 let KeyValue { create_revision, value, .. } = found.kvs.pop().unwrap_or_default();
@@ -84,7 +86,7 @@ impl Queue {
         };
         // What was there before this call is not for it to take away.
         let is_kept = found.is_some();
-        Ok(Place { queue: self.clone(), key, created, lease, found, is_kept })
+        Ok(Place { queue: self.clone(), key, created, lease, joined, found, is_kept })
     }
 
     /// The key at the front.
