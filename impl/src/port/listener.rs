@@ -7,6 +7,7 @@ use super::inner::Inner;
 use super::link::{Origin, TLS_ALERT, Task, tune};
 use super::session::{Session, Turn};
 use super::slots::{Class, ConnectionSlot};
+use super::strangers::Strangers;
 use super::stream::Stream;
 use crate::tls::{Proof, Protection};
 use roadstead_spec::wire::{TLS_HANDSHAKE, Traffic, sniff};
@@ -47,6 +48,7 @@ pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
 /// Accepts until the port lets nobody in any more.
 pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
     let (mut stopping, mut leaving) = (inner.stopping.subscribe(), inner.leaving.subscribe());
+    let mut strangers = Strangers::default();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -54,10 +56,14 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
             _ = leaving.wait_for(|leaving| *leaving) => return,
         };
         match accepted {
-            Ok((stream, remote)) => match inner.slots.stranger(remote.ip()) {
-                Some(slot) => inner.spawn(serve(Rc::clone(&inner), stream, remote, slot)),
-                None => refuse(&inner, remote, &CloseReason::TooManyConnections),
-            },
+            Ok((stream, remote)) => {
+                match place_for_stranger(&inner, &mut strangers, remote).await {
+                    Some(slot) => strangers.admit(slot, |slot| {
+                        inner.spawn(serve(Rc::clone(&inner), stream, remote, slot))
+                    }),
+                    None => refuse(&inner, remote, &CloseReason::TooManyConnections),
+                }
+            }
             Err(error) => {
                 if inner.throttle.borrow_mut().admits(inner.now(), inner.local_addr.ip()) {
                     tracing::error!(%error, "cannot accept connections; trying on, and silent about it for a minute: raise the limit of open files");
@@ -65,6 +71,20 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
                 sleep(ACCEPT_RETRY).await;
             }
         }
+    }
+}
+
+async fn place_for_stranger(
+    inner: &Inner,
+    strangers: &mut Strangers,
+    remote: SocketAddr,
+) -> Option<ConnectionSlot> {
+    loop {
+        if let Some(slot) = inner.slots.stranger(remote.ip()) {
+            return Some(slot);
+        }
+        strangers.close_oldest().await.then_some(())?;
+        inner.count_closed(&CloseReason::TooManyConnections);
     }
 }
 

@@ -31,6 +31,7 @@ pub mod session;
 mod silence;
 mod slots;
 mod status;
+mod strangers;
 mod stream;
 mod throttle;
 mod uploads;

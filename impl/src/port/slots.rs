@@ -1,7 +1,11 @@
 //! How many accepted connections there may be, by what they turned out to be.
 
 use crate::sync::{Arc, AtomicUsize, Relaxed};
-use std::net::IpAddr;
+// Not `crate::sync`'s: loom has no weak references, and nothing is shared through this one.
+use std::{
+    net::IpAddr,
+    sync::{Arc as Token, Weak},
+};
 
 /// What an accepted connection is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +49,8 @@ pub struct ConnectionSlot {
     class: Class,
     /// Whether the other end is on this machine.
     local: bool,
+    /// Lives as long as this place is held.
+    held: Token<()>,
 }
 
 impl Slots {
@@ -65,7 +71,7 @@ impl Slots {
 
     fn take(self: &Arc<Self>, class: Class, local: bool) -> ConnectionSlot {
         self.of(class).fetch_add(1, Relaxed);
-        ConnectionSlot { slots: Arc::clone(self), class, local }
+        ConnectionSlot { slots: Arc::clone(self), class, local, held: Default::default() }
     }
 
     fn strangers_max(&self) -> usize {
@@ -94,6 +100,11 @@ impl ConnectionSlot {
     pub(crate) fn promote_get(self) -> Option<Self> {
         let class = if self.fits(Class::Http) { Class::Http } else { Class::Probe };
         self.promote(class)
+    }
+
+    /// Can be upgraded until this place is given back, or exchanged for one of another class.
+    pub(crate) fn watch(&self) -> Weak<()> {
+        Token::downgrade(&self.held)
     }
 
     /// Whether the connection may make one request only, and must be closed soon.

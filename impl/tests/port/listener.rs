@@ -119,6 +119,29 @@ fn too_many_clients_are_closed_and_peers_get_in() {
     });
 }
 
+/// Method: their deadline is far away, and some have sent a part of a hello.
+#[test]
+fn connections_that_say_nothing_give_way_to_a_peer() {
+    run(async {
+        let mut options = options(1);
+        options.limits.connections_max = 4;
+        options.timers.handshake = Duration::from_secs(600);
+        options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
+        let node = Node::start(options);
+        let _client = Hand::client(node.address()).await;
+        let mut silent = Vec::new();
+        for beginning in [&[][..], &[0x00, 18, 0, 0]].repeat(10) {
+            let mut hand = Hand::connect(node.address()).await;
+            hand.send(beginning).await;
+            silent.push(hand);
+        }
+        let (_hand, outcome) = Hand::node(node.address(), local(2), 1).await;
+        assert!(outcome.is_ok(), "{outcome:?}");
+        silent.remove(0).end().await;
+        assert_eq!(node.port.status().connections.clients, 1, "who has introduced itself stays");
+    });
+}
+
 /// Requests of one client go to the node as fast as it answers, no faster: the rest waits in TCP.
 #[test]
 fn a_client_has_a_bounded_number_of_requests_open() {

@@ -1,0 +1,35 @@
+//! Connections that have not introduced themselves, by age.
+//!
+//! When they have all their places, the oldest one gives way. A peer or a health check needs its
+//! place for a round trip or two; connections that say nothing would keep theirs until the deadline.
+
+use super::slots::ConnectionSlot;
+use std::{collections::VecDeque, sync::Weak};
+use tokio::task::{AbortHandle, yield_now};
+
+/// The place of each, and its task.
+#[derive(Default)]
+pub(super) struct Strangers(VecDeque<(Weak<()>, AbortHandle)>);
+
+impl Strangers {
+    /// Starts the task of a connection that was just accepted.
+    pub(super) fn admit(
+        &mut self,
+        slot: ConnectionSlot,
+        spawn: impl FnOnce(ConnectionSlot) -> AbortHandle,
+    ) {
+        self.0.retain(|(place, _)| place.strong_count() > 0);
+        self.0.push_back((slot.watch(), spawn(slot)));
+    }
+
+    /// Closes the oldest one, and returns when its place is free. False if there is none.
+    pub(super) async fn close_oldest(&mut self) -> bool {
+        self.0.retain(|(place, _)| place.strong_count() > 0);
+        let Some((place, task)) = self.0.pop_front() else { return false };
+        task.abort();
+        while place.strong_count() > 0 {
+            yield_now().await;
+        }
+        true
+    }
+}
