@@ -85,6 +85,11 @@ impl CpuTimes {
         times
     }
 
+    /// Whether there was no such process any more.
+    pub(super) fn has_ended(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// What was used since `before`, the most first; names of numbered threads are one.
     pub(super) fn since(&self, before: &Self) -> Vec<(String, f64)> {
         let mut used: BTreeMap<String, f64> = BTreeMap::new();

@@ -102,6 +102,7 @@ fn cost(pids: &[u32], before: &Reading, after: &Reading, operations: u64) -> Cos
         .iter()
         .zip(&after.syncs)
         .filter_map(|(before, after)| Some((*after)? - (*before)?))
+        .filter(|syncs| *syncs >= 0.0) // a node that was restarted counts anew
         .collect();
     let flushes =
         before.flushes.zip(after.flushes).and_then(|(before, after)| after.checked_sub(before));
@@ -109,8 +110,9 @@ fn cost(pids: &[u32], before: &Reading, after: &Reading, operations: u64) -> Cos
         after.cpu.iter().zip(&before.cpu).map(|(after, before)| after.since(before)).collect();
     let generator =
         used.last().map(|threads| threads.iter().map(|(_, seconds)| seconds).sum::<f64>());
-    // Without a process of the target the sum would be that of the generator alone.
-    let complete = pids.len() > 1 && operations > 0;
+    // Without a process of the target the sum would be that of the generator alone. What a
+    // process has used is gone with it.
+    let complete = pids.len() > 1 && operations > 0 && !after.cpu.iter().any(CpuTimes::has_ended);
     let processes = if operations == 0 {
         Vec::new()
     } else {
