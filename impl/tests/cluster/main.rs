@@ -268,7 +268,7 @@ async fn what_cannot_be_a_group_is_refused_and_changes_nothing(protocol: Protoco
     let others = with(&[2, 3, 4, 5].map(NodeId));
     let (too_few, strangers) = match protocol {
         Protocol::Raft => ((with(&[]), "1 to 7 voters"), (others, "not among the members")),
-        Protocol::Pbft => ((with(&all[..3]), "at least 4 members"), (others, "5 has no key")),
+        Protocol::Pbft => ((with(&all[..3]), "4 to 7 members"), (others, "5 has no key")),
     };
     for (options, word) in [
         (and(5), "member 5 has no"),
