@@ -8,7 +8,6 @@ use std::{
     net::TcpListener,
     path::PathBuf,
     process::{Child, ChildStdout, Command, Output, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
 };
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_roadstead");
@@ -20,16 +19,14 @@ struct Cluster {
     lines: BufReader<ChildStdout>,
 }
 
-/// The first of three ports in a row that are free now and lie below those that the system gives to
-/// connections.
+/// The first of three ports in a row that no other test gets.
 fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = (std::process::id() % 1_000) as u16 * 16;
-    let mut candidates =
-        (0..1_000).map(|_| 10_000 + (start + NEXT.fetch_add(3, Ordering::Relaxed)) % 20_000);
-    candidates
-        .find(|port| (*port..port + 3).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()))
-        .unwrap()
+    loop {
+        let [first, _, last] = [(); 3].map(|()| crate::free_port::free_address().port());
+        if last == first + 2 {
+            return first;
+        }
+    }
 }
 
 fn start(groups: &str) -> Cluster {

@@ -10,9 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longer than anybody waits for a silent leader: twice `election_timeout_ms` of the profile
-/// "fast".
-const LONG: Duration = Duration::from_millis(800);
+/// As long as anybody waits for a silent leader: twice the default `election_timeout_ms`.
+const LONG: Duration = Duration::from_secs(2);
 
 /// Where libfaketime lies, whatever the machine: its package brings a command that knows.
 fn library() -> String {
@@ -46,18 +45,19 @@ fn years(log: &str) -> Vec<i32> {
 #[test]
 fn a_clock_that_is_set_back_and_forth_disturbs_nobody() {
     if has(Tool::Faketime) {
-        set_back_and_forth(Cluster::new(&[1, 2], ""));
+        set_back_and_forth(Cluster::new(&[1, 2], "").steady(), LONG);
     }
 }
 
 #[test]
 fn a_clock_that_is_set_back_and_forth_changes_no_view() {
     if has(Tool::Faketime) {
-        set_back_and_forth(Cluster::pbft(&[1, 2], "").steady());
+        // A silent primary is given one timeout.
+        set_back_and_forth(Cluster::pbft(&[1, 2], "").steady(), LONG / 2);
     }
 }
 
-fn set_back_and_forth(mut cluster: Cluster) {
+fn set_back_and_forth(mut cluster: Cluster, long: Duration) {
     let library = library();
     let clocks: Vec<_> = cluster.nodes.iter().map(|node| node.folder.join("clock")).collect();
     for (node, clock) in cluster.nodes.iter_mut().zip(&clocks) {
@@ -90,7 +90,7 @@ fn set_back_and_forth(mut cluster: Cluster) {
         for place in (0..clocks.len()).map(|place| (place + round) % clocks.len()) {
             set_clock(&clocks[place], offset);
             let begun = Instant::now();
-            while begun.elapsed() < LONG {
+            while begun.elapsed() < long {
                 load.acknowledged(10);
             }
         }

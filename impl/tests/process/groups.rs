@@ -209,9 +209,15 @@ fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
         "{}",
         stderr(&removed)
     );
-    // Nor does it count for the quorum that would remain.
-    let leader = until("a leader", || {
-        (1..=3).find(|id| cluster.node(*id).group(9).is_some_and(|it| it["role"] == "leader"))
+    // Nor does it count for the quorum that would remain, once it has answered a heartbeat. It has
+    // had many when a transfer to it is given up.
+    let leader = until("the leader to hear of it", || {
+        let leader: u32 = (1..=3)
+            .find(|id| cluster.node(*id).group(9).is_some_and(|it| it["role"] == "leader"))?;
+        let to = serde_json::json!({ "to": victim });
+        let refused =
+            admin::send(cluster.endpoint(leader), "POST", "/v1/groups/9/lead", &to).err()?;
+        refused.to_string().contains("has not taken over").then_some(leader)
     });
     let healthy = 6 - leader - victim;
     cluster

@@ -18,7 +18,8 @@ impl Cluster {
     /// Runs a command against all nodes: whether it succeeds, and what it says.
     pub(crate) fn command(&self, line: &str) -> (bool, String) {
         let endpoints = self.endpoints().join(",");
-        let words: Vec<&str> = line.split(' ').chain(["--endpoints", &endpoints]).collect();
+        let options = ["--endpoints", &endpoints, "--timeout", "30"];
+        let words: Vec<&str> = line.split(' ').chain(options).collect();
         let output = roadstead(&words);
         let said = if output.status.success() { output.stdout } else { output.stderr };
         (output.status.success(), String::from_utf8_lossy(&said).into_owned())
@@ -35,6 +36,32 @@ impl Cluster {
     pub(crate) fn refuses(&self, line: &str, why: &str) {
         let (is_done, said) = self.command(line);
         assert!(!is_done && said.contains(why), "{line}: {said}");
+    }
+
+    /// The members that a command shows. An election may begin at any time.
+    #[track_caller]
+    fn shows(&self, line: &str) -> String {
+        self.does(line).replace("; no leader: an election is under way", "")
+    }
+
+    /// A follower may still be applying when the command looks.
+    fn wait_for_equal_digests(&self) {
+        until("equal digests", || {
+            let (is_done, said) = self.command("group digest 1");
+            assert!(!said.contains("states differ"), "{said}");
+            is_done.then_some(())
+        });
+    }
+
+    /// Followers that know their leader need not have reached each other yet.
+    fn wait_until_connected(&self) {
+        for node in &self.nodes {
+            for peer in self.nodes.iter().filter(|peer| peer.id != node.id) {
+                until("a connection", || {
+                    (node.peer(peer.id)?["state"] == "connected").then_some(())
+                });
+            }
+        }
     }
 
     /// Starts one more node, and has the others dial it.
@@ -83,9 +110,9 @@ fn dead_nodes_are_replaced_while_clients_write() {
     cluster.kill_all();
     (4..=6).for_each(|id| cluster.node(id).start());
     cluster.wait_for_leaders();
-    assert_eq!(cluster.does("group members 2"), "group 2: 4, 5, 6\n");
+    assert_eq!(cluster.shows("group members 2"), "group 2: 4, 5, 6\n");
     assert_eq!(load.check_all().unknown, 0);
-    cluster.does("group digest 1");
+    cluster.wait_for_equal_digests();
 }
 
 /// `CHANGES=200` for a long run.
@@ -114,7 +141,7 @@ fn every_goal_is_reached_whoever_is_killed() {
     until("all nodes to vote", || cluster.head_for(&[1, 2, 3, 4, 5]));
     load.stop();
     load.check_all();
-    cluster.does("group digest 1");
+    cluster.wait_for_equal_digests();
 }
 
 /// Every second time it has deleted its data. `RETURNS=100` for a long run.
@@ -126,15 +153,15 @@ fn a_node_is_removed_and_added_again_and_again() {
     for round in 0..from_env("RETURNS").unwrap_or(3) {
         until("node 3 to lead", || cluster.command("group lead 1 --to 3").0.then_some(()));
         let deletions = cluster.deletions(3);
-        assert_eq!(cluster.does("group members 1 remove 3 --wait"), "group 1: 1, 2\n");
+        assert_eq!(cluster.shows("group members 1 remove 3 --wait"), "group 1: 1, 2\n");
         if round % 2 == 0 {
             until("the deletion", || (cluster.deletions(3) > deletions).then_some(()));
         }
-        assert_eq!(cluster.does("group members 1 add 3 --wait"), "group 1: 1, 2, 3\n");
+        assert_eq!(cluster.shows("group members 1 add 3 --wait"), "group 1: 1, 2, 3\n");
     }
     load.stop();
     assert_eq!(load.check_all().unknown, 0);
-    cluster.does("group digest 1");
+    cluster.wait_for_equal_digests();
 }
 
 #[test]
@@ -144,6 +171,7 @@ fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
         cluster.does(&format!("group members 1 {part} 3 --wait"));
         cluster.wait_until_level();
         cluster.node(3).kill();
+        cluster.leader(1);
         cluster.does("group members 1 remove 3 --wait");
         cluster.node(3).start();
         until("the deletion", || (cluster.deletions(3) == 1).then_some(()));
@@ -190,7 +218,7 @@ fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
     cluster.does("kv put key value");
     cluster.refuses("group members 1 remove 2", "another change is under way");
     cluster.refuses("node forget 4", "remove it first");
-    assert_eq!(cluster.does("group members 1 cancel --wait"), "group 1: 1, 2, 3\n");
+    assert_eq!(cluster.shows("group members 1 cancel --wait"), "group 1: 1, 2, 3\n");
     assert_eq!(cluster.node(id).group(1), None);
     let late = json!({ "on": 0, "voters": [1, 2] });
     let refused = admin::send(cluster.endpoint(1), "POST", "/v1/groups/1/members", &late);
@@ -199,7 +227,8 @@ fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
 
 #[test]
 fn changes_that_would_stop_the_group_are_refused() {
-    let mut cluster = Cluster::start(&[1], "");
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    cluster.wait_until_connected();
     cluster.refuses("group members 1 remove 1,2,3", "1 to 7 voters, not 0");
     cluster.refuses("group remove 1 --only-on 2 --yes", "node 2 takes part");
     cluster.refuses("group members 1 add 2 --learner", "by `demote`");
@@ -251,9 +280,10 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
             (cluster.node(id).group(1)?["state"] == "failed").then_some(())
         });
     }
-    assert_eq!(cluster.does("group members 1 add 2,3 --wait"), "group 1: 1, 2, 3, 5\n");
+    until("a leader of the new life", || cluster.leading());
+    assert_eq!(cluster.shows("group members 1 add 2,3 --wait"), "group 1: 1, 2, 3, 5\n");
     assert!(cluster.does("kv get kept").contains("yes"));
-    cluster.does("group digest 1");
+    cluster.wait_for_equal_digests();
 }
 
 /// A voter sends nothing to a learner, so the survivor has to speak first.
@@ -286,11 +316,12 @@ fn the_id_of_a_group_that_has_moved_is_not_free() {
 #[test]
 fn the_wait_for_a_node_that_cannot_join_ends() {
     let cluster = Cluster::start(&[1], "");
+    cluster.wait_until_connected();
     until("node 1 to lead", || cluster.command("group lead 1 --to 1").0.then_some(()));
     cluster.does("group remove 1 --only-on 3 --even-healthy --yes");
     cluster.does("group members 1 remove 3 --wait");
     cluster.refuses("group members 1 add 3 --wait", "node 3 does not join");
-    assert_eq!(cluster.does("group members 1 cancel --wait"), "group 1: 1, 2\n");
+    assert_eq!(cluster.shows("group members 1 cancel --wait"), "group 1: 1, 2\n");
 }
 
 /// Node 3 is down meanwhile, and learns it from the others.
@@ -345,8 +376,11 @@ fn clients_of_etcd_add_promote_and_remove_members() {
     cluster.node(id).start();
     until("the promotion", || call("promote", json!({ "ID": 4 })).ok());
     for group in [1, 2] {
-        assert!(cluster.does(&format!("group members {group} --wait")).ends_with(": 1, 2, 3, 4\n"));
+        assert!(
+            cluster.shows(&format!("group members {group} --wait")).ends_with(": 1, 2, 3, 4\n")
+        );
     }
+    cluster.wait_until_level(); // the follower judges by its own log
     call("remove", json!({ "ID": follower })).unwrap();
     until("it to leave both groups", || (cluster.deletions(follower) == 2).then_some(()));
 }
@@ -404,13 +438,14 @@ fn a_group_is_recovered_while_the_nodes_that_lost_their_disks_run() {
     });
     assert!(cluster.does("group recover 1 --yes").ends_with("the voters are 1, 2, 3\n"));
     cluster.node(3).kill();
-    assert!(cluster.does("kv get kept --timeout 30").contains("yes"));
+    assert!(cluster.does("kv get kept").contains("yes"));
 }
 
 /// Both have seen the same members, and go to different nodes.
 #[test]
 fn of_two_changes_at_once_one_is_made() {
     let cluster = Cluster::new(&[1], "").start_steady();
+    cluster.wait_until_connected();
     let ask = |node: u32, voters: [u32; 2]| {
         let change = json!({ "on": 0, "voters": voters, "learners": [6 - voters[0] - voters[1]] });
         admin::send(cluster.endpoint(node), "POST", "/v1/groups/1/members", &change)

@@ -99,8 +99,9 @@ fn ask(endpoint: &str, method: &str, path: &str) -> Option<(TcpStream, String)> 
 /// Method: connections from this machine take its own places, too, so that it is like any other.
 #[test]
 fn health_and_metrics_answer_when_every_place_is_taken() {
-    let cluster = Cluster::start(&[1], "[limits]\nmax_connections = 16");
+    let cluster = Cluster::new(&[1], "[limits]\nmax_connections = 16").start_steady();
     let endpoint = cluster.endpoint(1);
+    until("the first read", || admin::text(endpoint, "/health").ok());
     let mut held = Vec::new();
     let mut stalled = until("a request that gets no ordinary place", || {
         held.extend(std::iter::from_fn(|| ask(endpoint, "HEAD", "/livez")));

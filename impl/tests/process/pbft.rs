@@ -193,7 +193,7 @@ fn the_benchmark_compares_the_protocols_and_records_it() {
     let cluster = both_protocols();
     let folder = &cluster.nodes[0].folder;
     let command = "bench --compare raft=native?group=1 pbft=native?group=2 --rounds 1 --clients 4 \
-                   --seconds 1 --warmup 0 --allow-load --save result.json";
+                   --seconds 4 --warmup 0 --allow-load --save result.json";
     let output = Command::new(env!("CARGO_BIN_EXE_roadstead"))
         .args(command.split(' '))
         .env("ROADSTEAD_ENDPOINTS", cluster.endpoints().join(","))

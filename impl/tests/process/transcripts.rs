@@ -11,6 +11,7 @@ fn run(heading: &str) {
     let transcript = section.split_once("```console").unwrap().1.split_once("```").unwrap().0;
     let mut cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 1").start_steady();
     until("the leaders to be in their places", || cluster.command("group balance").0.then_some(()));
+    wait_until_at_rest(&cluster);
     for step in transcript.split("\n$ ").skip(1) {
         let (line, expected) = step.split_once('\n').unwrap_or((step, ""));
         let Some(command) = line.strip_prefix("roadstead ") else {
@@ -27,10 +28,21 @@ fn run(heading: &str) {
     }
 }
 
+/// A leader passes its group on only when it has committed the first entry of its term.
+fn wait_until_at_rest(cluster: &Cluster) {
+    for group in [1, 2] {
+        until("the leader to commit its log", || {
+            let status = cluster.nodes[cluster.leader(group) as usize - 1].group(group)?;
+            (status["role"] == "leader" && status["commit"] == status["last"]).then_some(())
+        });
+    }
+}
+
 fn happen(cluster: &mut Cluster, comment: &str) {
     match comment {
         "# node 3 is lost; node 4 is started" => {
             cluster.node(3).kill();
+            cluster.wait_for_leaders();
             let id = cluster.add_node("");
             cluster.node(id).start();
             cluster.node(id).wait_until_up();
@@ -38,11 +50,14 @@ fn happen(cluster: &mut Cluster, comment: &str) {
         "# node 2 gets SIGTERM, and is started again" => {
             cluster.node(2).terminate();
             cluster.node(2).start();
-            cluster.wait_for_leaders();
+            wait_until_at_rest(cluster);
         }
         "# nodes 2 and 3 are lost" => {
             cluster.wait_until_level();
             [2, 3].into_iter().for_each(|id| cluster.node(id).kill());
+            until("the survivor's disk", || {
+                (cluster.node(1).group(1)?["queues"]["persist"] == 0).then_some(())
+            });
         }
         other => panic!("nobody knows how to do this: {other}"),
     }
