@@ -15,7 +15,7 @@ use crate::{
     shard::{Input, Operation, Rejection, ReplyTo, Request, Response},
     state_machine::StateMachine,
     store::{
-        GroupRecord, Met, OpenedGroup,
+        self, GroupRecord, Met, OpenedGroup,
         space::{Room, SpaceWatch},
     },
 };
@@ -170,11 +170,21 @@ impl EventLoop {
             Err(error) => drop(reply.send(Err(error))),
             Ok((record, change)) => {
                 self.waiting.added.insert(record.group, (record.incarnation, reply));
-                let ticket = self.submit_change(change);
-                let is_new = options.is_new;
-                self.waiting.changes.insert(ticket, Change::Add { record, machine, is_new });
+                self.create(record, change, machine, options.is_new);
             }
         }
+    }
+
+    /// A group opens when its record is durable: what a node has shown, its folder holds.
+    pub(super) fn create(
+        &mut self,
+        record: GroupRecord,
+        change: store::Change,
+        machine: Option<Box<dyn StateMachine>>,
+        is_new: bool,
+    ) {
+        let ticket = self.submit_change(change);
+        self.waiting.changes.insert(ticket, Change::Add { record, machine, is_new });
     }
 
     /// A member with the legacy header that could take the new group for an older one.

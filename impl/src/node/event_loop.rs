@@ -17,8 +17,8 @@ use crate::{
     shard::{Answers, Input, LegacyFrames, Lifecycle, LogRead, Millis, Outputs, Response, Shard},
     state_machine::StateMachine,
     store::{
-        Backlog, Change, Completion, Entry, GroupRecord, Local, LogReader, Met, OpenedGroup,
-        Reclaimer, Registry, Submission, Write,
+        Backlog, Change, Completion, Entry, Local, LogReader, Met, OpenedGroup, Reclaimer,
+        Registry, Submission, Write,
         format::FolderLock,
         space::{Room, SpaceWatch},
     },
@@ -184,11 +184,6 @@ impl EventLoop {
         }
     }
 
-    /// Opens a group that was just created.
-    pub(crate) fn open_new(&mut self, record: GroupRecord) {
-        self.open_group(open::fresh(record, self.parts.registry.lives().forgot), None);
-    }
-
     pub(super) fn open_group(
         &mut self,
         group: OpenedGroup,
@@ -210,7 +205,7 @@ impl EventLoop {
     }
 
     /// Gives changes of the registry to the storage thread.
-    pub(crate) fn submit_changes(&mut self, changes: Vec<Change>) {
+    pub(super) fn submit_changes(&mut self, changes: Vec<Change>) {
         for change in changes {
             self.submit_change(change);
         }
@@ -238,13 +233,15 @@ impl EventLoop {
         }
     }
 
-    /// Runs until every group is open or has failed. The port does not accept yet.
+    /// Runs until every group is recorded, and is open or has failed. The port does not accept yet.
     pub(crate) async fn wait_until_open(
         &mut self,
         internal: &mut mpsc::UnboundedReceiver<Internal>,
     ) -> Result<(), StartError> {
         self.guarded(Self::turn);
-        while !self.waiting.opening.is_empty() && self.fatal.is_none() {
+        while !(self.waiting.changes.is_empty() && self.waiting.opening.is_empty())
+            && self.fatal.is_none()
+        {
             let Some(message) = internal.recv().await else { break };
             self.guarded(|node| {
                 node.take_internal(message);

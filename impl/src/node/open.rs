@@ -124,12 +124,11 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         dumps,
     });
     node.use_addresses();
-    node.submit_changes(planned.changes);
     for group in store.groups {
         node.open_recovered(group);
     }
-    for record in planned.new {
-        node.open_new(record);
+    for (record, change) in planned {
+        node.create(record, change, None, false);
     }
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
@@ -214,16 +213,13 @@ fn sweep_removed(options: &NodeOptions, store: &Store) -> Result<(), StartError>
     Ok(())
 }
 
-/// What the options change in the data folder.
-struct Planned {
-    changes: Vec<Change>,
-    new: Vec<GroupRecord>,
-}
-
 /// Compares the options with what the data folder records; a difference is an error, never a silent
-/// choice.
-fn plan_groups(options: &NodeOptions, registry: &mut Registry) -> Result<Planned, StartError> {
-    let mut planned = Planned { changes: Vec::new(), new: Vec::new() };
+/// choice. Returns the groups that are not here yet.
+fn plan_groups(
+    options: &NodeOptions,
+    registry: &mut Registry,
+) -> Result<Vec<(GroupRecord, Change)>, StartError> {
+    let mut planned = Vec::new();
     for group in &options.groups {
         // Also after this node has left the group and joined again, or has recovered it.
         if registry.group(group.group).is_some_and(|record| compare(group, record).is_ok()) {
@@ -248,9 +244,7 @@ fn plan_groups(options: &NodeOptions, registry: &mut Registry) -> Result<Planned
         if let Some(mut machine) = options.services.make(&group.service) {
             group.check_genesis(options.cluster, &mut *machine)?;
         }
-        let (record, change) = plan_group(options, registry, group)?;
-        planned.changes.push(change);
-        planned.new.push(record);
+        planned.push(plan_group(options, registry, group)?);
     }
     Ok(planned)
 }

@@ -1,8 +1,13 @@
 //! Disks that hang, fail or crawl: the others go on, within a bound, and nothing acknowledged is
 //! lost.
 
-use crate::{cluster::until, embedded::Embedded};
-use roadstead::config::Timers;
+use crate::{cluster::until, embedded::Embedded, fault_file, free_port::free_address};
+use roadstead::{
+    GroupId, NodeId,
+    config::Timers,
+    launcher::Launcher,
+    node::{GroupOptions, NodeOptions},
+};
 use std::time::{Duration, Instant};
 
 /// What a busy machine may add to a bound.
@@ -103,4 +108,19 @@ fn a_disk_that_fails_ends_its_node_and_no_other() {
     load.stop();
     cluster.wait_until_level();
     load.check_all();
+}
+
+/// Otherwise a kill would let the next start make another group under the id that it has shown.
+#[tokio::test]
+async fn a_node_answers_only_when_its_groups_are_on_its_disk() {
+    let (folder, address) = (tempfile::tempdir().unwrap(), free_address());
+    let fault = folder.path().join("fault");
+    std::fs::write(&fault, "slow commit 300").unwrap();
+    let options = NodeOptions {
+        groups: vec![GroupOptions::raft(GroupId::new(1).unwrap(), "kv", &[NodeId(1)])],
+        engines: fault_file::governed_by(fault),
+        ..NodeOptions::new(NodeId(1), address, folder.path().join("data"))
+    };
+    let node = Launcher::bind(address, options).await.unwrap();
+    assert!(node.handle().status().await.unwrap().storage.rounds > 0);
 }
