@@ -12,8 +12,8 @@ use crate::{
     api::types::{GroupStatus, StateDigest},
     config::HostPort,
 };
-use std::collections::BTreeMap;
-use tokio::task::JoinSet;
+use std::{collections::BTreeMap, time::Duration};
+use tokio::{task::JoinSet, time::sleep};
 
 const AFTER_HELP: &str = "\
 Each member reads its whole state. Digests can be compared only if all have applied the same entry, so ask while nobody writes.
@@ -23,7 +23,9 @@ Example:
   roadstead group digest 1 --timeout 60";
 
 /// How often members are asked until they have applied the same.
-const ATTEMPTS: usize = 5;
+const ATTEMPTS: u32 = 6;
+/// Followers apply the last write a little later. The pause doubles with each attempt.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
 /// Compare the states of a group's members
 #[derive(clap::Args, Debug)]
@@ -44,12 +46,13 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let digests = block_on(async {
         let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
         let members = pick(&addresses(&admin, &args.writer.endpoints).await?, &group.everybody())?;
-        let mut digests = Digests::new();
-        for _ in 0..ATTEMPTS {
-            digests = ask(&admin, &members, &path).await?;
+        let mut digests = ask(&admin, &members, &path).await?;
+        for attempt in 0..ATTEMPTS - 1 {
             if all(&digests, |a, b| a.applied == b.applied) {
                 break;
             }
+            sleep(FIRST_PAUSE * (1 << attempt)).await;
+            digests = ask(&admin, &members, &path).await?;
         }
         Ok(digests)
     })?;

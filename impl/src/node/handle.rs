@@ -20,6 +20,8 @@ pub(crate) const COMMANDS_MAX: usize = 4096;
 
 /// Time between two looks at who leads.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// How long a transfer waits for its leader to be ready for it.
+const TOO_EARLY_MAX: Duration = Duration::from_secs(1);
 
 /// Asks the event loop for something.
 pub(crate) enum Command {
@@ -255,10 +257,7 @@ impl Handle {
     /// # Errors
     /// When this node does not lead the group, or the other one does not take over.
     pub async fn lead(&self, group: GroupId, to: NodeId) -> Result<(), GroupError> {
-        let patience = self
-            .ask(|reply| Command::Lead { group, to, reply })
-            .await
-            .unwrap_or(Err(GroupError::ShuttingDown))?;
+        let patience = self.begin_transfer(group, to).await?;
         let begun = Instant::now();
         loop {
             let status = self.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
@@ -267,6 +266,20 @@ impl Handle {
             }
             if begun.elapsed() >= patience {
                 return Err(GroupError::NotPassedOn { group, why: NotPassedOn::GivenUp(to) });
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+
+    /// A new leader first commits an entry. `node drain` right after `group balance` meets that.
+    async fn begin_transfer(&self, group: GroupId, to: NodeId) -> Result<Duration, GroupError> {
+        let begun = Instant::now();
+        loop {
+            let answer = self.ask(|reply| Command::Lead { group, to, reply }).await;
+            match answer.unwrap_or(Err(GroupError::ShuttingDown)) {
+                Err(GroupError::NotPassedOn { why: NotPassedOn::TooEarly, .. })
+                    if begun.elapsed() < TOO_EARLY_MAX => {}
+                answer => return answer,
             }
             sleep(LOOK_AGAIN).await;
         }
