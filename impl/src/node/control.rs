@@ -19,10 +19,7 @@ use crate::{
         space::{Room, SpaceWatch},
     },
 };
-use roadstead_spec::{
-    GroupId, Incarnation, Index, NodeId,
-    wire::{StoreId, Version},
-};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, wire::Version};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -273,19 +270,26 @@ impl EventLoop {
     }
 
     /// A peer's folder and start are remembered before any of its frames counts: with a forgotten
-    /// one a wiped disk, or an older copy, under the same node id could vote again.
-    pub(super) fn remember(&mut self, peer: NodeId, met: Met) {
+    /// one a wiped disk, or an older copy, under the same node id could vote again. False if the
+    /// peer is refused.
+    pub(super) fn remember(&mut self, peer: NodeId, met: Met) -> bool {
         match self.parts.registry.plan_peer(peer, met) {
             Ok(None) => {}
             Ok(Some(change)) => {
                 self.unsettled.insert(peer);
                 let ticket = self.submit_change(change);
                 self.waiting.changes.insert(ticket, Change::Peer(peer));
-                self.parts.port.remember_store(peer, StoreId(met.store));
+                self.use_store(peer);
             }
-            // The port refuses such a peer; this one slipped in between two connections.
-            Err(error) => tracing::error!(%peer, %error, "the peer comes with another data folder"),
+            // The port refuses such a peer. This one was in its handshake when the port was told.
+            Err(error) => {
+                tracing::error!(%peer, %error, "the peer comes with another data folder");
+                self.refused.insert(peer);
+                return false;
+            }
         }
+        self.refused.remove(&peer);
+        true
     }
 
     /// A peer knows a later life of this data folder: it was replaced by an older copy of itself.

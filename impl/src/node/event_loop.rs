@@ -13,7 +13,7 @@ use crate::{
     applier::{Done, Job},
     budget::{Budget, Counted},
     launcher::Fatal,
-    port::{ConnId, Port, PortEvent, Via},
+    port::{CloseReason, ConnId, Port, PortEvent, Via},
     shard::{Answers, Input, LegacyFrames, Lifecycle, LogRead, Millis, Outputs, Response, Shard},
     state_machine::StateMachine,
     store::{
@@ -117,6 +117,8 @@ pub(crate) struct EventLoop {
     pub(super) waiting: Waiting,
     /// Peers whose folder, or whose start, is not durable yet: nothing of theirs counts.
     pub(super) unsettled: BTreeSet<NodeId>,
+    /// Peers that came with another folder last. What they have sent may still be in the inboxes.
+    pub(super) refused: BTreeSet<NodeId>,
     /// Peers that wait in `unsettled` with a connection that can be sent to.
     held_up: BTreeSet<NodeId>,
     /// Groups of the data folder whose service this node does not know: `add_group` brings their
@@ -155,6 +157,7 @@ impl EventLoop {
             jobs: Vec::new(),
             waiting: Waiting::default(),
             unsettled: BTreeSet::new(),
+            refused: BTreeSet::new(),
             held_up: BTreeSet::new(),
             unclaimed: BTreeMap::new(),
             local: BTreeMap::new(),
@@ -399,8 +402,11 @@ impl EventLoop {
                     return; // the port sends on it from now on
                 }
                 if let Some(identity) = identity {
+                    if !self.remember(peer, Met { store: identity.store.0, start: identity.start })
+                    {
+                        return self.parts.port.close(conn, CloseReason::Replaced);
+                    }
                     self.inbox.push(Input::Introduced { peer, features: identity.features });
-                    self.remember(peer, Met { store: identity.store.0, start: identity.start });
                 }
                 if via == Via::Dialled && version == Version::Extended {
                     self.held_up.insert(peer);
@@ -439,7 +445,8 @@ impl EventLoop {
                 })
             }
             // As if the network had lost them; they are repeated.
-            PortEvent::PeerFrames { peer, .. } if self.unsettled.contains(&peer) => {}
+            PortEvent::PeerFrames { peer, .. }
+                if self.unsettled.contains(&peer) || self.refused.contains(&peer) => {}
             PortEvent::PeerFrames { peer, frames, .. } => {
                 self.inbox.push(Input::PeerFrames { peer, frames })
             }

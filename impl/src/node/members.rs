@@ -14,7 +14,10 @@ use crate::{
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     raft::HardState,
-    wire::body::{Address, Invitation},
+    wire::{
+        StoreId,
+        body::{Address, Invitation},
+    },
 };
 use tokio::sync::oneshot;
 
@@ -43,7 +46,9 @@ impl EventLoop {
         incarnation: Incarnation,
         invitation: Invitation,
     ) -> Result<(), GroupError> {
-        let Invitation { generation, founders: members, service, genesis, floor } = invitation;
+        let Invitation { generation, founders: members, service, genesis, floor, mut stores } =
+            invitation;
+        stores.retain(|(node, _)| *node != self.parts.options.node);
         self.check_service(group, &service)?;
         let limit = self.parts.options.limits.max_groups;
         if self.parts.registry.groups().len() >= limit {
@@ -51,14 +56,28 @@ impl EventLoop {
         }
         let protocol = Protocol::Raft;
         let new = NewGroup { group, generation, incarnation, service, protocol, members, genesis };
-        let planned = self.parts.registry.plan_join(new, floor);
-        let (record, hard, change) =
+        let planned = self.parts.registry.plan_join(new, floor, &stores);
+        let (record, hard, changes) =
             planned.map_err(|reason| GroupError::Registry { group, reason })?;
         tracing::info!(%group, "this node joins the group");
         self.waiting.opening.insert(group);
-        let ticket = self.submit_change(change);
+        stores.iter().for_each(|(node, _)| self.use_store(*node));
+        // Changes of the registry are small, so they keep their order: the group is the last.
+        let mut ticket = 0;
+        for change in changes {
+            ticket = self.submit_change(change);
+        }
         self.waiting.changes.insert(ticket, Change::Open(Box::new(open::empty(record, hard))));
         Ok(())
+    }
+
+    /// The port refuses any other data folder than the one that is remembered of a node, and
+    /// invitations name it.
+    pub(super) fn use_store(&mut self, node: NodeId) {
+        if let Some(met) = self.parts.registry.peer(node) {
+            self.parts.port.remember_store(node, StoreId(met.store));
+            self.parts.shard.set_store(node, StoreId(met.store));
+        }
     }
 
     /// The shard has closed a group of which this node is no member any more.

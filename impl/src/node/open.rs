@@ -104,6 +104,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
     let port = Port::bind(port_options, port_events, http(&handle, &mut options))?;
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
     store.registry.superseded().for_each(|(group, life)| shard.supersede(group, life));
+    store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     let mut node = EventLoop::new(Parts {
         started: Instant::now(),
         shard,

@@ -259,6 +259,7 @@ impl Port {
         if let Some(peer) = self.inner.peers.borrow().get(&peer)
             && peer.store.replace(Some(store)) != Some(store)
         {
+            peer.start.set(None); // it was of the other folder
             peer.close(&CloseReason::Replaced);
         }
     }

@@ -58,7 +58,7 @@ pub(crate) struct Peer {
     pub(crate) node: NodeId,
     pub(crate) address: String,
     pub(crate) store: Cell<Option<StoreId>>,
-    start: Cell<Option<Start>>,
+    pub(crate) start: Cell<Option<Start>>,
     control: Links,
     bulk: Links,
     /// No longer configured: its dialer ends.
@@ -131,9 +131,10 @@ impl Peer {
         }
         if let Some(identity) = identity {
             self.identity.set(Some(identity));
-            self.start.set(Some(identity.start));
-            if self.store.get().is_none() {
+            // The node may have named another folder during the handshake.
+            if self.store.get().is_none_or(|store| store == identity.store) {
                 self.store.set(Some(identity.store));
+                self.start.set(Some(identity.start));
             }
         }
     }

@@ -23,7 +23,7 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        Lane, WireError,
+        Lane, StoreId, WireError,
         body::{ForwardResponse, Route},
     },
 };
@@ -123,6 +123,8 @@ pub(crate) struct Context {
     pub(crate) links: BTreeSet<NodeId>,
     /// Members of groups here that tolerate liars.
     pub(crate) may_lie: BTreeSet<NodeId>,
+    /// The data folders of other nodes, for invitations.
+    pub(crate) stores: BTreeMap<NodeId, StoreId>,
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
     /// Requests that wait for another member's answer.
@@ -165,6 +167,7 @@ impl Context {
             latencies: Arc::default(),
             links: BTreeSet::new(),
             may_lie: BTreeSet::new(),
+            stores: BTreeMap::new(),
             legacy: Links::default(),
             forwarded: BTreeMap::new(),
             queries: BTreeMap::new(),

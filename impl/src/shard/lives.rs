@@ -11,7 +11,7 @@ use roadstead_spec::{
     raft::{Goal, Unchanged},
     trace::Dispatched,
     wire::{
-        ExtendedHeader,
+        ExtendedHeader, StoreId,
         body::{Address, Members, Route},
     },
 };
@@ -91,6 +91,11 @@ impl Shard {
     pub fn set_address(&mut self, node: NodeId, address: Option<String>) {
         self.ctx.options.addresses.remove(&node);
         self.ctx.options.addresses.extend(address.map(|address| (node, address)));
+    }
+
+    /// Which data folder a node has. Those who are invited to a group of it are told.
+    pub fn set_store(&mut self, node: NodeId, store: StoreId) {
+        self.ctx.stores.insert(node, store);
     }
 
     /// These addresses go to all peers that are connected, and to each one that connects.

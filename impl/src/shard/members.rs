@@ -18,9 +18,9 @@ use super::{
 use crate::store::GroupRecord;
 use roadstead_spec::{
     EntryId, Index, NodeId,
-    raft::{Config, Event, Goal, Message, Paper, Part, Role, Rules, Unchanged},
+    raft::{Config, Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
     wire::{
-        FEATURE_MEMBERS, Lane,
+        FEATURE_MEMBERS, Lane, StoreId,
         body::{Invitation, Members, Route},
     },
 };
@@ -238,9 +238,18 @@ impl Replica {
                 service: record.service.clone(),
                 genesis: record.genesis.clone(),
                 floor,
+                stores: self.stores(ctx),
             };
             self.tell(ctx, peer, &Members::Invite(invitation));
         }
+    }
+
+    /// The known folders of all who may count: the newest configuration can still be cut off.
+    fn stores(&self, ctx: &Context) -> Vec<(NodeId, StoreId)> {
+        let members =
+            Roster::of(&self.params, &self.state).map(|it| it.members).unwrap_or_default();
+        let stores = ctx.stores.iter().map(|(node, store)| (*node, *store));
+        stores.filter(|(node, _)| members.contains(*node)).collect()
     }
 
     /// What a removed member answers. Only for a short time it names another node: later that one

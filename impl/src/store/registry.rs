@@ -16,7 +16,7 @@ use super::{
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     raft::HardState,
-    wire::{Start, Starts, body::Address},
+    wire::{Start, Starts, StoreId, body::Address},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,6 +24,9 @@ use std::collections::BTreeMap;
 /// Most groups that one node ever holds, removed ones included in the count of local numbers:
 /// `1..=LOCAL_MAX`.
 pub const LOCAL_MAX: u32 = u32::MAX - 1;
+
+/// Most nodes whose data folder is known from invitations alone.
+const TOLD_MAX: usize = 1024;
 
 /// Which protocol replicates a group. The number is stored: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -166,7 +169,7 @@ pub enum Change {
 pub struct Met {
     /// Its store id.
     pub store: u128,
-    /// The start that it was in.
+    /// The start that it was in; all zero if only an invitation has told of it.
     pub start: Start,
 }
 
@@ -251,6 +254,23 @@ pub enum RegistryError {
         /// What it said now.
         found: u128,
     },
+    /// An invitation names another data folder for a member than is remembered here.
+    #[error(
+        "node {node} has data folder {told:032x} for the member that invites, and {known:032x} for \
+         this node: one of the two may have forgotten votes; take node {node} out of the group \
+         first, by `roadstead group members ID cancel` and `remove {node}`"
+    )]
+    Disputed {
+        /// The member.
+        node: NodeId,
+        /// What is remembered.
+        known: u128,
+        /// What the invitation says.
+        told: u128,
+    },
+    /// An invitation names more nodes than are remembered.
+    #[error("this node would know of more than {TOLD_MAX} nodes that it has never met")]
+    TooManyNodes,
     /// The program planned keys that overlap.
     #[error(transparent)]
     Clash(#[from] Clash),
@@ -401,6 +421,11 @@ impl Registry {
     /// What is remembered of a peer.
     pub fn peer(&self, node: NodeId) -> Option<Met> {
         self.peers.get(&node).copied()
+    }
+
+    /// The data folders of all nodes that were met, or named by an invitation.
+    pub fn stores(&self) -> impl Iterator<Item = (NodeId, StoreId)> {
+        self.peers.iter().map(|(node, met)| (*node, StoreId(met.store)))
     }
 }
 

@@ -89,6 +89,19 @@ impl Cluster {
         (status.is_settled() && status.members == voters).then_some(())
     }
 
+    fn wait_until_met(&mut self, node: u32, peer: u32) {
+        until("the link", || (self.node(node).peer(peer)?["state"] == "connected").then_some(()));
+    }
+
+    /// Starts node 3 with an empty folder, and a file that names node 4.
+    fn start_3_wiped(&mut self) {
+        let peer = format!("[[peer]]\nid = 4\naddr = \"{}\"\n", self.endpoint(4));
+        let node = self.node(3);
+        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + &peer).unwrap();
+        fs::remove_dir_all(node.data()).unwrap();
+        node.start();
+    }
+
     fn deletions(&mut self, node: u32) -> usize {
         self.node(node).log().matches("the data of a removed group is deleted").count()
     }
@@ -202,6 +215,56 @@ fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
     fs::remove_dir_all(cluster.node(4).data()).unwrap();
     cluster.node(4).start_with(&["--replaces", &store]);
     until("node 4 to lead", || cluster.command("group lead 1 --to 4").0.then_some(()));
+}
+
+/// Nodes 3 and 4 are a quorum, never ran at the same time, and neither has the write.
+#[test]
+fn a_wiped_disk_is_refused_by_a_member_that_joined_while_it_was_down() {
+    let mut cluster = Cluster::start(&[1], "");
+    [1, 2].into_iter().for_each(|id| cluster.wait_until_met(id, 3));
+    cluster.node(3).kill();
+    cluster.grow("");
+    until("node 4 to vote", || cluster.head_for(&[1, 3, 4]));
+    [2, 4].into_iter().for_each(|id| cluster.node(id).kill());
+    cluster.node(3).start();
+    until("the write", || cluster.command("kv put kept yes").0.then_some(()));
+    cluster.kill_all();
+
+    cluster.start_3_wiped();
+    cluster.node(4).start();
+    let store = until("the advice", || {
+        let peer = cluster.node(4).peer(3)?;
+        assert_ne!(peer["state"], "connected", "node 4 takes the empty folder for node 3");
+        Some(peer["reason"].as_str()?.split_once("--replaces ")?.1.get(..32)?.to_owned())
+    });
+
+    cluster.node(3).kill();
+    fs::remove_dir_all(cluster.node(3).data()).unwrap();
+    cluster.node(3).start_with(&["--replaces", &store]);
+    cluster.wait_until_met(4, 3);
+    cluster.node(1).start();
+    let read = until("a read", || Some(cluster.command("kv get kept")).filter(|it| it.0));
+    assert!(read.1.contains("yes"), "{read:?}");
+}
+
+/// It cannot tell which of the two folders is node 3.
+#[test]
+fn a_node_that_met_the_wiped_disk_first_does_not_join_beside_it() {
+    let mut cluster = Cluster::start(&[1], "");
+    [1, 2].into_iter().for_each(|id| cluster.wait_until_met(id, 3));
+    cluster.node(3).kill();
+    cluster.grow("");
+    cluster.start_3_wiped();
+    cluster.wait_until_met(4, 3);
+    cluster.node(3).kill();
+    until("the refusal", || {
+        cluster.head_for(&[1, 2, 4]);
+        assert_eq!(cluster.node(4).group(1), None);
+        cluster.node(4).log().contains("take node 3 out of the group").then_some(())
+    });
+    for voters in [&[1, 2, 3][..], &[1, 2], &[1, 2, 4]] {
+        until("the advice to work", || cluster.head_for(voters));
+    }
 }
 
 #[test]

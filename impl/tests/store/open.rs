@@ -3,13 +3,16 @@
 use crate::support::*;
 use bytes::Bytes;
 use roadstead::store::{
-    Expected, Met, RegistryError, Store,
+    Expected, Met, NewGroup, Protocol, Registry, RegistryError, Store,
     engine::{Batch, Durability, Engine, Read, Space},
     format::FormatError,
     memory::Survivors,
     open::OpenError,
 };
-use roadstead_spec::{GroupId, NodeId, wire::Start};
+use roadstead_spec::{
+    EntryId, GroupId, NodeId,
+    wire::{Start, StoreId},
+};
 use std::{fs, path::Path};
 
 #[test]
@@ -124,6 +127,39 @@ fn parts_of_another_folder_are_refused() {
 
 fn met(store: u128, boot: u64) -> Met {
     Met { store, start: Start { boot, number: 5 } }
+}
+
+/// Joins a group whose other members are said to have these folders.
+fn join(registry: &mut Registry, group: i32, told: &[(u32, u128)]) -> Result<(), RegistryError> {
+    let stores = Vec::from_iter(told.iter().map(|(node, store)| (NodeId(*node), StoreId(*store))));
+    registry.plan_join(new_group(group, 1), EntryId::default(), &stores).map(drop)
+}
+
+#[test]
+fn an_invitation_adds_to_the_known_folders_and_changes_none() {
+    let mut registry = Registry::default();
+    registry.plan_peer(NodeId(2), met(0xb, 7)).unwrap();
+    let disputed = RegistryError::Disputed { node: NodeId(2), known: 0xb, told: 0xbad };
+    assert_eq!(join(&mut registry, 1, &[(3, 0xbad), (2, 0xbad)]), Err(disputed));
+    let many = Vec::from_iter((3..2000).map(|node| (node, 0xbad)));
+    assert_eq!(join(&mut registry, 1, &many), Err(RegistryError::TooManyNodes));
+    assert_eq!((registry.groups().len(), registry.stores().count()), (0, 1));
+
+    join(&mut registry, 1, &[(2, 0xb), (3, 0xc)]).unwrap();
+    assert_eq!(registry.peer(NodeId(2)), Some(met(0xb, 7)));
+    assert!(registry.plan_peer(NodeId(3), met(0xbad, 1)).is_err());
+    assert!(registry.plan_peer(NodeId(3), met(0xc, 1)).unwrap().is_some());
+}
+
+#[test]
+fn beside_a_pbft_group_no_invitation_locks_a_peer_out() {
+    let mut registry = Registry::default();
+    let members = (1..=4).map(NodeId).collect();
+    registry
+        .plan_create(NewGroup { protocol: Protocol::Pbft, members, ..new_group(1, 1) })
+        .unwrap();
+    join(&mut registry, 2, &[(3, 0xbad)]).unwrap();
+    assert!(registry.plan_peer(NodeId(3), met(0xc, 1)).is_ok());
 }
 
 fn groups_and_peers(storage: &Storage) {

@@ -7,8 +7,8 @@ use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Checkpoint, ClientRequest, ClientResponse, Consistency, Entries, EntryKind, Fetch, Forward,
-    ForwardResponse, LeaderHint, Members, NoSpace, NotTaken, Numbered, Operation, PbftBody,
-    Proposal, RaftBody, Receipt, Rejection, Route, Signature, Signed, SnapshotAnswer,
+    ForwardResponse, Invitation, LeaderHint, Members, NoSpace, NotTaken, Numbered, Operation,
+    PbftBody, Proposal, RaftBody, Receipt, Rejection, Route, Signature, Signed, SnapshotAnswer,
     SnapshotChunk, SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft,
     pack_entries, unpack_entries,
 };
@@ -19,6 +19,17 @@ use roadstead_spec::wire::{
 };
 use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term};
 use std::collections::BTreeSet;
+
+fn invitation() -> Invitation {
+    Invitation {
+        generation: 1,
+        founders: vec![NodeId(1), NodeId(3)],
+        service: "kv".into(),
+        genesis: String::new(),
+        floor: id(4, 300),
+        stores: vec![(NodeId(3), StoreId(0xa0a1_a2a3_a4a5_a6a7_a8a9_aaab_acad_ae03))],
+    }
+}
 
 fn group() -> GroupId {
     GroupId::new(17).unwrap()
@@ -279,6 +290,7 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
             ),
         ),
         ("timeout_now", raft(Message::TimeoutNow { term: Term(7), last: id(4, 300) }, &[])),
+        ("members, invite", frame!(Members, Members::Invite(invitation()), encode, there)),
         ("members, removed", frame!(Members, Members::Removed(id(4, 300)), encode, there)),
         ("alive", encoded(|out| encode_alive(NodeId(1), NodeId(2), out).unwrap())),
         (

@@ -1,8 +1,12 @@
 //! What the registry keeps because members change: seats of groups that this node has left, lives
-//! that were superseded, and addresses.
+//! that were superseded, addresses, and the data folders that invitations name.
 
-use super::{Change, GroupRecord, NewGroup, Registry, RegistryError};
-use roadstead_spec::{EntryId, GroupId, Incarnation, NodeId, raft::HardState, wire::body::Address};
+use super::{Change, GroupRecord, Met, NewGroup, Registry, RegistryError, TOLD_MAX};
+use roadstead_spec::{
+    EntryId, GroupId, Incarnation, NodeId,
+    raft::HardState,
+    wire::{Start, StoreId, body::Address},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -24,12 +28,15 @@ pub enum Ended {
 }
 
 impl Registry {
-    /// Adds a group that runs elsewhere; for `floor` see [`HardState::invited`].
+    /// Adds a group that runs elsewhere; for `floor` see [`HardState::invited`]. `stores` are the
+    /// data folders of its other members. They are written before the group.
     pub fn plan_join(
         &mut self,
         new: NewGroup,
         floor: EntryId,
-    ) -> Result<(GroupRecord, HardState, Change), RegistryError> {
+        stores: &[(NodeId, StoreId)],
+    ) -> Result<(GroupRecord, HardState, Vec<Change>), RegistryError> {
+        let told = self.news(stores)?;
         let seat = match self.tombstones.get(&(new.group, new.incarnation)) {
             Some(Ended::Left(hard)) => Some(*hard),
             Some(Ended::Removed | Ended::Superseded) => None,
@@ -38,7 +45,35 @@ impl Registry {
         };
         let record = self.insert(new, seat.is_none())?;
         let hard = seat.unwrap_or_default().invited(floor);
-        Ok((record.clone(), hard, Change::Join { record, hard }))
+        self.peers.extend(&told);
+        let peers = told.into_iter().map(|(node, met)| Change::Peer { node, met });
+        Ok((record.clone(), hard, peers.chain([Change::Join { record, hard }]).collect()))
+    }
+
+    /// What is to be remembered of the data folders that an invitation names. A node keeps its
+    /// store id for good, also with `--replaces`. So of two ids one is of a wiped disk, and nothing
+    /// here tells which.
+    fn news(&self, stores: &[(NodeId, StoreId)]) -> Result<BTreeMap<NodeId, Met>, RegistryError> {
+        // A false id would lock an honest peer out for good, and an honest peer may have it from a
+        // liar.
+        let believes = self.groups().all(|it| it.protocol.liars(it.members.len()) == 0);
+        let never_met = self.peers.values().filter(|it| it.start == Start::default()).count();
+        let mut news = BTreeMap::new();
+        for &(node, StoreId(told)) in stores {
+            match self.peers.get(&node) {
+                Some(known) if known.store != told => {
+                    return Err(RegistryError::Disputed { node, known: known.store, told });
+                }
+                None if believes && node.is_valid() => {
+                    if never_met + news.len() >= TOLD_MAX {
+                        return Err(RegistryError::TooManyNodes);
+                    }
+                    news.insert(node, Met { store: told, start: Start::default() });
+                }
+                _ => {}
+            }
+        }
+        Ok(news)
     }
 
     /// Deletes a group of which this node is no member any more, but for `hard`.
@@ -85,7 +120,7 @@ impl Registry {
             .map(|(life, _)| *life)
     }
 
-    /// The highest id of a node that was ever met, or given an address.
+    /// The highest id of a node that was ever met, named by an invitation, or given an address.
     pub fn highest_node(&self) -> Option<NodeId> {
         self.peers.keys().chain(self.addresses.keys()).max().copied()
     }

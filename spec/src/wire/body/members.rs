@@ -4,7 +4,7 @@ use super::{Route, decode_group, encode_group, get, put};
 use crate::{
     EntryId, Incarnation, Index, NodeId,
     raft::{Config, Goal},
-    wire::{error::WireError, header::ExtendedHeader, message_type::MessageType},
+    wire::{error::WireError, header::ExtendedHeader, hello::StoreId, message_type::MessageType},
 };
 use alloc::{string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,9 @@ pub struct Invitation {
     pub genesis: String,
     /// A recent entry: see [`crate::raft::HardState::invited`].
     pub floor: EntryId,
+    /// The data folders of its members, as far as the sender knows them. A member that is down
+    /// now must not come back to the joiner with an empty one.
+    pub stores: Vec<(NodeId, StoreId)>,
 }
 
 /// Where a node is dialled. Of two the greater one counts.
