@@ -231,7 +231,9 @@ fn as_json(options: &Options, outcome: &Outcome) -> serde_json::Value {
         "seed": options.seed,
         "violations": outcome.violations,
         "faults": outcome.faults.iter().map(|span| json!({
-            "fault": span.fault.to_string(), "from_seconds": span.from.as_secs_f64(), "to_seconds": span.to.as_secs_f64(),
+            "fault": span.fault.to_string(),
+            "from_seconds": span.from.as_secs_f64(),
+            "to_seconds": span.to.as_secs_f64(),
         })).collect::<Vec<_>>(),
         "lasted_seconds": outcome.lasted.as_secs_f64(),
         "answered": outcome.answered,

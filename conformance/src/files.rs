@@ -26,8 +26,8 @@ pub enum Unreadable {
     },
     /// There is nothing to check.
     #[error(
-        "{}: no trace file (*.trace) is here; nodes write them when started with --trace. A dump (*.ring) begins in the middle and cannot be checked: \
-         `show` tells it",
+        "{}: no trace file (*.trace) is here; nodes write them when started with --trace. A dump \
+         (*.ring) begins in the middle and cannot be checked: `show` tells it",
         .0.display()
     )]
     Empty(PathBuf),
@@ -40,7 +40,11 @@ pub enum Unreadable {
         why: BadFrame,
     },
     /// Bytes within a file, not at its end.
-    #[error("{}: the record at byte {offset} is unreadable: {why}; the file was damaged after it was written", path.display())]
+    #[error(
+        "{}: the record at byte {offset} is unreadable: {why}; the file was damaged after it was \
+         written",
+        path.display()
+    )]
     Damaged {
         /// Which file.
         path: PathBuf,
@@ -58,7 +62,11 @@ pub enum Unreadable {
         why: BadFrame,
     },
     /// Two runs in one folder.
-    #[error("{} and {} are of one node and of different runs; keep each run in a folder of its own", .0.display(), .1.display())]
+    #[error(
+        "{} and {} are of one node and of different runs; keep each run in a folder of its own",
+        .0.display(),
+        .1.display()
+    )]
     TwoRuns(PathBuf, PathBuf),
 }
 

@@ -27,16 +27,24 @@ use std::{
 
 const EXAMPLES: &str = "\
 Examples:
-  roadstead dev --trace run-1                          record every node of a cluster, with kill -9 if you like
+  roadstead dev --trace run-1                          record every node of a cluster, with \
+                                                       kill -9 if you like
   roadstead-conformance replay run-1                   check what they did
   roadstead-conformance replay run-1 --json            the verdict for programs
-  roadstead-conformance replay run-1 run-2 --outcomes runs.md  and how each rule decided, in which role
-  roadstead-conformance sim --seeds 1..1000            whole nodes in a simulation, with faults, by seed
-  roadstead-conformance mutants                        bugs injected into that simulation, and how each is noticed
-  roadstead-conformance nemesis --minutes 30 --dir run  real nodes under faults; run/report.html tells what happened
-  roadstead-conformance show n1/dumps/FILE.ring        the last records of a node on which something was wrong
-  roadstead-conformance tla run-1 --group 1 --out out  the beginning of group 1's run, for `tla/check traces out`
-  roadstead-conformance steps run-1 --group 1 | proof/check runs  is it a run of the protocol that is proved?";
+  roadstead-conformance replay run-1 run-2 --outcomes runs.md  and how each rule decided, in which \
+                                                               role
+  roadstead-conformance sim --seeds 1..1000            whole nodes in a simulation, with faults, \
+                                                       by seed
+  roadstead-conformance mutants                        bugs injected into that simulation, and how \
+                                                       each is noticed
+  roadstead-conformance nemesis --minutes 30 --dir run  real nodes under faults; run/report.html \
+                                                        tells what happened
+  roadstead-conformance show n1/dumps/FILE.ring        the last records of a node on which \
+                                                       something was wrong
+  roadstead-conformance tla run-1 --group 1 --out out  the beginning of group 1's run, for \
+                                                       `tla/check traces out`
+  roadstead-conformance steps run-1 --group 1 | proof/check runs  is it a run of the protocol that \
+                                                                  is proved?";
 
 /// Check recorded runs of real nodes
 #[derive(Parser, Debug)]
@@ -239,14 +247,16 @@ fn tell(verdict: &Verdict) -> io::Result<()> {
     if figures.unwitnessed > 0 {
         writeln!(
             out,
-            "  {} messages came from nodes whose traces are not here: whether they were sent is not checked",
+            "  {} messages came from nodes whose traces are not here: whether they were sent is \
+             not checked",
             figures.unwitnessed
         )?;
     }
     if figures.translated > 0 {
         writeln!(
             out,
-            "  {} messages came in the legacy header's bodies: whether they were sent so is not checked",
+            "  {} messages came in the legacy header's bodies: whether they were sent so is not \
+             checked",
             figures.translated
         )?;
     }

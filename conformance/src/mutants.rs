@@ -11,15 +11,19 @@ use serde_json::json;
 use std::{fs, num::NonZero, panic, path::PathBuf, process::ExitCode, thread, time::Instant};
 
 const AFTER_HELP: &str = "\
-A mutant is noticed when a run of its seed breaks, and as what the table says. One that survives shows that the checks are too weak. Controls are no bugs of
+A mutant is noticed when a run of its seed breaks, and as what the table says. One that survives \
+shows that the checks are too weak. Controls are no bugs of
 the runtime, or ones that it must stand: nothing may break.
 
 Examples:
-  roadstead-conformance mutants                                              all of them: exit code 1 if one survives
-  roadstead-conformance mutants VoteLost                                     one, and what its run says
+  roadstead-conformance mutants                                              all of them: exit \
+  code 1 if one survives
+  roadstead-conformance mutants VoteLost                                     one, and what its run \
+  says
   roadstead-conformance mutants --json                                       an object per mutant
   roadstead-conformance mutants --markdown docs/mutants-of-the-runtime.md    write the document
-  roadstead-conformance sim --seeds 1..20 --inject VoteLost                   the same bug in other runs";
+  roadstead-conformance sim --seeds 1..20 --inject VoteLost                   the same bug in \
+  other runs";
 
 /// What `mutants` is reported.
 #[derive(Args, Debug)]

@@ -186,8 +186,9 @@ impl Sums {
 
 fn tell(sums: &Sums, took: Duration) {
     println!(
-        "sim: {} seeds, {} violated; {:.1} simulated minutes, {} records checked, {} recoveries compared, {} requests answered, {} of unknown outcome, \
-         {} answered again, {} damaged disks refused, {} liars exposed; {:.1} s",
+        "sim: {} seeds, {} violated; {:.1} simulated minutes, {} records checked, {} recoveries \
+         compared, {} requests answered, {} of unknown outcome, {} answered again, {} damaged \
+         disks refused, {} liars exposed; {:.1} s",
         sums.runs,
         sums.violated.len(),
         sums.lasted as f64 / 60e6,
@@ -225,7 +226,8 @@ fn explain(seed: u64, report: &Report, options: &Options) {
     };
     let inject = options.inject.map(|bug| format!(" --inject {bug:?}")).unwrap_or_default();
     println!(
-        "  again: roadstead-conformance sim --seeds {seed} --faults {}{protocol}{inject} --trace DIR",
+        "  again: roadstead-conformance sim --seeds {seed} --faults {}{protocol}{inject} --trace \
+         DIR",
         numbers.join(",")
     );
 }

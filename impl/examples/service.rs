@@ -58,7 +58,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert_eq!(group.write("").await.answer()?, "2");
     node.shutdown(Duration::from_secs(1)).await?;
 
-    let node = start(folder.path()).await?; // the data folder knows the group, and the node its service
+    // The data folder knows the group, and the node its service.
+    let node = start(folder.path()).await?;
     let group = node.group(GroupId::DEFAULT).await.ok_or("the group is there after a restart")?;
     assert_eq!(group.write("").await.answer()?, "3");
     println!("three numbers in two lives of the node");

@@ -59,8 +59,8 @@ pub enum NotPublicKey {
     Malformed,
     /// It would prove nothing.
     #[error(
-        "this is a key of small order, under which anybody could sign; its owner makes another with \
-         `roadstead keys new`"
+        "this is a key of small order, under which anybody could sign; its owner makes another \
+         with `roadstead keys new`"
     )]
     SmallOrder,
 }
@@ -196,7 +196,10 @@ pub struct Keyring {
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// There is a file already.
-    #[error("{}: is there already, and a key that is overwritten is lost; name another file", .0.display())]
+    #[error(
+        "{}: is there already, and a key that is overwritten is lost; name another file",
+        .0.display()
+    )]
     Exists(PathBuf),
     /// The file cannot be written.
     #[error("{}: cannot be written: {source}", file.display())]
@@ -230,7 +233,10 @@ pub enum KeyError {
     #[error("{}: holds no secret key; `roadstead keys new` makes one", .0.display())]
     Malformed(PathBuf),
     /// It holds no secret of an account of the service `contract`.
-    #[error("{}: holds no secret of an account; `roadstead contract keys FILE --new` makes one", .0.display())]
+    #[error(
+        "{}: holds no secret of an account; `roadstead contract keys FILE --new` makes one",
+        .0.display()
+    )]
     NoWallet(PathBuf),
     /// The system gives no random numbers.
     #[error("the system gives no random numbers for a key: {0}")]

@@ -13,7 +13,12 @@
 //! struct Register;
 //!
 //! impl StateMachine for Register {
-//!     fn apply(&mut self, commands: &[Command], state: &mut dyn StateWrite, answers: &mut Vec<Bytes>) -> Result<(), StateMachineError> {
+//!     fn apply(
+//!         &mut self,
+//!         commands: &[Command],
+//!         state: &mut dyn StateWrite,
+//!         answers: &mut Vec<Bytes>,
+//!     ) -> Result<(), StateMachineError> {
 //!         for command in commands {
 //!             state.put("value".into(), command.payload.clone());
 //!             answers.push("done".into());
@@ -30,7 +35,9 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let listen = "127.0.0.1:0".parse()?;
 //! let node = Launcher::bind(listen, NodeOptions::in_memory(NodeId(1), listen)).await?;
-//! let group = node.add_group(GroupOptions::raft(GroupId::DEFAULT, "register", &[NodeId(1)]), Register).await?;
+//! let group = node
+//!     .add_group(GroupOptions::raft(GroupId::DEFAULT, "register", &[NodeId(1)]), Register)
+//!     .await?;
 //! group.write("hello").await.answer()?;
 //! assert_eq!(group.query("").await.answer()?, "hello");
 //! # Ok(())

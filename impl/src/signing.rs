@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! request   "roadstead request 1" · SHA-256 of the numbered command without its signature
-//! receipt   "roadstead receipt 1" · group 4 · SHA-256 of the signed request · the receipt, in short
+//! receipt   "roadstead receipt 1" · group 4 · SHA-256 of the signed request
+//!           · the receipt, in short
 //! ```
 
 use crate::keys::{PublicKey, SecretKey};

@@ -4,10 +4,14 @@
 //!
 //! ```text
 //! pub fn register(catalog: &mut Catalog) {
-//!     let raft = catalog.world("raft", "members, disks that lose what they did not sync, a network, clients");
-//!     raft.search("raft-quick", Tier::Quick, "3 members, 2 terms, 1 request", Raft::new(QUICK)).golden(97_111, 40);
-//!     raft.walks("raft-swarm", Tier::Ci, "5 members, 6 terms", Raft::new(WIDE), Plan::steps(1, 100_000_000).length(300));
-//!     raft.mutant("B-C01", "commits an entry of an older term by counting", "logcabin/logcabin#44", &["I-R4", "I-R5"])
+//!     let raft = catalog
+//!         .world("raft", "members, disks that lose what they did not sync, a network, clients");
+//!     raft.search("raft-quick", Tier::Quick, "3 members, 2 terms, 1 request", Raft::new(QUICK))
+//!         .golden(97_111, 40);
+//!     let plan = Plan::steps(1, 100_000_000).length(300);
+//!     raft.walks("raft-swarm", Tier::Ci, "5 members, 6 terms", Raft::new(WIDE), plan);
+//!     let mechanism = "commits an entry of an older term by counting";
+//!     raft.mutant("B-C01", mechanism, "logcabin/logcabin#44", &["I-R4", "I-R5"])
 //!         .breadth("3 members, 4 terms", Raft::new(DEEP).with(C01), Limits::states(1_000_000))
 //!         .walks("5 members", Raft::new(WIDE).with(C01), Plan::steps(1, 50_000_000))
 //!         .script("figure 8", Raft::new(DEEP).with(C01), &[Action::Timeout(0), ..]);

@@ -51,7 +51,8 @@ enum Action {
 
 const INVARIANTS: &[Invariant] = &[Invariant {
     id: "I-B7",
-    statement: "stable and installed states are right, and f + 1 members that do not lie have reached a stable one",
+    statement: "stable and installed states are right, and f + 1 members that do not lie have \
+                reached a stable one",
     source: "Castro & Liskov 1999 §4.3",
 }];
 

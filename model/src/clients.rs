@@ -102,7 +102,8 @@ const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-B14",
-        statement: "a verified read sees every write whose answer was believed before the read began",
+        statement: "a verified read sees every write whose answer was believed before the read \
+                    began",
         source: "Castro & Liskov 1999 §3",
     },
     EXECUTED_ONCE,

@@ -12,7 +12,15 @@
 macro_rules! generated {
     ($(#[doc = $doc:literal])* $name:ident, $package:literal) => {
         $(#[doc = $doc])*
-        #[allow(missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::use_self, rustdoc::all, reason = "generated")]
+        #[allow(
+            missing_docs,
+            unreachable_pub,
+            unused_qualifications,
+            clippy::all,
+            clippy::use_self,
+            rustdoc::all,
+            reason = "generated"
+        )]
         pub mod $name {
             include!(concat!("generated/", $package, ".rs"));
         }

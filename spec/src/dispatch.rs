@@ -202,8 +202,8 @@ impl fmt::Display for NotRegistered {
             ),
             Self::Removed { group, incarnation } => write!(
                 f,
-                "group {group} (incarnation {:016x}) was removed from this node and must not start again empty; \
-                 give it a higher `generation` on all members to make a new group",
+                "group {group} (incarnation {:016x}) was removed from this node and must not start \
+                 again empty; give it a higher `generation` on all members to make a new group",
                 incarnation.0
             ),
         }
@@ -222,8 +222,9 @@ impl fmt::Display for Unroutable {
             Self::NoSuchGroup(group) => NoSuchGroup(*group).fmt(f),
             Self::WrongIncarnation { group, registered } => write!(
                 f,
-                "group {group} on this node is incarnation {:016x}, not the one that the frame is for; \
-                 check that all members have the same cluster id, `generation` and members for it",
+                "group {group} on this node is incarnation {:016x}, not the one that the frame is \
+                 for; check that all members have the same cluster id, `generation` and members \
+                 for it",
                 registered.0
             ),
         }

@@ -73,11 +73,11 @@ impl Tool {
             Self::Etcdctl => command("etcdctl", &["help"]),
             Self::Faketime => command("faketime", &["-m", "2020-01-01", "true"]),
             Self::Networks => {
-                let inside = "mount -t tmpfs probe /run && ip link add probe type bridge && tc qdisc add \
-                              dev probe root tbf rate 100mbit burst 128k latency 50ms";
+                let inside = "mount -t tmpfs probe /run && ip link add probe type bridge && tc \
+                              qdisc add dev probe root tbf rate 100mbit burst 128k latency 50ms";
                 let script = format!(
-                    "unshare --net --mount sh -c '{inside}' || unshare --map-root-user --net --mount \
-                     sh -c '{inside}'"
+                    "unshare --net --mount sh -c '{inside}' || unshare --map-root-user --net \
+                     --mount sh -c '{inside}'"
                 );
                 command("sh", &["-c", &script])
             }
@@ -118,7 +118,10 @@ impl fmt::Display for Tool {
             Self::Faketime => "faketime",
             Self::Networks => "networks of namespaces (root or user namespaces, unshare, ip, tc)",
             Self::Root => "the rights of root",
-            Self::SmallDisks => "small disks in a mount namespace (root or user namespaces, unshare, nsenter, mount)",
+            Self::SmallDisks => {
+                "small disks in a mount namespace (root or user namespaces, unshare, nsenter, \
+                 mount)"
+            }
             Self::TlsClients => "curl and openssl",
             Self::Tlc => "TLC (Java, Python)",
         })

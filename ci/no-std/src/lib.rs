@@ -2,7 +2,8 @@
 #![no_std]
 #![allow(
     unsafe_code,
-    reason = "GlobalAlloc is an unsafe trait and an exported symbol an unsafe attribute; roadstead-spec forbids unsafe itself"
+    reason = "GlobalAlloc is an unsafe trait and an exported symbol an unsafe attribute; \
+              roadstead-spec forbids unsafe itself"
 )]
 
 extern crate alloc;

@@ -95,8 +95,8 @@ impl Committed {
             .find(|(entry, _)| !has(&leader.log, *entry));
         missing.map_or(Ok(()), |(entry, by)| {
             broken(format!(
-                "I-R4 is violated: node {} leads term {} without entry {entry}, which was committed \
-                 in term {by}",
+                "I-R4 is violated: node {} leads term {} without entry {entry}, which was \
+                 committed in term {by}",
                 leader.id, leader.hard.term
             ))
         })
@@ -112,8 +112,8 @@ impl Committed {
         let known = self.term_at(at.index);
         ensure(Rule::Invariant, known.is_none_or(|term| term == at.term), || {
             format!(
-                "I-N1 is violated: node {from} sends a snapshot through {at}; committed there is an \
-                 entry of another term"
+                "I-N1 is violated: node {from} sends a snapshot through {at}; committed there is \
+                 an entry of another term"
             )
         })
     }

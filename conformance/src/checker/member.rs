@@ -131,8 +131,8 @@ impl Member {
             && applied <= self.apply_through.max(state.log.base().index);
         ensure(Rule::Duty5, possible, || {
             format!(
-                "the state machine comes up with {applied} applied; {} was durable, and {} the last \
-                 that it was allowed to apply",
+                "the state machine comes up with {applied} applied; {} was durable, and {} the \
+                 last that it was allowed to apply",
                 self.applied_durably, self.apply_through
             )
         })?;

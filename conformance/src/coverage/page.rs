@@ -10,8 +10,10 @@ const HEAD: &str = "\
 
 Written by `roadstead-conformance replay FOLDER.. --outcomes FILE`; do not edit.
 
-A run in which nothing happened proves nothing when it conforms. This is how often each kind of record, event, message and effect was in the runs, and how often each rule of the core and of the
-outbox decided in which way. A role is that of the member that asked, when its step began. A dash stands where the model has a reason why nothing reaches it
+A run in which nothing happened proves nothing when it conforms. This is how often each kind of \
+record, event, message and effect was in the runs, and how often each rule of the core and of the
+outbox decided in which way. A role is that of the member that asked, when its step began. A dash \
+stands where the model has a reason why nothing reaches it
 (`model/src/raft/coverage/points.rs`).
 ";
 
@@ -27,7 +29,8 @@ pub fn page(runs: &[(String, Figures)], coverage: &Coverage) -> String {
     for (name, table) in &coverage.tables {
         text.extend(table.iter().map(|(kind, count)| format!("| {kind} | {name} | {count} |\n")));
     }
-    text += "\n| rule | outcome | follower | pre-candidate | candidate | leader |\n|---|---|---:|---:|---:|---:|\n";
+    text += "\n| rule | outcome | follower | pre-candidate | candidate | leader |\n\
+             |---|---|---:|---:|---:|---:|\n";
     for roles in coverage
         .outcomes
         .chunk_by(|(one, _), (next, _)| (one.rule, one.outcome) == (next.rule, next.outcome))

@@ -59,8 +59,9 @@ pub(super) async fn change(
 async fn ask(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<String> {
     let length = body.len();
     let request = format!(
-        "{method} /v1{path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {TOKEN}\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\
-         connection: close\r\n\r\n{body}"
+        "{method} /v1{path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {TOKEN}\r\n\
+         content-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n\
+         {body}"
     );
     let exchange = async {
         let mut socket = TcpStream::connect(address).await?;

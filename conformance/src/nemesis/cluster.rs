@@ -183,7 +183,13 @@ impl Cluster {
                     node.last_error()
                 ));
             }
-            let waits = |fault: &Fault| matches!(fault, Fault::Kill(node) | Fault::Stop(node) | Fault::FullDisk { node, .. } if *node == id);
+            let waits = |fault: &Fault| {
+                matches!(
+                    fault,
+                    Fault::Kill(node) | Fault::Stop(node) | Fault::FullDisk { node, .. }
+                        if *node == id
+                )
+            };
             if !node.runs() && !faults.clone().any(waits) {
                 self.ran_full.remove(&id);
                 node.start()?;

@@ -67,10 +67,13 @@ pub(super) async fn settle(
     for group in &options.groups {
         match clients::hashes(&addresses, *group).await {
             Ok(hashes) if hashes.len() == 1 => {}
-            Ok(hashes) => {
-                violations.push(format!("members of group {group} tell different hashes and revisions of their data: {hashes:?}"))
+            Ok(hashes) => violations.push(format!(
+                "members of group {group} tell different hashes and revisions of their data: \
+                 {hashes:?}"
+            )),
+            Err(status) => {
+                violations.push(format!("a member of group {group} tells no hash: {status}"))
             }
-            Err(status) => violations.push(format!("a member of group {group} tells no hash: {status}")),
         }
     }
     violations.extend(cluster.revive([].into_iter())?);

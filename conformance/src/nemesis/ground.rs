@@ -73,13 +73,16 @@ impl Ground {
             return Ok(());
         }
         let mut script = String::from(
-            "set -e\nmkdir -p /run/netns\nmount -t tmpfs netns /run/netns\nip link set lo up\nip link add hub type bridge\nip link set hub up\n\
+            "set -e\nmkdir -p /run/netns\nmount -t tmpfs netns /run/netns\nip link set lo up\n\
+             ip link add hub type bridge\nip link set hub up\n\
              ip address add 10.77.255.254/16 dev hub\n",
         );
         for (node, folder) in data {
             script += &format!(
-                "ip netns add n{node}\nip link add v{node} type veth peer name eth0 netns n{node}\nip link set v{node} master hub up\n\
-                 ip -n n{node} link set lo up\nip -n n{node} link set eth0 up\nip -n n{node} address add 10.77.0.{node}/16 dev eth0\n\
+                "ip netns add n{node}\nip link add v{node} type veth peer name eth0 netns n{node}\n\
+                 ip link set v{node} master hub up\nip -n n{node} link set lo up\n\
+                 ip -n n{node} link set eth0 up\n\
+                 ip -n n{node} address add 10.77.0.{node}/16 dev eth0\n\
                  mount -t tmpfs -o size={DISK_MIB}m nemesis {}\n",
                 folder.display()
             );

@@ -26,7 +26,12 @@ pub fn page(options: &Options, outcome: &Outcome) -> String {
                 style { (PreEscaped(STYLE)) }
             }
             body {
-                h1 { "Nemesis: " span class=(if good { "good" } else { "bad" }) { (if good { "nothing is violated" } else { "VIOLATED" }) } }
+                h1 {
+                    "Nemesis: "
+                    span class=(if good { "good" } else { "bad" }) {
+                        (if good { "nothing is violated" } else { "VIOLATED" })
+                    }
+                }
                 @for violation in &outcome.violations { pre class="bad" { (violation) } }
                 (figures(options, outcome))
                 h2 { "Faults" } (faults(outcome))
@@ -39,8 +44,14 @@ pub fn page(options: &Options, outcome: &Outcome) -> String {
     markup.into_string()
 }
 
-const STYLE: &str = "body{font:14px system-ui,sans-serif;margin:2em;max-width:1150px;color:#222}.good{color:#2a7d2a}.bad{color:#b00020}\
-    table{border-collapse:collapse}td,th{padding:2px 12px 2px 0;text-align:left}svg text{font:11px system-ui,sans-serif;fill:#444}pre{white-space:pre-wrap}";
+const STYLE: &str = "\
+    body{font:14px system-ui,sans-serif;margin:2em;max-width:1150px;color:#222}\
+    .good{color:#2a7d2a}\
+    .bad{color:#b00020}\
+    table{border-collapse:collapse}\
+    td,th{padding:2px 12px 2px 0;text-align:left}\
+    svg text{font:11px system-ui,sans-serif;fill:#444}\
+    pre{white-space:pre-wrap}";
 
 fn figures(options: &Options, outcome: &Outcome) -> Markup {
     let (latencies, verdict) = (&outcome.latencies, &outcome.verdict.figures);
@@ -105,9 +116,12 @@ fn lanes(outcome: &Outcome, names: &[String], bars: &[Bar]) -> Markup {
     let height = LANE * (names.len() + 1) as f64;
     html! {
         svg width=(WIDTH) height=(height) {
-            @for (lane, name) in names.iter().enumerate() { text x="0" y=(LANE * (lane as f64 + 0.7)) { (name) } }
+            @for (lane, name) in names.iter().enumerate() {
+                text x="0" y=(LANE * (lane as f64 + 0.7)) { (name) }
+            }
             @for (lane, from, to, colour, says) in bars {
-                rect x=(x(outcome, *from)) y=(LANE * *lane as f64 + 2.0) height=(LANE - 4.0) fill=(colour)
+                rect x=(x(outcome, *from)) y=(LANE * *lane as f64 + 2.0) height=(LANE - 4.0)
+                    fill=(colour)
                     width=((x(outcome, *to) - x(outcome, *from)).max(1.5)) { title { (says) } }
             }
             (seconds(outcome, height))
@@ -117,7 +131,13 @@ fn lanes(outcome: &Outcome, names: &[String], bars: &[Bar]) -> Markup {
 
 fn seconds(outcome: &Outcome, y: f64) -> Markup {
     let end = outcome.lasted.as_secs_f64();
-    html! { @for tenth in 0..10 { text x=(LEFT + (WIDTH - LEFT) * f64::from(tenth) / 10.0) y=(y - 4.0) { (format!("{:.0} s", end * f64::from(tenth) / 10.0)) } } }
+    html! {
+        @for tenth in 0..10 {
+            text x=(LEFT + (WIDTH - LEFT) * f64::from(tenth) / 10.0) y=(y - 4.0) {
+                (format!("{:.0} s", end * f64::from(tenth) / 10.0))
+            }
+        }
+    }
 }
 
 fn faults(outcome: &Outcome) -> Markup {
@@ -149,8 +169,16 @@ fn leaders(options: &Options, outcome: &Outcome) -> Markup {
         .map(|lead| (lane(lead.group), lead.from, lead.to, colour(lead.node), says(lead)))
         .collect();
     html! {
-        p { @for node in 1..=options.nodes { span style=(format!("color:{}", colour(node))) { "■ node " (node) " " } } }
-        (lanes(outcome, &options.groups.iter().map(|group| format!("group {group}")).collect::<Vec<_>>(), &bars))
+        p {
+            @for node in 1..=options.nodes {
+                span style=(format!("color:{}", colour(node))) { "■ node " (node) " " }
+            }
+        }
+        (lanes(
+            outcome,
+            &options.groups.iter().map(|group| format!("group {group}")).collect::<Vec<_>>(),
+            &bars
+        ))
     }
 }
 
@@ -171,13 +199,22 @@ fn answers(outcome: &Outcome) -> Markup {
     html! {
         svg width=(WIDTH) height=(PLOT + LANE) {
             text x="0" y="20" { "grey: answers, up to" }
-            text x="0" y="34" { (format!("{:.0} per second", most as f64 * BINS as f64 / outcome.lasted.as_secs_f64())) }
+            text x="0" y="34" {
+                (format!(
+                    "{:.0} per second",
+                    most as f64 * BINS as f64 / outcome.lasted.as_secs_f64()
+                ))
+            }
             text x="0" y="62" { "blue: the slowest," }
             text x="0" y="76" { "0.1 ms to 10 s (log)" }
             @for (bin, (count, slowest)) in bins.iter().enumerate() {
                 @let high = PLOT * *count as f64 / most as f64;
-                rect x=(LEFT + width * bin as f64) y=(PLOT - high) width=(width) height=(high) fill="#ddd" {}
-                @if *count > 0 { circle cx=(LEFT + width * (bin as f64 + 0.5)) cy=(PLOT - slow(*slowest)) r="1.5" fill="#4269d0" {} }
+                rect x=(LEFT + width * bin as f64) y=(PLOT - high) width=(width) height=(high)
+                    fill="#ddd" {}
+                @if *count > 0 {
+                    circle cx=(LEFT + width * (bin as f64 + 0.5)) cy=(PLOT - slow(*slowest))
+                        r="1.5" fill="#4269d0" {}
+                }
             }
             (seconds(outcome, PLOT + LANE))
         }
@@ -187,5 +224,9 @@ fn answers(outcome: &Outcome) -> Markup {
 fn errors(outcome: &Outcome) -> Markup {
     let mut errors: Vec<_> = outcome.errors.iter().collect();
     errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-    html! { table { @for (error, count) in errors.iter().take(30) { tr { td { (count) } td { (error) } } } } }
+    html! {
+        table {
+            @for (error, count) in errors.iter().take(30) { tr { td { (count) } td { (error) } } }
+        }
+    }
 }

@@ -273,9 +273,9 @@ pub(super) fn secret(id: u32) -> SecretKey {
 fn config(id: u32, common: &Common<'_>) -> String {
     let members: Vec<u32> = (1..=common.nodes).collect();
     let mut text = format!(
-        "node = {id}\nkey = \"node.key\"\ncluster = \"nemesis\"\ndata = \"data\"\n\n[listen]\naddr = \
-         \"{}\"\n\n[timers]\nprofile = \"fast\"\n\n{LIMITS}\n[admin]\ntoken = \
-         \"{TOKEN}\"\n\n[storage]\nreserve_bytes = {RESERVE_BYTES}\n",
+        "node = {id}\nkey = \"node.key\"\ncluster = \"nemesis\"\ndata = \"data\"\n\n[listen]\n\
+         addr = \"{}\"\n\n[timers]\nprofile = \"fast\"\n\n{LIMITS}\n[admin]\n\
+         token = \"{TOKEN}\"\n\n[storage]\nreserve_bytes = {RESERVE_BYTES}\n",
         common.ground.node(id)
     );
     for peer in members.iter().filter(|peer| **peer != id) {

@@ -161,8 +161,13 @@ fn compare(cluster: &mut Cluster) {
             }
         }
         if hashes.len() > 1 {
-            return cluster
-                .violated(None, format!("the members of group {group} hold different data: hash and revision by nodes {hashes:?}"));
+            return cluster.violated(
+                None,
+                format!(
+                    "the members of group {group} hold different data: hash and revision by nodes \
+                     {hashes:?}"
+                ),
+            );
         }
         if hashes.is_empty() {
             return cluster.violated(

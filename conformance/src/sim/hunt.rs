@@ -100,12 +100,17 @@ pub fn hunt(all: &[&Injected], threads: usize, tell: impl Fn(&Hunted) + Sync) ->
 const HEAD: &str = "\
 # Mutants of the runtime: bugs around the core, and who notices them
 
-Written by `cargo run --release -p roadstead-conformance -- mutants --markdown docs/mutants-of-the-runtime.md`; do not edit.
+Written by `cargo run --release -p roadstead-conformance -- mutants --markdown \
+docs/mutants-of-the-runtime.md`; do not edit.
 
-The [mutants of the model](mutants.md) put bugs of real systems back into the functions that decide. These lie where no function of the core is: on the
-disk, in the host that carries effects out, in the port, with the clients. Each is injected into the [simulation](simulation.md) of whole nodes, one at a time,
-and must be found as what it is; the seed alone, without the bug, holds. `roadstead-conformance sim --seeds N --inject MUTANT` repeats a run, and tells it
-with as few faults as are needed. Rows are numbered as those of the model; a row that stands there, too, is a bug that both notice. Controls are no bugs of
+The [mutants of the model](mutants.md) put bugs of real systems back into the functions that \
+decide. These lie where no function of the core is: on the
+disk, in the host that carries effects out, in the port, with the clients. Each is injected into \
+the [simulation](simulation.md) of whole nodes, one at a time,
+and must be found as what it is; the seed alone, without the bug, holds. `roadstead-conformance \
+sim --seeds N --inject MUTANT` repeats a run, and tells it
+with as few faults as are needed. Rows are numbered as those of the model; a row that stands \
+there, too, is a bug that both notice. Controls are no bugs of
 the runtime, or ones that it must stand: nothing may break.
 ";
 
@@ -126,9 +131,12 @@ pub fn document(hunted: &[Hunted]) -> String {
         good(&controls),
         controls.len()
     );
-    text += "| mutant | mechanism | row | source | noticed as | seed | after | records |\n|---|---|---|---|---|---:|---:|---:|\n";
+    text += "| mutant | mechanism | row | source | noticed as | seed | after | records |\n\
+             |---|---|---|---|---|---:|---:|---:|\n";
     mutants.iter().for_each(|one| text += &row(one));
-    text += "\n## Controls\n\n| control | mechanism | row | source | verdict | seed | lasted | records |\n|---|---|---|---|---|---:|---:|---:|\n";
+    text += "\n## Controls\n\n\
+             | control | mechanism | row | source | verdict | seed | lasted | records |\n\
+             |---|---|---|---|---|---:|---:|---:|\n";
     controls.iter().for_each(|one| text += &row(one));
     text
 }

@@ -33,7 +33,11 @@ pub enum NoModule {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
     /// A run that is none is not worth a second opinion.
-    #[error("node {node}, record {record}: the run is rejected: {}: {}; `replay` tells more", .broken.rule, .broken.why)]
+    #[error(
+        "node {node}, record {record}: the run is rejected: {}: {}; `replay` tells more",
+        .broken.rule,
+        .broken.why
+    )]
     Rejected {
         /// Whose record.
         node: NodeId,
@@ -144,8 +148,8 @@ impl Teller {
                 return self.fail("no records of it are here");
             }
             return self.fail(format!(
-                "no window begins behind event {}: the run has {}; one begins where nothing is under way to a disk, and where no member lacks more than {ENTRIES_MAX} \
-                 entries",
+                "no window begins behind event {}: the run has {}; one begins where nothing is \
+                 under way to a disk, and where no member lacks more than {ENTRIES_MAX} entries",
                 self.part.from, self.before
             ));
         };
@@ -193,7 +197,10 @@ impl Teller {
             }
             Fact::Durable { through } => member.durable(through),
             Fact::Sent { translated: true, .. } | Fact::Received { translated: true, .. } => {
-                return self.fail("its messages were translated to the legacy header's bodies, which do not carry all of them");
+                return self.fail(
+                    "its messages were translated to the legacy header's bodies, which do not \
+                     carry all of them",
+                );
             }
             Fact::Sent { to, message: wire, content, .. } => {
                 member.left(to, &wire);
@@ -230,7 +237,10 @@ impl Teller {
             Some(member) => member.recovered(&mut self.values, params, state),
             None => {
                 let Some(member) = Member::new(&mut self.values, params, state) else {
-                    return self.fail(format!("the records of node {node} do not begin with its first boot: older entries are missing"));
+                    return self.fail(format!(
+                        "the records of node {node} do not begin with its first boot: older \
+                         entries are missing"
+                    ));
                 };
                 self.members.insert(node, member);
                 Vec::new()

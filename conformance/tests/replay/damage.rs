@@ -103,7 +103,10 @@ pub(crate) fn gated(fact: &Fact) -> bool {
 }
 
 pub(crate) fn brings_entries(fact: &Fact) -> bool {
-    matches!(fact, Fact::Sent { content, .. } | Fact::Received { content, .. } if !content.entries.is_empty())
+    matches!(
+        fact,
+        Fact::Sent { content, .. } | Fact::Received { content, .. } if !content.entries.is_empty()
+    )
 }
 
 pub(crate) fn with_two_effects(fact: &Fact) -> bool {

@@ -21,7 +21,10 @@ pub(crate) const MUTANTS: &[Mutant] = &[
             let here = seat(&tape.boots[at.0].records[at.1]);
             (0..at.1).rev().find(|record| {
                 let same = seat(&tape.boots[at.0].records[*record]) == here;
-                same && matches!(tape.fact((at.0, *record)), Some(Fact::Durable { through }) if through == after)
+                same && matches!(
+                    tape.fact((at.0, *record)),
+                    Some(Fact::Durable { through }) if through == after
+                )
             })
         };
         let places: Vec<At> =

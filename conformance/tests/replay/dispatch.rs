@@ -83,7 +83,9 @@ pub(crate) const MUTANTS: &[Mutant] = &[
 ];
 
 fn one(tape: &Tape, share: Share, is_it: impl Fn(&Dispatched) -> bool) -> Option<At> {
-    share.of(&tape.find_records(|(boot, record)| matches!(&tape.boots[boot].records[record].what, What::Dispatched(step) if is_it(step))))
+    share.of(&tape.find_records(|(boot, record)| {
+        matches!(&tape.boots[boot].records[record].what, What::Dispatched(step) if is_it(step))
+    }))
 }
 
 /// Changes one step; `None` if `change` leaves all of them alone.

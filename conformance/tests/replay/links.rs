@@ -67,7 +67,12 @@ fn has_other_end(tape: &Tape, at: At, link: &Linked) -> bool {
 
 /// Whether a message of this peer is among the records.
 fn hears(records: &[Record], peer: NodeId) -> bool {
-    records.iter().any(|record| matches!(&record.what, What::Group { fact: Fact::Received { from, .. }, .. } if *from == peer))
+    records.iter().any(|record| {
+        matches!(
+            &record.what,
+            What::Group { fact: Fact::Received { from, .. }, .. } if *from == peer
+        )
+    })
 }
 
 /// Whether something comes over it before the boot has another link with this peer.

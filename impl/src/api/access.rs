@@ -54,7 +54,8 @@ impl Access {
         }
         let (rule, hint) = if self.demanded == Protection::Plain {
             (
-                "requests that change something are taken from this machine only, or with the token",
+                "requests that change something are taken from this machine only, or with the \
+                 token",
                 "send `Authorization: Bearer TOKEN` with the token of [admin] in the node's \
                  configuration, or run the command on the node",
             )

@@ -105,7 +105,9 @@ mod tests {
             ready(&cut_off, "exclude=leader&verbose=true"),
             (StatusCode::OK, text("[+]ping ok\nok\n"))
         );
-        let refused = "[+]ping ok\n[-]leader failed: none of the node's 3 groups knows a leader; `roadstead status` says why\n";
+        let refused = "[+]ping ok\n\
+                       [-]leader failed: none of the node's 3 groups knows a leader; `roadstead \
+                       status` says why\n";
         assert_eq!(ready(&cut_off, ""), (StatusCode::SERVICE_UNAVAILABLE, text(refused)));
         assert_eq!(
             answer(LIVE, &cut_off, ""),

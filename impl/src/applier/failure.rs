@@ -36,8 +36,8 @@ pub enum Failure {
     },
     /// The data has applied less than the log can repeat.
     #[error(
-        "the state database has applied {applied} only, but the log begins behind {log_base}: data is missing; \
-         remove this member's data of the group and let it receive a snapshot"
+        "the state database has applied {applied} only, but the log begins behind {log_base}: data \
+         is missing; remove this member's data of the group and let it receive a snapshot"
     )]
     StateLost {
         /// What the data says.
@@ -60,8 +60,8 @@ pub enum Failure {
     },
     /// The state machine panicked.
     #[error(
-        "the state machine panicked while it had to {doing} behind entry {applied}: {text}; correct \
-         the machine, then restart the node"
+        "the state machine panicked while it had to {doing} behind entry {applied}: {text}; \
+         correct the machine, then restart the node"
     )]
     Panicked {
         /// What it was called for.
@@ -86,8 +86,9 @@ pub enum Failure {
     },
     /// A write that no store holds.
     #[error(
-        "the state machine wrote a key of {key_bytes} bytes with a value of {value_bytes} bytes behind entry {applied}, at most {KEY_BYTES_MAX} and \
-         {VALUE_BYTES_MAX} are possible; correct the machine, then restart the node"
+        "the state machine wrote a key of {key_bytes} bytes with a value of {value_bytes} bytes \
+         behind entry {applied}, at most {KEY_BYTES_MAX} and {VALUE_BYTES_MAX} are possible; \
+         correct the machine, then restart the node"
     )]
     ItemTooLarge {
         /// Length of the key.
@@ -113,8 +114,8 @@ pub enum Failure {
     Unreadable(String),
     /// The log database names an epoch that is not staged here.
     #[error(
-        "epoch {0} should be installed but is not staged; restart the node, it then opens the epoch \
-         that the log database names"
+        "epoch {0} should be installed but is not staged; restart the node, it then opens the \
+         epoch that the log database names"
     )]
     NotStaged(StateEpoch),
 }

@@ -56,7 +56,12 @@ impl Applier {
             Ok(chunk) => Outcome::SnapshotChunk { transfer, chunk },
             Err(ReadError::Gone(why)) => Outcome::SnapshotGone { transfer, why },
             Err(ReadError::Engine(error)) => {
-                tracing::warn!(local = key.local.0, %transfer, %error, "a snapshot cannot be sent: check the disk");
+                tracing::warn!(
+                    local = key.local.0,
+                    %transfer,
+                    %error,
+                    "a snapshot cannot be sent: check the disk"
+                );
                 self.views.close((key.local, transfer));
                 Outcome::SnapshotGone { transfer, why: Gone::Unreadable }
             }

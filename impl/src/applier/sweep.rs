@@ -73,7 +73,11 @@ impl Sweeper {
         if let Err(error) = &scanned {
             // Damaged leftovers harm nobody: better to keep them than to end the process again at
             // every start.
-            tracing::warn!(local = range.local.0, %error, "data that is no longer needed cannot be read and stays; check the disk");
+            tracing::warn!(
+                local = range.local.0,
+                %error,
+                "data that is no longer needed cannot be read and stays; check the disk"
+            );
         }
         if let Some(Change::Delete(_, last)) = batch.changes.last() {
             // The next piece begins behind the last deleted key, so that it does not step over all

@@ -1,4 +1,5 @@
-//! [`StateMachineHarness`]: unit tests of a state machine by the code that hosts it in production, on a store in memory.
+//! [`StateMachineHarness`]: unit tests of a state machine by the code that hosts it in production,
+//! on a store in memory.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -9,7 +10,12 @@
 //! struct Last;
 //!
 //! impl StateMachine for Last {
-//!     fn apply(&mut self, commands: &[Command], state: &mut dyn StateWrite, answers: &mut Vec<Bytes>) -> Result<(), StateMachineError> {
+//!     fn apply(
+//!         &mut self,
+//!         commands: &[Command],
+//!         state: &mut dyn StateWrite,
+//!         answers: &mut Vec<Bytes>,
+//!     ) -> Result<(), StateMachineError> {
 //!         for command in commands {
 //!             answers.push(state.get(b"last")?.unwrap_or_default());
 //!             state.put(Bytes::from_static(b"last"), command.payload.clone());
@@ -62,8 +68,8 @@ pub enum HarnessError {
     /// The same commands led to something else. In production the members of the group would have
     /// parted.
     #[error(
-        "not deterministic: {way} gives another {what} than one command at a time: {got} instead of \
-         {expected}"
+        "not deterministic: {way} gives another {what} than one command at a time: {got} instead \
+         of {expected}"
     )]
     Diverged {
         /// How the commands were applied.

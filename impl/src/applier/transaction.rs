@@ -372,14 +372,26 @@ mod tests {
             }
             let transaction = Transaction::new(&engine, &keys, &mut overlay);
             for (start, end, limit) in &ranges {
-                prop_assert_eq!(scan(&transaction, start, end, *limit), expected(&model, start, end, *limit));
-                prop_assert_eq!(transaction.get(start).unwrap().map(|value| value.to_vec()), model.get(start).cloned());
+                prop_assert_eq!(
+                    scan(&transaction, start, end, *limit),
+                    expected(&model, start, end, *limit)
+                );
+                prop_assert_eq!(
+                    transaction.get(start).unwrap().map(|value| value.to_vec()),
+                    model.get(start).cloned()
+                );
             }
             commit(&engine, &mut overlay);
             let view = View::new(&engine, &keys);
             for (start, end, limit) in &ranges {
-                prop_assert_eq!(scan(&view, start, end, *limit), expected(&model, start, end, *limit));
-                prop_assert_eq!(view.get(start).unwrap().map(|value| value.to_vec()), model.get(start).cloned());
+                prop_assert_eq!(
+                    scan(&view, start, end, *limit),
+                    expected(&model, start, end, *limit)
+                );
+                prop_assert_eq!(
+                    view.get(start).unwrap().map(|value| value.to_vec()),
+                    model.get(start).cloned()
+                );
             }
         }
     }

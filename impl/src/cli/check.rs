@@ -16,7 +16,8 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-The node must be stopped. Nothing is changed that a start of the node would not change. Exit code 0: sound; 1: not, with every problem and what to
+The node must be stopped. Nothing is changed that a start of the node would not change. Exit code \
+0: sound; 1: not, with every problem and what to
 do about it.
 
 Examples:

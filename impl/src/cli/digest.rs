@@ -16,7 +16,8 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
 const AFTER_HELP: &str = "\
-Each member reads its whole state. Digests can be compared only if all have applied the same entry, so ask while nobody writes.
+Each member reads its whole state. Digests can be compared only if all have applied the same \
+entry, so ask while nobody writes.
 The command ends with 0 if they are equal.
 
 Example:

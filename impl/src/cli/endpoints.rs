@@ -25,7 +25,13 @@ pub(super) const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.
 #[derive(Args, Clone, Debug)]
 pub(super) struct Endpoints {
     /// Nodes to ask; one that answers is enough. https:// before an address asks for TLS
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', env = "ROADSTEAD_ENDPOINTS", default_value = DEFAULT_ENDPOINTS)]
+    #[arg(
+        long,
+        value_name = "HOST:PORT,…",
+        value_delimiter = ',',
+        env = "ROADSTEAD_ENDPOINTS",
+        default_value = DEFAULT_ENDPOINTS
+    )]
     endpoints: Vec<Endpoint>,
     /// How long to wait for answers, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = positive_seconds)]

@@ -30,19 +30,24 @@ use super::{
 const ADD_HELP: &str = "\
 Examples:
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft
-  roadstead group add 9 --members 1,2,3 --consensus-protocol raft --generation 2     (9 was removed before)
+  roadstead group add 9 --members 1,2,3 --consensus-protocol raft --generation 2     (9 was \
+  removed before)
   roadstead group add 10 --members 1,2,3,4 --service utxo --genesis coins.toml";
 
 const REMOVE_HELP: &str = "\
-The group's data is deleted on every member, not only at the endpoint, and cannot be brought back. A new group under the same id needs a higher --generation.
-To mend a member whose data is damaged while others are healthy, run `roadstead repair DATA --group N` on its node instead.
+The group's data is deleted on every member, not only at the endpoint, and cannot be brought back. \
+A new group under the same id needs a higher --generation.
+To mend a member whose data is damaged while others are healthy, run `roadstead repair DATA \
+--group N` on its node instead.
 
 Example:
   roadstead group remove 9 --yes";
 
 const LEAD_HELP: &str = "\
-The leader stops taking writes, brings the other member's log up to date, and lets it campaign at once: clients wait for some milliseconds. The command
-ends with 0 when the node leads, also if it did before, and with 1 when it cannot or does not take over; then the old leader goes on.
+The leader stops taking writes, brings the other member's log up to date, and lets it campaign at \
+once: clients wait for some milliseconds. The command
+ends with 0 when the node leads, also if it did before, and with 1 when it cannot or does not take \
+over; then the old leader goes on.
 
 Examples:
   roadstead group lead 7 --to 2
@@ -336,7 +341,8 @@ async fn to_delete(
     let group: GroupStatus = admin.get(&endpoint, path).await?;
     if group.leader.is_some() && !args.even_healthy {
         return Err(Failure::Usage(format!(
-            "node {node} takes part in the group; `roadstead group members {} remove {node}` takes it out",
+            "node {node} takes part in the group; `roadstead group members {} remove {node}` takes \
+             it out",
             args.id
         )));
     }
@@ -365,8 +371,9 @@ async fn spare_healthy(
         return Ok(());
     }
     Err(Failure::Usage(format!(
-        "group {id} has stopped on node {} only; this would delete the healthy copies on node {}, too. To mend a node, stop it and run `roadstead repair DATA \
-         --group {id}` there; to delete the group everywhere, add --even-healthy",
+        "group {id} has stopped on node {} only; this would delete the healthy copies on node {}, \
+         too. To mend a node, stop it and run `roadstead repair DATA --group {id}` there; to \
+         delete the group everywhere, add --even-healthy",
         stopped.join(", "),
         healthy.join(", "),
     )))
@@ -411,7 +418,8 @@ fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Result<(), Fail
     if missing.is_empty() {
         return Ok(());
     }
-    let hint = "mend what the nodes say and repeat the command; nodes that have done it are left as they are";
+    let hint = "mend what the nodes say and repeat the command; nodes that have done it are left \
+                as they are";
     Err(Failure::unavailable(format!("{what}: not done on node {}", missing.join(", ")), hint))
 }
 

@@ -9,7 +9,8 @@ use super::{failure::Failure, output::Output};
 use crate::keys::{KeyError, SecretKey};
 
 const AFTER_HELP: &str = "\
-Members of a pbft group sign what they say. Each node has a secret of its own, which never leaves it, and all nodes list everybody's public key:
+Members of a pbft group sign what they say. Each node has a secret of its own, which never leaves \
+it, and all nodes list everybody's public key:
 
   key = \"n1.key\"                       this node's secret, at the top of its file
 

@@ -17,8 +17,10 @@ use crate::{
 use super::{block_on, failure::Failure, logging, members, output::Output, signals::Stop};
 
 const AFTER_HELP: &str = "\
-Everything is read, checked and opened before the port accepts its first connection. Ends with 0 when it was told to stop (SIGTERM, Ctrl-C), with 2
-when the configuration must be mended, with 1 when it cannot go on for any other reason; the last ERROR line of the log says what to do.
+Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \
+when it was told to stop (SIGTERM, Ctrl-C), with 2
+when the configuration must be mended, with 1 when it cannot go on for any other reason; the last \
+ERROR line of the log says what to do.
 
 Examples:
   roadstead node --config node.toml
@@ -26,7 +28,11 @@ Examples:
 
 /// Run a node; or replace, drain or move one
 #[derive(ClapArgs, Debug)]
-#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(
+    after_help = AFTER_HELP,
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true
+)]
 pub(super) struct Args {
     #[command(subcommand)]
     command: Option<members::node::Command>,
@@ -119,7 +125,8 @@ async fn shut_down(launcher: Launcher, deadline: Duration, mut stop: Stop) -> Re
     info!("stopping; groups may finish what they have begun for {deadline:?}");
     tokio::select! {
         ended = launcher.shutdown(deadline) => ended.map_err(|error| logged(1, &error)),
-        () = stop.asked() => Err(logged(1, &"stopped at once by a second signal; nothing acknowledged is lost")),
+        () = stop.asked() => Err(logged(1, &"stopped at once by a second signal; nothing \
+                                             acknowledged is lost")),
     }
 }
 

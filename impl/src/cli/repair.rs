@@ -14,11 +14,14 @@ use roadstead_spec::GroupId;
 use super::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
-The node must be stopped. Without --yes it only says what it would do. It cuts damage at the end of the journal, beyond everything that the witness
-remembers, and keeps the cut bytes in the folder; damage to anything that the node may have acknowledged is refused: start such a node with
+The node must be stopped. Without --yes it only says what it would do. It cuts damage at the end \
+of the journal, beyond everything that the witness
+remembers, and keeps the cut bytes in the folder; damage to anything that the node may have \
+acknowledged is refused: start such a node with
 an empty folder and --replaces.
 
-With --group it gives up what the folder holds of that group, healthy or not: the group comes back from its other members, all of which must run then.
+With --group it gives up what the folder holds of that group, healthy or not: the group comes back \
+from its other members, all of which must run then.
 
 Examples:
   roadstead repair roadstead-dev/n1/data
@@ -63,7 +66,12 @@ fn failure(error: &RepairError) -> Failure {
 }
 
 fn reset_json(group: &GroupReport, done: bool) -> Value {
-    json!({ "group": group.group, "done": done, "members": group.members, "last": group.log.map(|log| log.last) })
+    json!({
+        "group": group.group,
+        "done": done,
+        "members": group.members,
+        "last": group.log.map(|log| log.last),
+    })
 }
 
 fn reset_text(group: &GroupReport, done: bool) -> String {
@@ -135,8 +143,9 @@ mod tests {
         };
         assert_eq!(
             text(Some(&repair), false),
-            "would cut 77 bytes from d/log/0.jnl at offset 4096, keeping them in d/cut-from-0.jnl-at-4096; batches through 12 stay, the witness \
-             remembers 11\nrepeat with --yes to do it\n"
+            "would cut 77 bytes from d/log/0.jnl at offset 4096, keeping them in \
+             d/cut-from-0.jnl-at-4096; batches through 12 stay, the witness remembers 11\n\
+             repeat with --yes to do it\n"
         );
         assert!(
             text(Some(&repair), true).starts_with("cut 77 bytes")

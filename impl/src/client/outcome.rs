@@ -87,8 +87,8 @@ pub enum Rejected {
     },
     /// The request is malformed to the node.
     #[error(
-        "group {group}: the node cannot read the request ({why}); check that client and node are of \
-         one release"
+        "group {group}: the node cannot read the request ({why}); check that client and node are \
+         of one release"
     )]
     Malformed {
         /// The group asked.

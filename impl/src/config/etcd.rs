@@ -62,7 +62,8 @@ fn read_routes(top: &Section<'_>) -> Result<Vec<Route>, ConfigError> {
     let mut routes = Vec::new();
     let mut seen = BTreeSet::new();
     for mut section in top.tables("route", &keys_of("route"))? {
-        let allowed = "a string that is not empty: what the keys begin with (other keys are [etcd] default_group's)";
+        let allowed = "a string that is not empty: what the keys begin with (other keys are [etcd] \
+                       default_group's)";
         let prefix = section.string("prefix", allowed)?;
         let prefix = section.required("prefix", "\"/orders/\"", prefix)?;
         if prefix.is_empty() {

@@ -47,7 +47,8 @@ pub(super) fn of_group(group: &Section<'_>, folder: &Path) -> Result<String, Con
         group.required("genesis_sha256", format!("\"{found}\" on all members"), expected)?;
     if !found.eq_ignore_ascii_case(expected) {
         return Err(refuse(format!(
-            "its SHA-256 is {found}, and genesis_sha256 is {expected}; copy the file from another member"
+            "its SHA-256 is {found}, and genesis_sha256 is {expected}; copy the file from another \
+             member"
         )));
     }
     Ok(text)

@@ -57,8 +57,8 @@ pub struct HostPort {
 /// The text is not `HOST:PORT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "write HOST:PORT, for example 10.0.0.1:7400, node1.example:7400 or [::1]:7400, with a port of 1 \
-     to 65535"
+    "write HOST:PORT, for example 10.0.0.1:7400, node1.example:7400 or [::1]:7400, with a port of \
+     1 to 65535"
 )]
 pub struct NotHostPort;
 

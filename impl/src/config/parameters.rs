@@ -76,7 +76,11 @@ const GIB: u64 = 1 << 30;
 
 macro_rules! parameters {
     ($(#[$doc:meta])* $name:ident in $section:literal {
-        $( $(#[doc = $about:literal])+ $field:ident: $ty:ty = $key:literal, $default:expr, fast $fast:expr, $min:expr => $max:expr; )+
+        $(
+            $(#[doc = $about:literal])+
+            $field:ident: $ty:ty = $key:literal,
+                $default:expr, fast $fast:expr, $min:expr => $max:expr;
+        )+
     }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +91,13 @@ macro_rules! parameters {
         impl $name {
             /// Every parameter of this table, in the order of the fields.
             pub const PARAMETERS: &'static [Parameter] = &[$(Parameter {
-                section: $section, key: $key, default: $default, fast: $fast, min: $min, max: $max, about: concat!($($about),+),
+                section: $section,
+                key: $key,
+                default: $default,
+                fast: $fast,
+                min: $min,
+                max: $max,
+                about: concat!($($about),+),
             }),+];
 
             fn of_defaults(choose: impl Fn(&Parameter) -> u64) -> Self {
@@ -96,7 +106,11 @@ macro_rules! parameters {
             }
 
             fn overridden(mut self, section: &Section<'_>) -> Result<Self, ConfigError> {
-                $( if let Some(number) = section.integer($key, $min, $max)? { self.$field = Value::from_number(number); } )+
+                $(
+                    if let Some(number) = section.integer($key, $min, $max)? {
+                        self.$field = Value::from_number(number);
+                    }
+                )+
                 Ok(self)
             }
 
@@ -151,10 +165,12 @@ parameters! {
     Limits in "limits" {
         /// Largest command that this node takes from clients. What a leader has accepted every
         /// member takes, whatever it says here.
-        max_entry_bytes: usize = "max_entry_bytes", 8 * MIB, fast 8 * MIB, KIB => ENTRY_BYTES_MAX as u64;
+        max_entry_bytes: usize = "max_entry_bytes",
+            8 * MIB, fast 8 * MIB, KIB => ENTRY_BYTES_MAX as u64;
         /// Largest frame that this node sends to others, unless it carries a single entry that is
         /// larger.
-        max_frame_bytes: usize = "max_frame_bytes", 256 * KIB, fast 256 * KIB, 4 * KIB => FRAME_BYTES_MAX as u64;
+        max_frame_bytes: usize = "max_frame_bytes",
+            256 * KIB, fast 256 * KIB, 4 * KIB => FRAME_BYTES_MAX as u64;
         /// Messages with entries that a leader sends to one follower of a group before an answer
         /// must come.
         inflight_messages: usize = "inflight_messages", 128, fast 128, 1 => 4_096;
@@ -166,7 +182,8 @@ parameters! {
         /// "busy".
         group_writes: usize = "group_writes", 16_384, fast 16_384, 1 => 1_048_576;
         /// Bytes of those writes.
-        group_write_bytes: usize = "group_write_bytes", 64 * MIB, fast 64 * MIB, 64 * KIB => 4 * GIB;
+        group_write_bytes: usize = "group_write_bytes",
+            64 * MIB, fast 64 * MIB, 64 * KIB => 4 * GIB;
         /// Linearizable reads of a group that wait for their confirmation; the next one is answered
         /// "busy".
         group_reads: usize = "group_reads", 16_384, fast 16_384, 1 => 1_048_576;
@@ -186,11 +203,14 @@ parameters! {
         snapshot_bytes: u64 = "snapshot_bytes", 64 * MIB, fast 64 * MIB, MIB => 1_024 * GIB;
         /// Entries behind the snapshot that stay in the log, so that a short absence does not cost
         /// a whole snapshot.
-        snapshot_keep_entries: u64 = "snapshot_keep_entries", 10_000, fast 10_000, 0 => 1_000_000_000;
+        snapshot_keep_entries: u64 = "snapshot_keep_entries",
+            10_000, fast 10_000, 0 => 1_000_000_000;
         /// Bytes of one chunk of a snapshot; a single item that is larger makes a chunk of its own.
-        snapshot_chunk_bytes: usize = "snapshot_chunk_bytes", 128 * KIB, fast 128 * KIB, 4 * KIB => CHUNK_BYTES_MAX as u64;
+        snapshot_chunk_bytes: usize = "snapshot_chunk_bytes",
+            128 * KIB, fast 128 * KIB, 4 * KIB => CHUNK_BYTES_MAX as u64;
         /// Unacknowledged bytes of snapshots to one peer.
-        snapshot_window_bytes: usize = "snapshot_window_bytes", MIB, fast MIB, 16 * KIB => 256 * MIB;
+        snapshot_window_bytes: usize = "snapshot_window_bytes",
+            MIB, fast MIB, 16 * KIB => 256 * MIB;
         /// Connections that the port keeps open; further ones are closed at once and counted.
         max_connections: usize = "max_connections", 4_096, fast 4_096, 16 => 1_000_000;
         /// Requests of one client connection that have no answer yet; the port reads no further
@@ -212,7 +232,8 @@ pub(crate) const FRAME_OVERHEAD: usize = 64 * 1024;
 impl Timers {
     /// Keys of `[timers]` that are not numbers.
     pub(super) const PROFILE: &'static str = "profile";
-    const PROFILES: &'static str = "\"default\" (election timeout 1 s) or \"fast\" (a leader's death costs writers at most about 1 s)";
+    const PROFILES: &'static str = "\"default\" (election timeout 1 s) or \"fast\" (a leader's \
+                                    death costs writers at most about 1 s)";
 
     /// For a network and disks that answer within some tens of milliseconds: a leader's death costs
     /// writers at most about one second.

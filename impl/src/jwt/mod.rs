@@ -29,7 +29,8 @@ pub enum JwtError {
     PrivateKey,
     /// What the one signs, the other refuses.
     #[error(
-        "it does not belong to the public key; `openssl pkey -in FILE -pubout` prints the one that does"
+        "it does not belong to the public key; `openssl pkey -in FILE -pubout` prints the one that \
+         does"
     )]
     NoPair,
     /// This build has no JWT.

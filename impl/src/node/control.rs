@@ -304,13 +304,18 @@ impl EventLoop {
             Heard::TooFew => return self.parts.shard.stop_raft_groups_of(peer, DOUBTED),
             Heard::OlderThan(met) => met,
             Heard::Again => {
-                return tracing::error!(%peer, "another process runs with a copy of this node's data folder; stop one of the two");
+                return tracing::error!(
+                    %peer,
+                    "another process runs with a copy of this node's data folder; stop one of the \
+                     two"
+                );
             }
         };
         tracing::error!(
             %peer, met, boot,
-            "this data folder is an older copy of the one that the peer knows: votes and acknowledged entries may be missing; each group asks all its other \
-             members, and takes part again when they have answered"
+            "this data folder is an older copy of the one that the peer knows: votes and \
+             acknowledged entries may be missing; each group asks all its other members, and takes \
+             part again when they have answered"
         );
         let seats = self.parts.registry.plan_forgotten_seats();
         self.submit_changes(seats);

@@ -30,7 +30,10 @@ impl EventLoop {
         let Some(dumps) = self.parts.dumps.clone() else { return };
         let reason = dump.reason.clone();
         if !self.parts.errands.run(move || write(&dumps, &dump)) {
-            tracing::error!(%reason, "the last records are not written: too much else waits for the disk");
+            tracing::error!(
+                %reason,
+                "the last records are not written: too much else waits for the disk"
+            );
         }
     }
 }
@@ -38,7 +41,11 @@ impl EventLoop {
 fn write(dumps: &Dumps, dump: &Dump) {
     match dumps.write(dump) {
         Ok(path) => {
-            tracing::error!(path = %path.display(), reason = %dump.reason, "the last records are written; keep the file")
+            tracing::error!(
+                path = %path.display(),
+                reason = %dump.reason,
+                "the last records are written; keep the file"
+            )
         }
         Err(error) => {
             tracing::error!(%error, reason = %dump.reason, "the last records could not be written")

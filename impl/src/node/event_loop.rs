@@ -182,7 +182,11 @@ impl EventLoop {
             self.open_group(group, None);
         } else {
             let (id, service) = (group.record.group, &group.record.service);
-            tracing::info!(group = %id, %service, "the group waits for its state machine; add_group brings it");
+            tracing::info!(
+                group = %id,
+                %service,
+                "the group waits for its state machine; add_group brings it"
+            );
             self.unclaimed.insert(id, group);
         }
     }
@@ -202,7 +206,11 @@ impl EventLoop {
         let now = self.now();
         if let Err(error) = self.parts.shard.open(now, opening) {
             // The registry of the store and that of the shard hold the same groups.
-            tracing::error!(group = %id, %error, "the group could not be registered; this is a defect of Roadstead, please report it");
+            tracing::error!(
+                group = %id,
+                %error,
+                "the group could not be registered; this is a defect of Roadstead, please report it"
+            );
             self.waiting.opening.remove(&id);
         }
     }
@@ -289,8 +297,10 @@ impl EventLoop {
             tokio::select! {
                 _ = inboxes.internal.recv_many(&mut internal, BATCH_MAX) => {}
                 _ = inboxes.port.control.recv_many(&mut port, BATCH_MAX) => {}
-                Some(event) = inboxes.port.clients.recv(), if self.parts.durability.backlog() < Backlog::Full => port.push(event),
-                Some(event) = inboxes.port.bulk.recv(), if self.parts.durability.backlog() == Backlog::Light => port.push(event),
+                Some(event) = inboxes.port.clients.recv(),
+                    if self.parts.durability.backlog() < Backlog::Full => port.push(event),
+                Some(event) = inboxes.port.bulk.recv(),
+                    if self.parts.durability.backlog() == Backlog::Light => port.push(event),
                 Some(asked) = inboxes.commands.recv() => command = Some(asked),
                 () = sleep_until(wake) => {}
             }
@@ -414,7 +424,11 @@ impl EventLoop {
                         self.peer_known(peer);
                     }
                 } else if via == Via::Dialled {
-                    tracing::warn!(%peer, "the peer speaks the legacy header only; groups other than 0 cannot reach it");
+                    tracing::warn!(
+                        %peer,
+                        "the peer speaks the legacy header only; groups other than 0 cannot reach \
+                         it"
+                    );
                     self.inbox.push(Input::LegacyUp { peer, conn });
                 }
             }

@@ -16,8 +16,9 @@ const CONNECTIONS_MIN: u64 = 16;
 /// The limit leaves no room for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this process may open {limit} files, and the node needs {needed}: raise the limit (`LimitNOFILE=` of its systemd unit, `ulimit -n` before its start, or \
-     setrlimit in a program that embeds it)"
+    "this process may open {limit} files, and the node needs {needed}: raise the limit \
+     (`LimitNOFILE=` of its systemd unit, `ulimit -n` before its start, or setrlimit in a program \
+     that embeds it)"
 )]
 pub struct TooFewFiles {
     /// What the system allows.

@@ -33,7 +33,11 @@ impl EventLoop {
             if here.incarnation != incarnation && self.parts.shard.is_superseded(group) {
                 self.remove(group, oneshot::channel().0);
             } else if here.incarnation != incarnation {
-                tracing::warn!(%group, "this node is invited, and has another group with this id; `roadstead group remove ID --only-on NODE` deletes that");
+                tracing::warn!(
+                    %group,
+                    "this node is invited, and has another group with this id; `roadstead group \
+                     remove ID --only-on NODE` deletes that"
+                );
             }
         } else if let Err(error) = self.join(group, incarnation, invitation) {
             tracing::warn!(%error, "this node is invited, and cannot join");
@@ -159,7 +163,11 @@ impl EventLoop {
             if *node == parts.options.node || parts.options.peers.get(node) == host_port.as_ref() {
                 continue;
             }
-            tracing::info!(peer = %node, address = ?host_port, "the peer's address was set at run time");
+            tracing::info!(
+                peer = %node,
+                address = ?host_port,
+                "the peer's address was set at run time"
+            );
             if let Some(address) = host_port {
                 parts.options.peers.insert(*node, address.clone());
                 parts.port.add_peer(open::peer_options(&parts.registry, *node, address));

@@ -227,14 +227,18 @@ fn plan_groups(
             continue;
         }
         if registry.has_left(group.group, group.incarnation(options.cluster)) {
-            tracing::info!(group = %group.group, "this node is no member of the group any more; its [[group]] can be deleted");
+            tracing::info!(
+                group = %group.group,
+                "this node is no member of the group any more; its [[group]] can be deleted"
+            );
             continue;
         }
         if registry.is_removed(group.group, group.incarnation(options.cluster)) {
             tracing::warn!(
                 group = %group.group, generation = group.generation,
-                "this group was removed from this node for good, but the configuration still names it; delete its [[group]] from the files of all members, \
-                 or raise its `generation` there to make a new group"
+                "this group was removed from this node for good, but the configuration still names \
+                 it; delete its [[group]] from the files of all members, or raise its `generation` \
+                 there to make a new group"
             );
             continue;
         }

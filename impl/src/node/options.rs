@@ -307,8 +307,8 @@ pub enum StartError {
     Files(#[from] TooFewFiles),
     /// The trace cannot be begun.
     #[error(
-        "the trace folder {folder}: {source}; records of another run are never overwritten: name an \
-         empty folder for a new one"
+        "the trace folder {folder}: {source}; records of another run are never overwritten: name \
+         an empty folder for a new one"
     )]
     Trace {
         /// Which folder.
@@ -371,8 +371,9 @@ pub enum GroupError {
     },
     /// The data folder knows the group otherwise.
     #[error(
-        "group {group}: {key} is {found} here, but the data folder records {recorded}; write {key} = {recorded}. To make a new group under this id, first \
-         remove this one with its data from all members (`roadstead group remove`), then raise `generation` in all files"
+        "group {group}: {key} is {found} here, but the data folder records {recorded}; write {key} \
+         = {recorded}. To make a new group under this id, first remove this one with its data from \
+         all members (`roadstead group remove`), then raise `generation` in all files"
     )]
     Differs {
         /// Which group.
@@ -413,8 +414,9 @@ pub enum GroupError {
     /// A new life of group 0 while the legacy header is spoken, which cannot tell one life from
     /// another.
     #[error(
-        "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, since the legacy one cannot tell the group's lives apart; \
-         {who} first (docs/operate.md, Switching headers)"
+        "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, since the \
+         legacy one cannot tell the group's lives apart; {who} first (docs/operate.md, Switching \
+         headers)"
     )]
     PeerIsLegacy {
         /// Group 0.
@@ -424,8 +426,8 @@ pub enum GroupError {
     },
     /// There are as many groups as the node may host.
     #[error(
-        "group {group}: this node hosts limits.max_groups ({limit}) groups already; raise the limit \
-         or use another node"
+        "group {group}: this node hosts limits.max_groups ({limit}) groups already; raise the \
+         limit or use another node"
     )]
     TooMany {
         /// Which group.

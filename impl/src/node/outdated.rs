@@ -8,9 +8,10 @@ use roadstead_spec::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why they stop.
-pub(super) const DOUBTED: &str = "a member says that this data folder is an older copy, and too few have \
-    said so for this node's pbft groups; start the node again when its log says that the folder is one, \
-    or else with the right folder or an empty one";
+pub(super) const DOUBTED: &str = "a member says that this data folder is an older copy, and too \
+                                  few have said so for this node's pbft groups; start the node \
+                                  again when its log says that the folder is one, or else with the \
+                                  right folder or an empty one";
 /// No folder starts more often. A liar must not use up the numbers.
 const BOOTS_MAX: u64 = 1 << 31;
 

@@ -124,6 +124,12 @@ fn note(peer: &Peer, lane: Lane, reason: &CloseReason) {
     if refused {
         tracing::error!(peer = %node, %address, %reason, ?lane, "link refused");
     } else if !matches!(reason, CloseReason::Shutdown | CloseReason::Removed) {
-        tracing::warn!(peer = %node, %address, %reason, ?lane, "no link to the peer; dialling again");
+        tracing::warn!(
+            peer = %node,
+            %address,
+            %reason,
+            ?lane,
+            "no link to the peer; dialling again"
+        );
     }
 }

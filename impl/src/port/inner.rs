@@ -153,7 +153,11 @@ impl Inner {
         if reason.is_ordinary() {
             tracing::debug!(%remote, %reason, "connection closed");
         } else if self.throttle.borrow_mut().admits(self.now(), remote.ip()) {
-            tracing::warn!(%remote, %reason, "connection closed; further ones of this address are not logged for a minute");
+            tracing::warn!(
+                %remote,
+                %reason,
+                "connection closed; further ones of this address are not logged for a minute"
+            );
         }
     }
 }

@@ -66,7 +66,11 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
             }
             Err(error) => {
                 if inner.throttle.borrow_mut().admits(inner.now(), inner.local_addr.ip()) {
-                    tracing::error!(%error, "cannot accept connections; trying on, and silent about it for a minute: raise the limit of open files");
+                    tracing::error!(
+                        %error,
+                        "cannot accept connections; trying on, and silent about it for a minute: \
+                         raise the limit of open files"
+                    );
                 }
                 sleep(ACCEPT_RETRY).await;
             }
@@ -104,7 +108,8 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
     let accepted_at = inner.now();
     let mut stopping = inner.stopping.subscribe();
     let introduced = tokio::select! {
-        introduced = timeout(inner.timers.handshake, introduce(&inner, tcp)) => introduced.unwrap_or(Err(CloseReason::HandshakeTimeout)),
+        introduced = timeout(inner.timers.handshake, introduce(&inner, tcp)) =>
+            introduced.unwrap_or(Err(CloseReason::HandshakeTimeout)),
         _ = stopping.wait_for(|stopping| *stopping) => Err(CloseReason::Shutdown),
     };
     let Visitor { traffic, mut stream, proof } = match introduced {

@@ -98,7 +98,13 @@ mod tests {
     proptest! {
         /// Whatever the sizes and wherever the socket stops, the bytes come out whole and in order.
         #[test]
-        fn bytes_leave_in_order(buffers in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..40), 0..90), step in 1_usize..70) {
+        fn bytes_leave_in_order(
+            buffers in proptest::collection::vec(
+                proptest::collection::vec(any::<u8>(), 0..40),
+                0..90,
+            ),
+            step in 1_usize..70,
+        ) {
             let mut queue = WriteQueue::new(usize::MAX);
             for buffer in &buffers {
                 queue.push(Bytes::copy_from_slice(buffer));

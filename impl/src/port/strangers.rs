@@ -1,7 +1,8 @@
 //! Connections that have not introduced themselves, by age.
 //!
 //! When they have all their places, the oldest one gives way. A peer or a health check needs its
-//! place for a round trip or two; connections that say nothing would keep theirs until the deadline.
+//! place for a round trip or two; connections that say nothing would keep theirs until the
+//! deadline.
 
 use super::slots::ConnectionSlot;
 use std::{collections::VecDeque, sync::Weak};

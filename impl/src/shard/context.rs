@@ -255,6 +255,9 @@ impl Context {
 /// the log tells.
 pub(crate) fn encoded(result: Result<(), WireError>) {
     if let Err(error) = result {
-        tracing::error!(%error, "a frame could not be encoded; this is a defect of Roadstead, please report it");
+        tracing::error!(
+            %error,
+            "a frame could not be encoded; this is a defect of Roadstead, please report it"
+        );
     }
 }

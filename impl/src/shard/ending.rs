@@ -1,8 +1,8 @@
 //! How a node ends in order, so that no client notices.
 //!
 //! ```text
-//!   end ──▶ passing on: requests are served ──▶ refusing: "ask another node" ──▶ nobody asks, nobody waits
-//!                 no group is led, or some seconds are over
+//!   end ──▶ passing on: requests are served ──▶ refusing: "ask another node" ──▶ nobody asks,
+//!                 no group is led, or some seconds are over                        nobody waits
 //! ```
 //!
 //! Requests that were refused during a transfer come again after a pause, so the node serves for a

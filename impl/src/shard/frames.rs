@@ -59,7 +59,12 @@ impl Shard {
         };
         if let Err(error) = decoded {
             self.ctx.counters.malformed += 1;
-            tracing::warn!(%peer, group = %header.group, %error, "a peer's frame is malformed and is dropped; the peer may run another version");
+            tracing::warn!(
+                %peer,
+                group = %header.group,
+                %error,
+                "a peer's frame is malformed and is dropped; the peer may run another version"
+            );
         }
     }
 

@@ -88,7 +88,10 @@ impl Heirs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPassedOn {
     /// Somebody else must be asked.
-    #[error("this node does not lead the group; {}", leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}")))]
+    #[error(
+        "this node does not lead the group; {}",
+        leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}"))
+    )]
     NotLeader {
         /// Who leads, if this node knows.
         leader: Option<NodeId>,
@@ -115,7 +118,8 @@ pub enum NotPassedOn {
     TooEarly,
     /// The heir did not take over in time.
     #[error(
-        "node {0} has not taken over within an election timeout; `roadstead status` tells whether it lags"
+        "node {0} has not taken over within an election timeout; `roadstead status` tells whether \
+         it lags"
     )]
     GivenUp(NodeId),
 }

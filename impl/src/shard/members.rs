@@ -269,7 +269,10 @@ impl Replica {
         if self.removed.is_some() {
             return;
         }
-        tracing::info!(group = %self.group, "this node is no member any more; its data is deleted after timers.removed_keep_ms");
+        tracing::info!(
+            group = %self.group,
+            "this node is no member any more; its data is deleted after timers.removed_keep_ms"
+        );
         self.removed = Some(Removed { since: ctx.now, successor });
         ctx.out.lifecycle.push(super::Lifecycle::Removed(self.group));
         for query in self.reads.take_all() {

@@ -264,7 +264,12 @@ impl Shard {
 
     /// Whether nobody waits for anything.
     fn is_quiet(&self) -> bool {
-        let busy = |slot: &Slot| matches!(&slot.phase, Phase::Running(running) if running.member().is_busy());
+        let busy = |slot: &Slot| {
+            matches!(
+                &slot.phase,
+                Phase::Running(running) if running.member().is_busy()
+            )
+        };
         self.ctx.queries.is_empty()
             && self.ctx.forwarded.is_empty()
             && !self.slots.iter().flatten().any(|slot| busy(slot))

@@ -225,7 +225,11 @@ impl Replica {
             Write::InstallSnapshot { hard, at, keep_suffix, configs } => {
                 let Some(state_epoch) = self.transfers.install(at) else {
                     // The core asks for it only in the step that reported the staged snapshot.
-                    return self.halt("a snapshot was to be installed that is not staged; this is a defect of Roadstead".into());
+                    return self.halt(
+                        "a snapshot was to be installed that is not staged; this is a defect of \
+                         Roadstead"
+                            .into(),
+                    );
                 };
                 self.epoch = state_epoch;
                 self.forget_behind_snapshot(ctx, at, keep_suffix);
@@ -413,7 +417,11 @@ impl Replica {
             .zip(&entries)
             .all(|(index, entry)| self.term_at(Index(index)) == Some(entry.term));
         if entries.is_empty() || !terms_match {
-            tracing::warn!(group = %self.group, from = %from, "committed entries could not be read from the log; reading again");
+            tracing::warn!(
+                group = %self.group,
+                from = %from,
+                "committed entries could not be read from the log; reading again"
+            );
         } else {
             let durable = (self.apply.released.0 + 1).saturating_sub(from.0) as usize;
             self.give(ctx, entries.into_iter().take(durable).collect());
@@ -553,7 +561,12 @@ impl Replica {
     /// A member says that it does not have this group.
     pub(crate) fn absent_at(&mut self, peer: NodeId) {
         if self.absent_at.insert(peer) && self.state.log.configs().is_empty() {
-            tracing::warn!(group = %self.group, %peer, "the member does not have this group; add it there, with the same generation and members");
+            tracing::warn!(
+                group = %self.group,
+                %peer,
+                "the member does not have this group; add it there, with the same generation and \
+                 members"
+            );
         }
     }
 
@@ -586,7 +599,12 @@ impl Replica {
             if matches!(self.state.role, raft::Role::Candidate { .. }) {
                 ctx.counters.elections += 1;
             }
-            tracing::info!(group = %self.group, term = %self.state.hard.term, role = role_name(&self.state.role), "role or term changed");
+            tracing::info!(
+                group = %self.group,
+                term = %self.state.hard.term,
+                role = role_name(&self.state.role),
+                "role or term changed"
+            );
         }
     }
 }

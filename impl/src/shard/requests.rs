@@ -247,7 +247,8 @@ impl Replica {
         if ctx.legacy.carries(self.group, leader_id) {
             if !ctx.legacy.ask_write(ctx.now, (ctx.options.node, leader_id), number, command) {
                 ctx.counters.busy += 1;
-                let why = "too many requests wait on the connection to the leader, which speaks the legacy header";
+                let why = "too many requests wait on the connection to the leader, which speaks \
+                           the legacy header";
                 return ctx.reply(
                     self.group,
                     request.reply,

@@ -68,7 +68,10 @@ pub enum NoAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// Another node leads the group.
-    #[error("this node does not lead the group; {}", leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}")))]
+    #[error(
+        "this node does not lead the group; {}",
+        leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}"))
+    )]
     NotLeader {
         /// Which, if this node knows.
         leader: Option<NodeId>,
@@ -200,8 +203,8 @@ impl Rejection {
         let names: Vec<String> = peers.iter().map(ToString::to_string).collect();
         let (nodes, speak) = if peers.len() == 1 { ("node", "speaks") } else { ("nodes", "speak") };
         Self::PeerIsLegacy(format!(
-            "PeerIsLegacy: {nodes} {} {speak} the legacy header, which carries group 0 only; set `header = \"auto\"` there \
-             (docs/operate.md, Switching headers)",
+            "PeerIsLegacy: {nodes} {} {speak} the legacy header, which carries group 0 only; set \
+             `header = \"auto\"` there (docs/operate.md, Switching headers)",
             names.join(", ")
         ))
     }

@@ -209,7 +209,11 @@ impl Slot {
 }
 
 fn fail(ctx: &mut Context, record: &GroupRecord, reason: String) -> Phase {
-    tracing::error!(group = %record.group, %reason, "the group has stopped on this node; the others go on");
+    tracing::error!(
+        group = %record.group,
+        %reason,
+        "the group has stopped on this node; the others go on"
+    );
     ctx.out.lifecycle.push(Lifecycle::Failed(record.group, reason.clone()));
     Phase::Failed(reason)
 }
@@ -273,7 +277,8 @@ fn replica(
         replica.recover(ctx);
     }
     if alone {
-        replica.step(ctx, Event::ElectionTimeout, Payloads::None); // nobody else could lead: no need to wait
+        // Nobody else could lead: no need to wait.
+        replica.step(ctx, Event::ElectionTimeout, Payloads::None);
     }
     Ok(replica)
 }

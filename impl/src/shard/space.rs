@@ -168,7 +168,10 @@ impl Replica {
         }
         let has_room = |id| ctx.links.contains(&id) && ctx.space.complaint(id, ctx.now).is_none();
         if self.config().is_quorum(has_room) {
-            tracing::info!(group = %self.group, "the disk runs full, and a quorum of other members has room: one of them may lead");
+            tracing::info!(
+                group = %self.group,
+                "the disk runs full, and a quorum of other members has room: one of them may lead"
+            );
             self.step(ctx, Event::DiskStalled, Payloads::None);
         }
     }

@@ -155,8 +155,12 @@ impl Replica {
         if let raft::Role::Recovering(recovering) = &self.state.role {
             let silent = recovering.silent(&self.params, self.state.id);
             if silent.is_empty() {
-                return Some("this node has lost data of a group in which it was alone; it waits for members that \
-                     were added since, or if there are none for `roadstead group recover`".into());
+                return Some(
+                    "this node has lost data of a group in which it was alone; it waits for \
+                     members that were added since, or if there are none for `roadstead group \
+                     recover`"
+                        .into(),
+                );
             }
             let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
             return Some(format!(

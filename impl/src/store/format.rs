@@ -2,11 +2,13 @@
 //!
 //! ```text
 //! DIR/LOCK       locked (flock) while a process uses the folder; holds its process id
-//! DIR/identity   format version, cluster, node, store id; written last, so its presence says that the folder is complete
+//! DIR/identity   format version, cluster, node, store id; written last, so its presence says
+//!                that the folder is complete
 //! DIR/log/       log database: registry, terms and votes, logs
 //! DIR/state/     state database: data of state machines
 //! DIR/witness    see [`super::witness`]
-//! DIR/dumps/     the last records of a node on which something was wrong, see [`crate::trace`]; nothing depends on them
+//! DIR/dumps/     the last records of a node on which something was wrong, see [`crate::trace`];
+//!                nothing depends on them
 //! ```
 
 use super::{advice::REPLACE, record::checksum};
@@ -60,7 +62,11 @@ pub enum FormatError {
         source: io::Error,
     },
     /// Another process has the lock.
-    #[error("data folder {} is in use by process {holder}; stop that process, or give this node a folder of its own", dir.display())]
+    #[error(
+        "data folder {} is in use by process {holder}; stop that process, or give this node a \
+         folder of its own",
+        dir.display()
+    )]
     InUse {
         /// The folder.
         dir: PathBuf,
@@ -69,8 +75,8 @@ pub enum FormatError {
     },
     /// The folder is another node's.
     #[error(
-        "data folder {} belongs to node {found}, the configuration says node {expected}; set `data` \
-         to this node's own folder, or correct the node id",
+        "data folder {} belongs to node {found}, the configuration says node {expected}; set \
+         `data` to this node's own folder, or correct the node id",
         dir.display()
     )]
     OtherNode {
@@ -96,7 +102,11 @@ pub enum FormatError {
         expected: u128,
     },
     /// Written by another version of the program.
-    #[error("data folder {} has format {found}, this program reads format {FORMAT}; use the version of roadstead that wrote it", dir.display())]
+    #[error(
+        "data folder {} has format {found}, this program reads format {FORMAT}; use the version of \
+         roadstead that wrote it",
+        dir.display()
+    )]
     OtherFormat {
         /// The folder.
         dir: PathBuf,
@@ -115,8 +125,8 @@ pub enum FormatError {
     },
     /// There is data, but no identity.
     #[error(
-        "data folder {} has data of a running node but no file `identity`; put the file back. If there is none, the node's peers name its store id when they \
-         refuse another one: {REPLACE}",
+        "data folder {} has data of a running node but no file `identity`; put the file back. If \
+         there is none, the node's peers name its store id when they refuse another one: {REPLACE}",
         dir.display()
     )]
     Missing {

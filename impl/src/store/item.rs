@@ -2,7 +2,8 @@
 //! `log prefix ++ first index (u64, big endian)`.
 //!
 //! ```text
-//! 0   crc32     over the key and everything behind this field       u32, little endian like all that follow
+//! 0   crc32     over the key and everything behind this field       u32, little endian
+//!                                                                   like all that follow
 //! 4   version   1                                                   u8
 //! 5   runs      how many terms                                      u16
 //! 7   entries   how many                                            u32
@@ -195,7 +196,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_item_comes_back_as_it_was(entries in any_entries(), first in 1u64..1_000_000, skip in 0usize..40) {
+        fn an_item_comes_back_as_it_was(
+            entries in any_entries(),
+            first in 1u64..1_000_000,
+            skip in 0usize..40,
+        ) {
             let key = key(Local(3), Index(first));
             prop_assert_eq!(first_index(Local(3), &key), Some(Index(first)));
             prop_assert_eq!(first_index(Local(4), &key), None);
@@ -208,24 +213,47 @@ mod tests {
 
         /// One wrong bit, a cut, or the key of another item: always noticed, never a panic.
         #[test]
-        fn damage_is_noticed(entries in any_entries(), bit in any::<prop::sample::Index>(), cut in any::<prop::sample::Index>()) {
+        fn damage_is_noticed(
+            entries in any_entries(),
+            bit in any::<prop::sample::Index>(),
+            cut in any::<prop::sample::Index>(),
+        ) {
             let key_1 = key(Local(3), Index(1));
             let value = encode(&key_1, &entries);
             let mut flipped = value.to_vec();
             let bit = bit.index(flipped.len() * 8);
             flipped[bit / 8] ^= 1 << (bit % 8);
-            prop_assert_eq!(Item::parse(&key_1, Bytes::from(flipped)).err(), Some(ItemError::Checksum));
-            prop_assert_eq!(Item::parse(&key_1, value.slice(..cut.index(value.len()))).err(), Some(ItemError::Checksum));
-            prop_assert_eq!(Item::parse(&key(Local(3), Index(2)), value.clone()).err(), Some(ItemError::Checksum));
-            prop_assert_eq!(Item::parse(&key(Local(4), Index(1)), value).err(), Some(ItemError::Checksum));
+            prop_assert_eq!(
+                Item::parse(&key_1, Bytes::from(flipped)).err(),
+                Some(ItemError::Checksum)
+            );
+            prop_assert_eq!(
+                Item::parse(&key_1, value.slice(..cut.index(value.len()))).err(),
+                Some(ItemError::Checksum)
+            );
+            prop_assert_eq!(
+                Item::parse(&key(Local(3), Index(2)), value.clone()).err(),
+                Some(ItemError::Checksum)
+            );
+            prop_assert_eq!(
+                Item::parse(&key(Local(4), Index(1)), value).err(),
+                Some(ItemError::Checksum)
+            );
         }
 
         /// Bytes of a hostile disk with a right checksum do not panic either.
         #[test]
-        fn any_bytes_are_read_or_refused(body in proptest::collection::vec(any::<u8>(), 0..80), small in any::<bool>()) {
+        fn any_bytes_are_read_or_refused(
+            body in proptest::collection::vec(any::<u8>(), 0..80),
+            small in any::<bool>(),
+        ) {
             let key = key(Local(3), Index(1));
             let mut value = vec![0; 4];
-            value.extend(if small { [&[VERSION, 1, 0, 1, 0, 0, 0][..], &body].concat() } else { body });
+            value.extend(if small {
+                [&[VERSION, 1, 0, 1, 0, 0, 0][..], &body].concat()
+            } else {
+                body
+            });
             let crc = checksum(&key, &value[4..]);
             value[..4].copy_from_slice(&crc.to_le_bytes());
             if let Ok(item) = Item::parse(&key, Bytes::from(value)) {

@@ -7,7 +7,8 @@
 //! ```text
 //! batch = start items end
 //! start = 1u8, number of items u32, sequence number u64
-//! item  = 2u8, value type u8, compression u8, keyspace u64, key length u16, value length u32, stored length u32, key, value
+//! item  = 2u8, value type u8, compression u8, keyspace u64, key length u16, value length u32,
+//!         stored length u32, key, value
 //!       | 4u8, keyspace u64                                                         (clear)
 //! end   = 3u8, xxh3-64 over the bytes of the items u64, "FJL" 3u8
 //! ```
@@ -77,8 +78,9 @@ pub enum JournalError {
     /// A write that was under way when the machine went down is half there. Nothing that was
     /// promised is lost.
     #[error(
-        "journal {} ends with a torn write at byte {}; everything through batch {} is intact, and the witness remembers no later one than {witnessed}: what is \
-         torn was never acknowledged as durable term or vote. Run `roadstead repair {}` to cut it off",
+        "journal {} ends with a torn write at byte {}; everything through batch {} is intact, and \
+         the witness remembers no later one than {witnessed}: what is torn was never acknowledged \
+         as durable term or vote. Run `roadstead repair {}` to cut it off",
         damage.file.display(), damage.offset, shown(damage.last_batch), dir.display()
     )]
     TornTail {
@@ -91,8 +93,8 @@ pub enum JournalError {
     },
     /// Nobody can say whether synced batches are lost.
     #[error(
-        "journal {} is damaged at byte {}, and no intact batch before it says its number, so nobody \
-         can say whether the witness remembers what is lost; {REPLACE}",
+        "journal {} is damaged at byte {}, and no intact batch before it says its number, so \
+         nobody can say whether the witness remembers what is lost; {REPLACE}",
         damage.file.display(), damage.offset
     )]
     Undated {
@@ -111,8 +113,8 @@ pub enum JournalError {
     },
     /// Synced batches are lost.
     #[error(
-        "journal {} is damaged at byte {}: batches behind {} cannot be read, and {}. Synced data, perhaps a vote, is lost, so this node may not go on with \
-         it; {REPLACE}",
+        "journal {} is damaged at byte {}: batches behind {} cannot be read, and {}. Synced data, \
+         perhaps a vote, is lost, so this node may not go on with it; {REPLACE}",
         damage.file.display(), damage.offset, shown(damage.last_batch), because(damage, *witnessed)
     )]
     Damaged {
@@ -195,7 +197,12 @@ pub(crate) fn cut_state(state: &Path) -> Result<(), JournalError> {
         Ok(length - damage.offset)
     });
     let bytes = cut.map_err(|source| JournalError::Io { path: damage.file.clone(), source })?;
-    tracing::warn!(file = %damage.file.display(), offset = damage.offset, bytes, "cut writes that were not synced from the state database; the logs replay them");
+    tracing::warn!(
+        file = %damage.file.display(),
+        offset = damage.offset,
+        bytes,
+        "cut writes that were not synced from the state database; the logs replay them"
+    );
     Ok(())
 }
 

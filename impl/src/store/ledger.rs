@@ -179,7 +179,10 @@ mod tests {
     proptest! {
         /// Groups with different numbers never clash.
         #[test]
-        fn groups_are_disjoint(locals in proptest::collection::btree_set(1u32.., 1..30), epoch in any::<u64>()) {
+        fn groups_are_disjoint(
+            locals in proptest::collection::btree_set(1u32.., 1..30),
+            epoch in any::<u64>(),
+        ) {
             let mut ledger = Prefixes::new();
             for local in locals {
                 prop_assert_eq!(ledger.claim_group(Local(local), epoch), Ok(()));

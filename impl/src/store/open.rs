@@ -35,8 +35,8 @@ pub enum OpenError {
     Format(#[from] FormatError),
     /// The log database has lost batches that were synced.
     #[error(
-        "the log database ends at batch {found}, but the witness remembers batch {witnessed}: synced data, perhaps a vote, is lost, so this node may not go \
-         on with it; {REPLACE}"
+        "the log database ends at batch {found}, but the witness remembers batch {witnessed}: \
+         synced data, perhaps a vote, is lost, so this node may not go on with it; {REPLACE}"
     )]
     Behind {
         /// Last batch that is there.
@@ -46,8 +46,9 @@ pub enum OpenError {
     },
     /// Terms and votes are not those that were written.
     #[error(
-        "terms and votes in the log database do not add up to what {who} remembers of batch {batch}: they are not the ones that were synced, so this node may \
-         not go on with them; {REPLACE}"
+        "terms and votes in the log database do not add up to what {who} remembers of batch \
+         {batch}: they are not the ones that were synced, so this node may not go on with them; \
+         {REPLACE}"
     )]
     OtherVotes {
         /// Whose memory it is.

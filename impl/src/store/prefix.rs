@@ -272,7 +272,11 @@ mod tests {
     proptest! {
         /// No prefix of the layout lies within another, and every key leads back to its owner.
         #[test]
-        fn layout_is_prefix_free(a in any_prefix(), b in any_prefix(), suffix in proptest::collection::vec(any::<u8>(), 0..20)) {
+        fn layout_is_prefix_free(
+            a in any_prefix(),
+            b in any_prefix(),
+            suffix in proptest::collection::vec(any::<u8>(), 0..20),
+        ) {
             prop_assert!(a == b || !a.as_slice().starts_with(b.as_slice()));
             let key = a.key(&suffix);
             prop_assert_eq!(Prefix::of_key(&key), Some(a));

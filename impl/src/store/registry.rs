@@ -218,8 +218,8 @@ pub enum RegistryError {
     Exists(GroupId),
     /// This life of the group has ended on this node.
     #[error(
-        "group {group} with this generation and these members was removed from this node and may not vote again; to make a new group under \
-         this id raise `generation` on all members"
+        "group {group} with this generation and these members was removed from this node and may \
+         not vote again; to make a new group under this id raise `generation` on all members"
     )]
     Removed {
         /// The group.
@@ -229,7 +229,8 @@ pub enum RegistryError {
     },
     /// This node was taken out of the group.
     #[error(
-        "this node is no member of group {0} any more; `roadstead group members {0} add NODE` adds it again"
+        "this node is no member of group {0} any more; `roadstead group members {0} add NODE` adds \
+         it again"
     )]
     Left(GroupId),
     /// Nothing of that number.
@@ -243,8 +244,9 @@ pub enum RegistryError {
     Exhausted,
     /// A peer came with another data folder than before.
     #[error(
-        "node {node} comes with store {found:032x}, but had store {known:032x} before: its data folder was wiped or exchanged, so it may have forgotten \
-         votes; bring back its old folder, or if that is lost start it with an empty one and `--replaces {known:032x}`"
+        "node {node} comes with store {found:032x}, but had store {known:032x} before: its data \
+         folder was wiped or exchanged, so it may have forgotten votes; bring back its old folder, \
+         or if that is lost start it with an empty one and `--replaces {known:032x}`"
     )]
     PeerStore {
         /// The peer.

@@ -90,9 +90,15 @@ mod tests {
         /// Every round takes something, nothing is lost, and the steps of each group keep their
         /// order.
         #[test]
-        fn everything_goes_in_order(items in proptest::collection::vec((0_u32..4, 0_usize..5), 1..60)) {
+        fn everything_goes_in_order(
+            items in proptest::collection::vec((0_u32..4, 0_usize..5), 1..60),
+        ) {
             let sizes = [10, 70 << 10, 1 << 20, 3 << 20, 5 << 20];
-            let mut waiting: Vec<_> = items.iter().zip(1..).map(|((local, size), ticket)| submission(*local, ticket, sizes[*size])).collect();
+            let mut waiting: Vec<_> = items
+                .iter()
+                .zip(1..)
+                .map(|((local, size), ticket)| submission(*local, ticket, sizes[*size]))
+                .collect();
             let (submitted, mut written, mut weight) = (waiting.clone(), Vec::new(), 0);
             while !waiting.is_empty() {
                 let mut round = Vec::new();

@@ -82,8 +82,8 @@ impl Disk {
 pub enum SpaceError {
     /// The reserve takes most of the disk.
     #[error(
-        "storage.reserve_bytes = {asked} ({}) is more than half of the disk ({}); write at most {}, \
-         or leave it out",
+        "storage.reserve_bytes = {asked} ({}) is more than half of the disk ({}); write at most \
+         {}, or leave it out",
         text(*asked), text(*total), total / DISK_SHARE_MAX
     )]
     Senseless {
@@ -93,7 +93,12 @@ pub enum SpaceError {
         total: u64,
     },
     /// Too little is free to start.
-    #[error("no space: {} of the disk are free, and a start needs {}; free room, then start again (nothing is lost)", text(*free), text(*needed))]
+    #[error(
+        "no space: {} of the disk are free, and a start needs {}; free room, then start again \
+         (nothing is lost)",
+        text(*free),
+        text(*needed)
+    )]
     CannotStart {
         /// What is free.
         free: u64,
@@ -238,8 +243,10 @@ impl SpaceWatch {
     pub fn explain(&self) -> String {
         let disk = self.disk();
         format!(
-            "{} of {} are free on the disk of {}, less than the reserve of {}; writes are refused and reads go on until {} are free. The node compacts its logs by itself; if that is \
-             not enough, compact old revisions and delete keys (both are accepted), remove what is not Roadstead's from the disk, or enlarge it",
+            "{} of {} are free on the disk of {}, less than the reserve of {}; writes are refused \
+             and reads go on until {} are free. The node compacts its logs by itself; if that is \
+             not enough, compact old revisions and delete keys (both are accepted), remove what is \
+             not Roadstead's from the disk, or enlarge it",
             text(disk.free),
             text(disk.total),
             self.folder.display(),
@@ -325,8 +332,8 @@ mod tests {
         let error = Reserve(800 << 20).check_start(Disk { free: 1 << 20, total: GIB }).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "no space: 1 MiB of the disk are free, and a start needs 100 MiB; free room, then start \
-             again (nothing is lost)"
+            "no space: 1 MiB of the disk are free, and a start needs 100 MiB; free room, then \
+             start again (nothing is lost)"
         );
     }
 

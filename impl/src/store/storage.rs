@@ -20,8 +20,8 @@ use std::sync::Arc;
 pub enum StorageError {
     /// The log database failed.
     #[error(
-        "{0}; the node ends and recovers from disk at its next start; if this comes back, check the \
-         disk"
+        "{0}; the node ends and recovers from disk at its next start; if this comes back, check \
+         the disk"
     )]
     Engine(#[from] EngineError),
     /// A log that had to be rewritten does not verify.

@@ -141,7 +141,10 @@ pub struct Plan {
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
     /// A file is there already.
-    #[error("{} is there already, and nothing was written; name another folder, or delete this one", .0.display())]
+    #[error(
+        "{} is there already, and nothing was written; name another folder, or delete this one",
+        .0.display()
+    )]
     Exists(PathBuf),
     /// A certificate cannot be made.
     #[error("a certificate cannot be made: {0}; hosts are names or IP addresses")]

@@ -28,8 +28,9 @@ pub enum TlsError {
     },
     /// The node's certificate is not this node's.
     #[error(
-        "tls.cert: {}: the certificate is not this node's: it lacks the DNS name {expected} and has \
-         {found}; `roadstead certs init` makes certificates with the right names", file.display()
+        "tls.cert: {}: the certificate is not this node's: it lacks the DNS name {expected} and \
+         has {found}; `roadstead certs init` makes certificates with the right names",
+        file.display()
     )]
     OtherNode {
         /// Which file.

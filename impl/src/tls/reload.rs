@@ -58,10 +58,17 @@ impl Age {
         match self {
             Self::Fresh => tracing::info!(%until, "this node's certificate is valid"),
             Self::EndsSoon => {
-                tracing::warn!(%until, "this node's certificate ends soon; replace the files of [tls]");
+                tracing::warn!(
+                    %until,
+                    "this node's certificate ends soon; replace the files of [tls]"
+                );
             }
             Self::Expired => {
-                tracing::error!(%until, "this node's certificate has expired, and others refuse it; replace the files of [tls]");
+                tracing::error!(
+                    %until,
+                    "this node's certificate has expired, and others refuse it; replace the files \
+                     of [tls]"
+                );
             }
         }
     }
@@ -131,7 +138,11 @@ impl Watcher {
                 Found::New
             }
             Err(error) => {
-                tracing::error!(%error, "the files of [tls] have changed and cannot be used; those from before stay in use");
+                tracing::error!(
+                    %error,
+                    "the files of [tls] have changed and cannot be used; those from before stay in \
+                     use"
+                );
                 Found::Unfit
             }
         }

@@ -93,7 +93,10 @@ impl Dumps {
             (1..=DUMPS_MAX).map(path).find(|path| !path.exists()).filter(|_| there < DUMPS_MAX);
         free.ok_or_else(|| {
             let folder = self.folder.display();
-            io::Error::other(format!("{folder} has {there} dumps already, and none is overwritten; move them away once they are read"))
+            io::Error::other(format!(
+                "{folder} has {there} dumps already, and none is overwritten; move them away once \
+                 they are read"
+            ))
         })
     }
 }

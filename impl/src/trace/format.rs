@@ -1,7 +1,8 @@
 //! The file of one boot: [`MAGIC`], a frame with the [`Header`], a frame per record.
 //!
 //! ```text
-//! frame: u32 length of the payload, u32 CRC-32 of those four bytes, u32 CRC-32 of the payload (all little-endian), payload
+//! frame: u32 length of the payload, u32 CRC-32 of those four bytes, u32 CRC-32 of the payload
+//!        (all little-endian), payload
 //! payload: postcard of Header, or of (sequence, What)
 //! ```
 //!

@@ -88,7 +88,11 @@ impl Recorder {
         if let Err(error) = encode_record(sequence, what, &mut self.buffer) {
             // Its number is missing from the file then, which replay sees.
             self.buffer.truncate(length);
-            tracing::error!(%error, "a record of the trace could not be encoded; this is a defect of Roadstead, please report it");
+            tracing::error!(
+                %error,
+                "a record of the trace could not be encoded; this is a defect of Roadstead, please \
+                 report it"
+            );
         }
     }
 }

@@ -153,7 +153,10 @@ fn a_failing_group_fails_alone() {
         assert_eq!(failure(&node.one(group(2), query("count", 0))), expected);
         assert_eq!(node.applied(group(1), 2, &["put b 2"]), ["2"]);
         assert!(
-            matches!(node.one(group(2), open(FIRST_EPOCH)), Outcome::Opened { applied } if applied == id(1, 1)),
+            matches!(
+                node.one(group(2), open(FIRST_EPOCH)),
+                Outcome::Opened { applied } if applied == id(1, 1)
+            ),
             "starts anew"
         );
         assert_eq!(node.applied(group(2), 2, &["put b 2"]), ["2"]);
@@ -199,7 +202,10 @@ fn an_unknown_group_or_incarnation_is_told_so() {
         ] {
             let outcome = node.one(stranger, work);
             assert!(
-                matches!(outcome, Outcome::Failed { reason: Failure::NotOpen, of: named } if named == of),
+                matches!(
+                    outcome,
+                    Outcome::Failed { reason: Failure::NotOpen, of: named } if named == of
+                ),
                 "{outcome:?}"
             );
         }
@@ -221,9 +227,10 @@ fn open_rebuilds_memory_and_notices_lost_and_damaged_data() {
         *failure(&node.one(group(1), lost)),
         Failure::StateLost { applied: id(1, 2), log_base: Index(3) }
     );
-    assert!(
-        matches!(node.one(group(1), open(FIRST_EPOCH)), Outcome::Opened { applied } if applied == id(1, 2))
-    );
+    assert!(matches!(
+        node.one(group(1), open(FIRST_EPOCH)),
+        Outcome::Opened { applied } if applied == id(1, 2)
+    ));
     assert_eq!(node.applied(group(1), 3, &["put poison 3"]), ["3"]);
     let outcome = node.one(group(1), open(FIRST_EPOCH));
     let expected = Failure::Machine {
@@ -286,9 +293,10 @@ fn close_keeps_the_data() {
         "{done:?}"
     );
     assert_eq!(*failure(&node.one(group(1), query("count", 0))), Failure::NotOpen);
-    assert!(
-        matches!(node.one(group(1), open(FIRST_EPOCH)), Outcome::Opened { applied } if applied == id(1, 1))
-    );
+    assert!(matches!(
+        node.one(group(1), open(FIRST_EPOCH)),
+        Outcome::Opened { applied } if applied == id(1, 1)
+    ));
 }
 
 #[test]
@@ -328,7 +336,8 @@ fn queries_wait_for_room_and_nothing_waits_for_them() {
         "{done:?}"
     );
     node.applier.set_answer_room(1);
-    assert!(
-        matches!(node.turn(Vec::new())[..], [Done::Group(key, Outcome::Answered { .. })] if key == group(2))
-    );
+    assert!(matches!(
+        node.turn(Vec::new())[..],
+        [Done::Group(key, Outcome::Answered { .. })] if key == group(2)
+    ));
 }

@@ -77,21 +77,34 @@ proptest! {
 
     /// Several lives, each of which ends with the loss of any number of the last unsynced batches.
     #[test]
-    fn data_and_applied_entry_survive_together(lives in prop::collection::vec((turns(), 0..12usize), 1..4)) {
+    fn data_and_applied_entry_survive_together(
+        lives in prop::collection::vec((turns(), 0..12usize), 1..4),
+    ) {
         let mut node = Node::new(MemoryEngine::new());
         let mut durable = BTreeMap::new();
         for (turns, survivors) in lives {
             let mut applied = open_all(&mut node, &durable);
             for turn in turns {
                 let mut jobs = Vec::new();
-                for ((local, count), applied) in GROUPS.into_iter().zip(turn.commands).zip(&mut applied).filter(|((_, count), _)| *count > 0) {
-                    let entries = (*applied + 1..=*applied + count).map(|index| command(1, &text_at(local, index))).collect();
-                    jobs.push(Job::Group(group(local), Work::Apply { first: Index(*applied + 1), entries, answers_from: None }));
+                for ((local, count), applied) in GROUPS
+                    .into_iter()
+                    .zip(turn.commands)
+                    .zip(&mut applied)
+                    .filter(|((_, count), _)| *count > 0)
+                {
+                    let entries = (*applied + 1..=*applied + count)
+                        .map(|index| command(1, &text_at(local, index)))
+                        .collect();
+                    jobs.push(Job::Group(
+                        group(local),
+                        Work::Apply { first: Index(*applied + 1), entries, answers_from: None },
+                    ));
                     *applied += count;
                 }
                 node.turn(jobs);
                 if turn.checkpoint {
-                    durable.extend(node.checkpoint().into_iter().map(|(key, at)| (key.local.0, at)));
+                    durable
+                        .extend(node.checkpoint().into_iter().map(|(key, at)| (key.local.0, at)));
                 }
             }
             node = node.crash(Survivors::First(survivors));
@@ -125,14 +138,22 @@ fn a_checkpoint_does_not_stop_applies_and_tells_no_more_than_its_sync_covers() {
     let synced = ticket.sync().unwrap();
     let done = node.applier.synced(&synced);
     assert!(
-        matches!(&done[..], [roadstead::applier::Done::Checkpoint { durable }] if durable[..] == [(group(1), id(1, 1))]),
+        matches!(
+            &done[..],
+            [roadstead::applier::Done::Checkpoint { durable }]
+                if durable[..] == [(group(1), id(1, 1))]
+        ),
         "{done:?}"
     );
     assert!(node.applier.synced(&synced).is_empty(), "once");
     let next = node.applier.sync_wanted().unwrap().sync().unwrap();
     let done = node.applier.synced(&next);
     assert!(
-        matches!(&done[..], [roadstead::applier::Done::Checkpoint { durable }] if durable[..] == [(group(1), id(1, 2))]),
+        matches!(
+            &done[..],
+            [roadstead::applier::Done::Checkpoint { durable }]
+                if durable[..] == [(group(1), id(1, 2))]
+        ),
         "{done:?}"
     );
 }

@@ -146,9 +146,10 @@ fn a_long_query_holds_up_its_own_group_only() {
     }
     end.send(()).unwrap();
     assert!(matches!(next(), (1, Outcome::Answered { answer, .. }) if answer == "at last"));
-    assert!(
-        matches!(next(), (1, Outcome::Applied { answers, .. }) if answers == [(Index(1), "own".into())])
-    );
+    assert!(matches!(
+        next(),
+        (1, Outcome::Applied { answers, .. }) if answers == [(Index(1), "own".into())]
+    ));
     assert!(matches!(next(), (1, Outcome::Closed)));
     thread.stop();
 }

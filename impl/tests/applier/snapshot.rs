@@ -155,7 +155,9 @@ proptest! {
     /// A network that loses, repeats, reorders and damages chunks, and connections that break off
     /// at any time.
     #[test]
-    fn whatever_the_network_does_the_copy_is_whole(faults in prop::collection::vec((0..6u8, any::<u8>()), 0..40)) {
+    fn whatever_the_network_does_the_copy_is_whole(
+        faults in prop::collection::vec((0..6u8, any::<u8>()), 0..40),
+    ) {
         let (mut from, mut to) = (sender(30), receiver());
         let at = open_view(&mut from, transfer(1));
         let mut wanted = wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at }));
@@ -177,7 +179,11 @@ proptest! {
                 2 => chunk.sequence += 1 + u64::from(choice % 3),
                 3 => chunk.done = !chunk.done,
                 4 => {
-                    prop_assert_eq!(wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at })), wanted, "a reconnect");
+                    prop_assert_eq!(
+                        wants(&to.one(group(1), Work::StageBegin { transfer: transfer(1), at })),
+                        wanted,
+                        "a reconnect"
+                    );
                     continue;
                 }
                 _ => {}
@@ -293,9 +299,10 @@ fn an_installation_survives_a_crash_at_every_step() {
             stage(&mut to, transfer(1), &chunk);
         }
         let mut reborn = to.crash(survivors);
-        assert!(
-            matches!(reborn.one(group(1), open(FIRST_EPOCH)), Outcome::Opened { applied } if applied == id(1, 2))
-        );
+        assert!(matches!(
+            reborn.one(group(1), open(FIRST_EPOCH)),
+            Outcome::Opened { applied } if applied == id(1, 2)
+        ));
         reborn.rest();
         old(&reborn);
         assert_eq!(reborn.key_count(group(1)), 3, "nothing of the reception is left");
@@ -303,9 +310,10 @@ fn an_installation_survives_a_crash_at_every_step() {
         // 2. Everything is staged, the log database knows nothing of it.
         let epoch = stage_all(&mut from, &mut to, transfer(1), at);
         let mut reborn = to.crash(survivors);
-        assert!(
-            matches!(reborn.one(group(1), open(FIRST_EPOCH)), Outcome::Opened { applied } if applied == id(1, 2))
-        );
+        assert!(matches!(
+            reborn.one(group(1), open(FIRST_EPOCH)),
+            Outcome::Opened { applied } if applied == id(1, 2)
+        ));
         // A new reception before the leftovers are gone takes an epoch of its own, which the sweep
         // must not touch.
         open_view(&mut from, transfer(2));
@@ -318,9 +326,10 @@ fn an_installation_survives_a_crash_at_every_step() {
 
         // 3. The log database has recorded the epoch, the machine has not been switched.
         let mut reborn = to.crash(survivors);
-        assert!(
-            matches!(reborn.one(group(1), open(epoch)), Outcome::Opened { applied } if applied == at)
-        );
+        assert!(matches!(
+            reborn.one(group(1), open(epoch)),
+            Outcome::Opened { applied } if applied == at
+        ));
         reborn.rest();
         assert_eq!(reborn.data(group(1), epoch), expected);
         assert_eq!(reborn.answer(group(1), "count"), "30");
@@ -330,9 +339,10 @@ fn an_installation_survives_a_crash_at_every_step() {
         install(&mut to, epoch);
         to.turn(Vec::new());
         let mut reborn = to.crash(survivors);
-        assert!(
-            matches!(reborn.one(group(1), open(epoch)), Outcome::Opened { applied } if applied == at)
-        );
+        assert!(matches!(
+            reborn.one(group(1), open(epoch)),
+            Outcome::Opened { applied } if applied == at
+        ));
         reborn.rest();
         assert_eq!(reborn.data(group(1), epoch), expected);
         assert_eq!(reborn.key_count(group(1)), 31);

@@ -66,13 +66,15 @@ fn applies_checkpoints_and_finds_all_again() {
             Job::Group(group(2), Work::Destroy),
         ])
         .unwrap();
-    while !matches!(done.recv_timeout(PATIENCE).unwrap(), Done::Group(key, Outcome::Destroyed) if key == group(2))
-    {
-    }
+    while !matches!(
+        done.recv_timeout(PATIENCE).unwrap(),
+        Done::Group(key, Outcome::Destroyed) if key == group(2)
+    ) {}
     thread.stop();
-    assert!(
-        matches!(sender.try_send(vec![Job::Checkpoint]), Err(NotSent::Stopped(jobs)) if jobs.len() == 1)
-    );
+    assert!(matches!(
+        sender.try_send(vec![Job::Checkpoint]),
+        Err(NotSent::Stopped(jobs)) if jobs.len() == 1
+    ));
 
     let (thread, done, _) = spawn(fjall(folder.path()));
     thread
@@ -82,12 +84,14 @@ fn applies_checkpoints_and_finds_all_again() {
             Job::Group(group(1), query("get n", 101)),
         ])
         .unwrap();
-    assert!(
-        matches!(done.recv_timeout(PATIENCE), Ok(Done::Group(_, Outcome::Opened { applied })) if applied == id(1, 101))
-    );
-    assert!(
-        matches!(done.recv_timeout(PATIENCE), Ok(Done::Group(_, Outcome::Answered { answer, .. })) if answer == "101")
-    );
+    assert!(matches!(
+        done.recv_timeout(PATIENCE),
+        Ok(Done::Group(_, Outcome::Opened { applied })) if applied == id(1, 101)
+    ));
+    assert!(matches!(
+        done.recv_timeout(PATIENCE),
+        Ok(Done::Group(_, Outcome::Answered { answer, .. })) if answer == "101"
+    ));
 }
 
 /// The engine's own views, with flushed and unflushed data, while the sender goes on.
@@ -139,9 +143,10 @@ fn a_snapshot_over_fjall_is_the_state_at_its_applied_entry() {
             other => panic!("{other:?}"),
         }
     };
-    assert!(
-        matches!(run(&mut to, Work::Install { epoch }), Outcome::Installed { applied, .. } if applied == id(1, 200))
-    );
+    assert!(matches!(
+        run(&mut to, Work::Install { epoch }),
+        Outcome::Installed { applied, .. } if applied == id(1, 200)
+    ));
     for (text, expected) in
         [("count", "200"), ("get key0", "before"), ("get key199", "before"), ("get new", "")]
     {

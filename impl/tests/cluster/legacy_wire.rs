@@ -398,9 +398,10 @@ async fn nothing_of_another_group_is_said_in_version_0() {
     let first = next_frame(Version::Legacy, &heard, &Limits::default())
         .unwrap()
         .expect("it says who it is");
-    assert!(
-        matches!(first.header, Header::LegacyRequest(header) if header.message_type == MessageType::Ping)
-    );
+    assert!(matches!(
+        first.header,
+        Header::LegacyRequest(header) if header.message_type == MessageType::Ping
+    ));
     assert_eq!(first.len(), heard.len(), "and nothing else: {}", hex(&heard));
 }
 

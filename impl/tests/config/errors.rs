@@ -77,8 +77,8 @@ fn keys_must_be_known() {
     );
     append(
         "[group.more]\n",
-        "folder/n1.toml:20: [[group]] 1: more: unknown key; allowed here: id, generation, service, genesis, genesis_sha256, \
-         members, consensus_protocol",
+        "folder/n1.toml:20: [[group]] 1: more: unknown key; allowed here: id, generation, service, \
+         genesis, genesis_sha256, members, consensus_protocol",
     );
 }
 
@@ -146,8 +146,8 @@ fn values_must_be_of_their_type_and_in_range() {
     check(
         "127.0.0.1:7402",
         "nowhere",
-        "folder/n1.toml:14: peer 3: addr: \"nowhere\" is not allowed; allowed: write HOST:PORT, for example 10.0.0.1:7400, node1.example:7400 or \
-         [::1]:7400, with a port of 1 to 65535",
+        "folder/n1.toml:14: peer 3: addr: \"nowhere\" is not allowed; allowed: write HOST:PORT, \
+         for example 10.0.0.1:7400, node1.example:7400 or [::1]:7400, with a port of 1 to 65535",
     );
     append(
         "[timers]\nheartbeat_ms = 4\n",
@@ -180,8 +180,8 @@ fn values_must_be_of_their_type_and_in_range() {
 fn settings_must_fit_each_other() {
     append(
         "[timers]\nheartbeat_ms = 400\n",
-        "folder/n1.toml:20: timers.election_timeout_ms: 1000 does not fit: it must be at least 3 times heartbeat_ms (400), or one lost heartbeat \
-         deposes a leader",
+        "folder/n1.toml:20: timers.election_timeout_ms: 1000 does not fit: it must be at least 3 \
+         times heartbeat_ms (400), or one lost heartbeat deposes a leader",
     );
     append(
         "[limits]\napply_queue_bytes = 1048576\n",
@@ -217,8 +217,8 @@ fn nothing_is_there_twice() {
 #[test]
 fn routes_must_make_sense() {
     let config = parse(&format!(
-        "{GOOD}[etcd]\ndefault_group = 5\n[[route]]\nprefix = \"/a/\"\ngroup = 0\n[[route]]\nprefix \
-         = \"/a/b/\"\ngroup = 77\n"
+        "{GOOD}[etcd]\ndefault_group = 5\n[[route]]\nprefix = \"/a/\"\ngroup = 0\n[[route]]\n\
+         prefix = \"/a/b/\"\ngroup = 77\n"
     ));
     let etcd = config.unwrap_or_else(|error| panic!("{error}")).etcd;
     assert_eq!(etcd.default_group.map(|group| group.get()), Some(5));
@@ -227,10 +227,12 @@ fn routes_must_make_sense() {
         [("/a/", 0), ("/a/b/", 77)]
     );
 
-    let prefix = "a string that is not empty: what the keys begin with (other keys are [etcd] default_group's)";
+    let prefix = "a string that is not empty: what the keys begin with (other keys are [etcd] \
+                  default_group's)";
     append(
         "[etcd]\ndefault = 5\n",
-        "folder/n1.toml:21: etcd.default: unknown key; allowed here: default_group, history_minutes, progress_seconds",
+        "folder/n1.toml:21: etcd.default: unknown key; allowed here: default_group, \
+         history_minutes, progress_seconds",
     );
     append(
         "[etcd]\ndefault_group = -1\n",
@@ -299,7 +301,8 @@ fn members_must_make_sense_on_this_node() {
 /// Absence means pbft, as planned; there is no falling back to weaker guarantees.
 #[test]
 fn the_protocol_is_never_guessed() {
-    let line = "To use Raft (it tolerates crashed members, not lying ones), add this line to the group:\n    consensus_protocol = \"raft\"";
+    let line = "To use Raft (it tolerates crashed members, not lying ones), add this line to the \
+                group:\n    consensus_protocol = \"raft\"";
     let three = "pbft needs at least 4 members and this group has 3";
     let protocol = "consensus_protocol = \"Raft\"\n";
     check(

@@ -34,8 +34,13 @@ macro_rules! targets {
         fn every_target_is_replayed_and_has_a_program() {
             let named = [$(stringify!($name)),+];
             assert!(fuzz::TARGETS.iter().map(|(name, _)| *name).eq(named));
-            let program = |name: &str| fs::read_to_string(corpus().join(format!("../targets/{name}.rs")));
-            assert!(named.iter().all(|name| program(name).unwrap().contains(&format!("run(\"{name}\""))));
+            let program = |name: &str|
+                fs::read_to_string(corpus().join(format!("../targets/{name}.rs")));
+            assert!(
+                named.iter().all(|name|
+                    program(name).unwrap().contains(&format!("run(\"{name}\""))
+                )
+            );
         }
     };
 }

@@ -7,7 +7,9 @@ use roadstead::{
 
 /// The file of node 1, whose group has all `keys` as members.
 fn file(keys: &[Option<String>]) -> String {
-    let mut text = "node = 1\ncluster = \"test\"\ndata = \"data\"\nkey = \"n1.key\"\n\n[listen]\naddr = \"127.0.0.1:1\"\n".to_owned();
+    let mut text = "node = 1\ncluster = \"test\"\ndata = \"data\"\nkey = \"n1.key\"\n\n[listen]\n\
+                    addr = \"127.0.0.1:1\"\n"
+        .to_owned();
     for (key, id) in keys.iter().zip(2..) {
         text += &format!("\n[[peer]]\nid = {id}\naddr = \"b:{id}\"\n");
         text += &key.as_ref().map(|key| format!("key = \"{key}\"\n")).unwrap_or_default();

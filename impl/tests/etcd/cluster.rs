@@ -154,8 +154,9 @@ async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
     let everything = || get_range("\0", "\0");
     let spans = |first: &str, second: &str| {
         format!(
-            "InvalidArgument roadstead: the request spans group 1 ({first}) and group 3 ({second}); send one request to each, or name the group that is \
-             to serve all of it in the request's metadata, as roadstead-group"
+            "InvalidArgument roadstead: the request spans group 1 ({first}) and group 3 \
+             ({second}); send one request to each, or name the group that is to serve all of it in \
+             the request's metadata, as roadstead-group"
         )
     };
     assert_eq!(
@@ -185,7 +186,8 @@ async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
         3
     );
 
-    let absent = "NotFound roadstead: group 9 is not on this node; ask one of its members (`roadstead group list` shows what is where)";
+    let absent = "NotFound roadstead: group 9 is not on this node; ask one of its members \
+                  (`roadstead group list` shows what is where)";
     assert_eq!(refusal(kv.range(with("roadstead-group", "9", get("a"))).await), absent);
     assert!(
         refusal(kv.range(with("roadstead-group", "nine", get("a"))).await)

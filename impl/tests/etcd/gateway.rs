@@ -60,7 +60,8 @@ const REQUESTS: &[(&str, &str)] = &[
 async fn send(address: SocketAddr, path: &str, body: &str) -> OwnedReadHalf {
     let (answer, mut request) = TcpStream::connect(address).await.unwrap().into_split();
     let head = format!(
-        "POST {path} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
+        "POST {path} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {}\r\nconnection: close\r\n\
+         \r\n",
         body.len()
     );
     let text = head + body;

@@ -148,7 +148,10 @@ proptest! {
     fn no_lease_ends_early(events in vec(event(), 1..200)) {
         let mut group = Group {
             members: (0..MEMBERS).map(|_| (Member::default(), 0, 0)).collect(),
-            log: vec![lease(LeaseRequest::Grant { id: 1, ttl: TTL }).encode(), put("k", 1).encode()],
+            log: vec![
+                lease(LeaseRequest::Grant { id: 1, ttl: TTL }).encode(),
+                put("k", 1).encode(),
+            ],
         };
         let (mut now, mut leader, mut renewed) = (0, 0, 0);
         for event in events {
@@ -189,7 +192,10 @@ proptest! {
             let all = group.log.len();
             group.apply(leader, all);
             if count(&group.members[leader].0) == 0 {
-                prop_assert!(now >= renewed + TTL as u64 * 1_000, "ended at {now}, renewed at {renewed}");
+                prop_assert!(
+                    now >= renewed + TTL as u64 * 1_000,
+                    "ended at {now}, renewed at {renewed}"
+                );
                 break;
             }
         }

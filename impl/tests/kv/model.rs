@@ -233,13 +233,20 @@ proptest! {
         single.reopen();
         everything_is_as_in(&mut model, &single)?;
 
-        while let Ok(Response::Sweep(SweepResponse { pending: true, .. })) = single.propose(&Request::Sweep) {}
+        while let Ok(Response::Sweep(SweepResponse { pending: true, .. })) =
+            single.propose(&Request::Sweep)
+        {}
         everything_is_as_in(&mut model, &single)?;
         let meta_items = usize::from(model.compacted >= 0);
         let leases = single.store.0.keys().filter(|key| key.starts_with(b"\0lease")).count();
         prop_assert_eq!(single.store.0.len(), model.items() + meta_items + leases);
         for revision in 0..=model.current + 1 {
-            prop_assert_eq!(hash(&single, revision), hash(&batched, revision), "hash at {}, swept and not", revision);
+            prop_assert_eq!(
+                hash(&single, revision),
+                hash(&batched, revision),
+                "hash at {}, swept and not",
+                revision
+            );
         }
         single.reopen();
         everything_is_as_in(&mut model, &single)?;

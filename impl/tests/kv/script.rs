@@ -1,11 +1,12 @@
 //! A small language for requests and answers, so that a case of the table is a line.
 //!
 //! ```text
-//! get KEY [..END] [rev=N] [limit=N] [sort=ascend|descend|none] [by=key|version|create|mod|value] [keys] [count]
-//!                 [minmod=N] [maxmod=N] [mincreate=N] [maxcreate=N]
+//! get KEY [..END] [rev=N] [limit=N] [sort=ascend|descend|none] [by=key|version|create|mod|value]
+//!                 [keys] [count] [minmod=N] [maxmod=N] [mincreate=N] [maxcreate=N]
 //! put KEY VALUE [prev] [ignore_value] [ignore_lease] [lease=N]
 //! del KEY [..END] [prev]
-//! txn [ver KEY [..END] = N; val KEY != VALUE] [OP; OP] [OP]      compares: ver, create, mod, val, lease; =, !=, >, <
+//! txn [ver KEY [..END] = N; val KEY != VALUE] [OP; OP] [OP]
+//!                 compares: ver, create, mod, val, lease; =, !=, >, <
 //! compact N | sweep
 //! ```
 //! `''` is the empty string and `\0` in a word a zero byte. Answers: `@REVISION`, then

@@ -67,7 +67,8 @@ proptest! {
         cuts in proptest::collection::vec(1_usize..300, 1..20),
         damage in proptest::option::of((any::<prop::sample::Index>(), 1_u8..)),
     ) {
-        let mut bytes: Vec<u8> = bodies.iter().zip(0..).flat_map(|(body, id)| request(id, body)).collect();
+        let mut bytes: Vec<u8> =
+            bodies.iter().zip(0..).flat_map(|(body, id)| request(id, body)).collect();
         if let Some((place, change)) = damage {
             let place = place.index(bytes.len());
             bytes[place] ^= change;
@@ -87,7 +88,10 @@ proptest! {
 
     /// Bytes of nobody: no panic, no frame, whatever the first byte is.
     #[test]
-    fn noise_is_never_a_frame(bytes in proptest::collection::vec(any::<u8>(), 1..3000), cuts in proptest::collection::vec(1_usize..300, 1..20)) {
+    fn noise_is_never_a_frame(
+        bytes in proptest::collection::vec(any::<u8>(), 1..3000),
+        cuts in proptest::collection::vec(1_usize..300, 1..20),
+    ) {
         let (frames, _) = feed(Session::accept(Duration::ZERO, local(1), LIMITS), &bytes, &cuts);
         prop_assert!(frames.is_empty());
     }

@@ -1,7 +1,8 @@
 //! Very many keys in one group: loading, ranges, and the start of a node that holds them.
 //!
 //! CI runs it small. The figures of `docs/performance.md`:
-//! `ROADSTEAD_KEYS=1000000 cargo test --release -p roadstead --test process many_keys -- --nocapture`
+//! `ROADSTEAD_KEYS=1000000 cargo test --release -p roadstead --test process many_keys
+//! -- --nocapture`
 
 use crate::{
     cluster::{Cluster, from_env, until},

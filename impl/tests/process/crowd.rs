@@ -1,9 +1,11 @@
 //! Very many groups on three ports, and groups that come and go fast.
 //!
 //! CI runs both small. The figures of `docs/performance.md`:
-//! `ROADSTEAD_GROUPS=1000 cargo test --release -p roadstead --test process many_groups -- --nocapture`
+//! `ROADSTEAD_GROUPS=1000 cargo test --release -p roadstead --test process many_groups
+//! -- --nocapture`
 //! and
-//! `ROADSTEAD_CHURN_SECONDS=60 cargo test --release -p roadstead --test process come_and_go_fast -- --nocapture`
+//! `ROADSTEAD_CHURN_SECONDS=60 cargo test --release -p roadstead --test process come_and_go_fast
+//! -- --nocapture`
 
 use crate::{
     admin,
@@ -158,8 +160,8 @@ fn report_idle(cluster: &mut Cluster) {
     for (id, ((before, sent_before), (after, sent_after))) in (1..).zip(before.iter().zip(&after)) {
         let per_group = after.resident_bytes / cluster.groups.len() as u64;
         eprintln!(
-            "node {id} idle: {:.0} ms CPU per second, {:.0} messages per second, {:.1} MB resident, \
-             {:.1} KB per group",
+            "node {id} idle: {:.0} ms CPU per second, {:.0} messages per second, {:.1} MB \
+             resident, {:.1} KB per group",
             (after.cpu_seconds - before.cpu_seconds) * 1e3 / seconds,
             (sent_after - sent_before) / seconds,
             after.resident_bytes as f64 / 1e6,
@@ -252,8 +254,8 @@ fn groups_come_and_go_fast_and_disturb_nobody() {
     let longest = load.longest_write();
     let figures = load.check_all();
     eprintln!(
-        "{slots} groups added and removed on three nodes in {took:.1?} (planned: {planned:.1?}); beside them {} writes acknowledged, the longest took \
-         {longest:.1?}",
+        "{slots} groups added and removed on three nodes in {took:.1?} (planned: {planned:.1?}); \
+         beside them {} writes acknowledged, the longest took {longest:.1?}",
         figures.acknowledged
     );
     assert_eq!(served, Ok(()), "a group serves while it lives");

@@ -252,7 +252,8 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
         load.spawn(async move {
             while large.load(Ordering::Relaxed) {
                 let put = PutRequest::new(format!("fill/{writer}"), vec![b'x'; VALUE_BYTES]);
-                let _ = client.put(put).await; // unknown, if the node that passed it on is the one that ends
+                // Unknown, if the node that passed it on is the one that ends.
+                let _ = client.put(put).await;
             }
         })
     });

@@ -80,7 +80,8 @@ fn kill_9_at_any_moment_of_a_start_leaves_a_folder_that_opens() {
     for fresh in 0..6 {
         for _ in 0..4 {
             node.start();
-            std::thread::sleep(Duration::from_micros(rng.random_range(0..250_000))); // the random moment
+            // The random moment.
+            std::thread::sleep(Duration::from_micros(rng.random_range(0..250_000)));
             node.kill();
         }
         node.start();

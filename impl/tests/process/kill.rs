@@ -27,7 +27,8 @@ const WRITES_AFTER: u64 = 40;
 /// How far a kill lies behind an acknowledgement, so that it hits every step of a write.
 const DELAY_MAX: Duration = Duration::from_millis(30);
 /// Logs are compacted within a round or two, so that snapshots, too, are interrupted.
-const SMALL_LOGS: &str = "[limits]\nsnapshot_entries = 200\nsnapshot_keep_entries = 20\nsnapshot_chunk_bytes = 4096\nsnapshot_window_bytes = 16384";
+const SMALL_LOGS: &str = "[limits]\nsnapshot_entries = 200\nsnapshot_keep_entries = 20\n\
+                          snapshot_chunk_bytes = 4096\nsnapshot_window_bytes = 16384";
 
 #[test]
 fn no_acknowledged_write_is_lost_by_kill_9_at_random_moments() {
@@ -68,8 +69,9 @@ fn kill_at_random_moments(setting: &Setting) {
         sum += figures;
         let Figures { acknowledged, unknown, rejected, unknown_happened, reads } = sum;
         eprintln!(
-            "{} rounds, {kills} kills in {:.0?}: {acknowledged} acknowledged, {unknown} unknown ({unknown_happened} of them happened), {rejected} \
-             rejected, {reads} linearizable reads; none lost, doubled, misplaced or stale",
+            "{} rounds, {kills} kills in {:.0?}: {acknowledged} acknowledged, {unknown} unknown \
+             ({unknown_happened} of them happened), {rejected} rejected, {reads} linearizable \
+             reads; none lost, doubled, misplaced or stale",
             done.min(rounds),
             begun.elapsed()
         );
@@ -92,7 +94,8 @@ fn of_one_cluster(setting: &Setting, rounds: Range<u64>, rng: &mut StdRng) -> (u
         load.start();
         load.acknowledged(rng.random_range(1..=WRITES_BEFORE_MAX));
         let victims = victims(&cluster, setting.groups, round, rng);
-        std::thread::sleep(rng.random_range(Duration::ZERO..DELAY_MAX)); // the random moment; nothing waits for it
+        // The random moment; nothing waits for it.
+        std::thread::sleep(rng.random_range(Duration::ZERO..DELAY_MAX));
         for victim in &victims {
             cluster.node(*victim).kill();
         }

@@ -42,7 +42,8 @@ struct Tally {
 impl Tally {
     /// Adds, writes and removes, each of which somebody else may have made impossible meanwhile.
     async fn round(&self, launcher: &Launcher) {
-        let generation = self.generation.fetch_add(1, Ordering::Relaxed) / 2 + 1; // two threads try each life
+        // Two threads try each life.
+        let generation = self.generation.fetch_add(1, Ordering::Relaxed) / 2 + 1;
         match launcher.add_group_of_service(options(generation)).await {
             Ok(group) => {
                 assert!(

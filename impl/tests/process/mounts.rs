@@ -35,8 +35,9 @@ impl Mounts {
         assert_eq!(
             said.trim(),
             "mounted",
-            "this test mounts something in a mount namespace of its own, which needs root or user namespaces, and `unshare`, `nsenter` and `mount` \
-             (ci/fault-tools installs them); see above for what was refused"
+            "this test mounts something in a mount namespace of its own, which needs root or user \
+             namespaces, and `unshare`, `nsenter` and `mount` (ci/fault-tools installs them); see \
+             above for what was refused"
         );
         let pid = holder.id();
         cluster.nodes.iter_mut().for_each(|node| node.enter(pid));

@@ -32,7 +32,8 @@ const LOOK: Duration = Duration::from_millis(100);
 /// be, too.
 #[test]
 fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
-    let alone = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n[limits]\nsnapshot_bytes = 16_777_216\n";
+    let alone = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n[limits]\n\
+                 snapshot_bytes = 16_777_216\n";
     let mut cluster = Cluster::new(&[], alone);
     let Some(_disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
     cluster.node(1).start();

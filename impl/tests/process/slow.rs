@@ -113,7 +113,8 @@ fn clients_that_do_not_read_harm_nobody() {
 
 #[test]
 fn a_follower_that_stalls_costs_no_memory() {
-    let small = "[limits]\npeer_queue_bytes = 9000000\nlog_cache_bytes = 4000000\nsnapshot_entries = 2000\n";
+    let small = "[limits]\npeer_queue_bytes = 9000000\nlog_cache_bytes = 4000000\n\
+                 snapshot_entries = 2000\n";
     let mut cluster = Cluster::new(&[1, 2], small).start_steady();
     let mut load = Load::new(&cluster, &[2], 2, PATIENCE);
     load.start();

@@ -9,7 +9,8 @@ use roadstead::service::kv::PutRequest;
 use std::time::Duration;
 
 /// Logs that are soon compacted, chunks that take many round trips.
-const LIMITS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 5\nsnapshot_chunk_bytes = 4096\nsnapshot_window_bytes = 16384";
+const LIMITS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 5\n\
+                      snapshot_chunk_bytes = 4096\nsnapshot_window_bytes = 16384";
 const VALUE_BYTES: usize = 16 << 10;
 const VALUES: usize = 300;
 /// Close to the largest command of the key-value service.
@@ -88,7 +89,8 @@ fn a_transfer_survives_kill_9_of_the_receiver_and_of_the_sender() {
     cluster.node(away).start();
     let sender = wait_for_transfer(&cluster, away);
     cluster.node(sender).kill();
-    load.acknowledged(20); // the third one leads now; whether the receiver votes does not depend on its snapshot
+    // The third one leads now; whether the receiver votes does not depend on its snapshot.
+    load.acknowledged(20);
     cluster.node(sender).start();
     load.acknowledged(20);
     load.stop();

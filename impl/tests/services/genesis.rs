@@ -50,7 +50,13 @@ fn a_missing_genesis_ends_the_start() {
 fn a_group_is_added_only_with_a_genesis_that_its_service_takes() {
     let node = Node::start("kv", String::new());
     let add = |service: &str, genesis: String| {
-        let group = json!({"id": 2, "members": [1], "consensus_protocol": "raft", "service": service, "genesis": genesis});
+        let group = json!({
+            "id": 2,
+            "members": [1],
+            "consensus_protocol": "raft",
+            "service": service,
+            "genesis": genesis,
+        });
         admin::send(&node.endpoint, "POST", "/v1/groups", &group)
     };
     let rich = (1..=3).map(|user| format!("\"{}\" = {}\n", ledger::owner(user), i64::MAX));

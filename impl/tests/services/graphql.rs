@@ -97,7 +97,8 @@ fn assets_are_submitted_and_found() {
     says(node.create("gold", "-5"), "each amount is at least 1");
     let id = &node.create("gold", "5")["data"]["submit"]["id"];
     let query = format!(
-        "{{ transaction(id: {id}) {{ data }} transactions(asset: {id}) {{ operation }} outputs(owner: \"{}\") {{ asset amount }} }}",
+        "{{ transaction(id: {id}) {{ data }} transactions(asset: {id}) {{ operation }} \
+         outputs(owner: \"{}\") {{ asset amount }} }}",
         owner(BOB)
     );
     let expected = json!({

@@ -200,7 +200,9 @@ proptest! {
 
     /// Method: transfers pick among all outputs that there ever were, so many spend one again.
     #[test]
-    fn the_sum_of_all_coins_stays(steps in prop::collection::vec(any::<[prop::sample::Index; 3]>(), 1..12)) {
+    fn the_sum_of_all_coins_stays(
+        steps in prop::collection::vec(any::<[prop::sample::Index; 3]>(), 1..12),
+    ) {
         let (mut group, alices, bobs) = coins();
         let mut known = vec![(ALICE, alices), (BOB, bobs)];
         for [one, other, part] in steps {

@@ -212,7 +212,9 @@ fn a_torn_tail_behind_the_witness_is_cut() {
 /// decides nothing.
 #[test]
 fn a_torn_write_is_one_whatever_it_holds() {
-    let mut forged = vec![1]; // a start, one item that clears a keyspace, an end: the checksum is right, the sequence number behind all others
+    // A start, one item that clears a keyspace, an end: the checksum is right, the sequence number
+    // behind all others.
+    let mut forged = vec![1];
     forged.extend([&1u32.to_le_bytes()[..], &(1u64 << 50).to_le_bytes()].concat());
     let body = [&[4][..], &7u64.to_le_bytes()].concat();
     forged.extend([&body[..], &[3], &xxh3_64(&body).to_le_bytes(), b"FJL\x03"].concat());
@@ -266,9 +268,10 @@ fn damage_that_nobody_can_date_is_not_repaired() {
     });
     let error = Store::open(copy.path(), EXPECTED).unwrap_err();
     assert!(matches!(&error, OpenError::Journal(JournalError::Undated { .. })), "{error}");
-    assert!(
-        matches!(repair(copy.path(), true), Err(RepairError::Refused(why)) if why.contains("nobody can say"))
-    );
+    assert!(matches!(
+        repair(copy.path(), true),
+        Err(RepairError::Refused(why)) if why.contains("nobody can say")
+    ));
     assert_eq!(check(copy.path()).unwrap().problems, [error.to_string()]);
 }
 

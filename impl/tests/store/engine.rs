@@ -120,7 +120,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     /// Random batches: memory, fjall and a plain map agree.
     #[test]
-    fn engines_agree(batches in proptest::collection::vec(proptest::collection::vec((0u8..20, proptest::option::of(any::<u8>())), 0..12), 0..12)) {
+    fn engines_agree(
+        batches in proptest::collection::vec(
+            proptest::collection::vec((0u8..20, proptest::option::of(any::<u8>())), 0..12),
+            0..12,
+        ),
+    ) {
         let dir = tempfile::tempdir().unwrap();
         let fjall = FjallEngine::open(dir.path(), Kind::State).unwrap();
         let memory = MemoryEngine::new();
@@ -137,7 +142,10 @@ proptest! {
             fjall.commit(batch.clone(), Durability::Buffered).unwrap();
             memory.commit(batch, Durability::Buffered).unwrap();
         }
-        let expected: Vec<_> = map.into_iter().filter_map(|(key, value)| Some((key, Bytes::from(vec![value?])))).collect();
+        let expected: Vec<_> = map
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, Bytes::from(vec![value?]))))
+            .collect();
         prop_assert_eq!(&everything(&fjall, Space::State), &expected);
         prop_assert_eq!(&everything(&memory, Space::State), &expected);
     }

@@ -14,8 +14,10 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-A configuration is exhausted: every state within its bounds is visited. Its count of states is golden: a change of a transition function shows in it. Small
-configurations are counted by a second engine too. Walks go where no exhaustive search comes. A reachability property that no run of a model saw fails `ci` and
+A configuration is exhausted: every state within its bounds is visited. Its count of states is \
+golden: a change of a transition function shows in it. Small
+configurations are counted by a second engine too. Walks go where no exhaustive search comes. A \
+reachability property that no run of a model saw fails `ci` and
 `nightly`, since invariants may then hold for want of anything to break them.
 
 Examples:
@@ -255,9 +257,19 @@ fn conclude(
     let states = checked.iter().map(|one| one.states).sum();
     let steps = strolled.iter().map(|one| one.steps).sum();
     let green = failures.is_empty();
-    output.value(&json!({ "green": green, "states": states, "steps": steps, "cost": cost, "failures": failures }))?;
+    output.value(&json!({
+        "green": green,
+        "states": states,
+        "steps": steps,
+        "cost": cost,
+        "failures": failures,
+    }))?;
     if !green {
-        let hint = Some("an invariant that breaks is told above; a golden count changes with every change of what is decided".to_owned());
+        let hint = Some(
+            "an invariant that breaks is told above; a golden count changes with every change of \
+             what is decided"
+                .to_owned(),
+        );
         return Err(Failure::Failed {
             error: failures.join("\n       "),
             hint: hint.filter(|_| !output.json),

@@ -9,7 +9,8 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-A row is a rule of the transition functions, what it decided, and in which role. A row that nobody reaches fails, unless it is listed with a reason; so does
+A row is a rule of the transition functions, what it decided, and in which role. A row that nobody \
+reaches fails, unless it is listed with a reason; so does
 a reason that is refuted.
 
 Examples:

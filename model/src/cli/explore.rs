@@ -11,7 +11,8 @@ use super::{
 use crate::{catalog::Catalog, engine::Search, report::Saved};
 
 const AFTER_HELP: &str = "\
-The Explorer is a page on this machine alone; end it with Ctrl-C. An invariant is an \"Always\", a reachability property a \"Sometimes\". Opened with a counterexample, the page that is
+The Explorer is a page on this machine alone; end it with Ctrl-C. An invariant is an \"Always\", a \
+reachability property a \"Sometimes\". Opened with a counterexample, the page that is
 named shows its last step, with the way there on the left.
 
 Examples:

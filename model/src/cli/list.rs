@@ -43,19 +43,48 @@ fn as_json(model: &ModelEntry) -> serde_json::Value {
     let configurations: Vec<_> = model
         .configurations
         .iter()
-        .map(|one| json!({ "name": one.name, "tier": one.tier, "bounds": one.bounds, "golden": one.golden }))
+        .map(|one| {
+            json!({
+                "name": one.name,
+                "tier": one.tier,
+                "bounds": one.bounds,
+                "golden": one.golden,
+            })
+        })
         .collect();
     let swarms: Vec<_> = model
         .swarms
         .iter()
-        .map(|one| json!({ "name": one.name, "tier": one.tier, "bounds": one.bounds, "seed": one.plan.seed, "steps": one.plan.steps }))
+        .map(|one| {
+            json!({
+                "name": one.name,
+                "tier": one.tier,
+                "bounds": one.bounds,
+                "seed": one.plan.seed,
+                "steps": one.plan.steps,
+            })
+        })
         .collect();
     let mutants: Vec<_> = model
         .mutants
         .iter()
-        .map(|one| json!({ "id": one.id, "mechanism": one.mechanism, "source": one.source, "invariants": one.invariants, "control": one.negative_control }))
+        .map(|one| {
+            json!({
+                "id": one.id,
+                "mechanism": one.mechanism,
+                "source": one.source,
+                "invariants": one.invariants,
+                "control": one.negative_control,
+            })
+        })
         .collect();
-    json!({ "model": model.name, "summary": model.summary, "configurations": configurations, "swarms": swarms, "mutants": mutants })
+    json!({
+        "model": model.name,
+        "summary": model.summary,
+        "configurations": configurations,
+        "swarms": swarms,
+        "mutants": mutants,
+    })
 }
 
 fn as_text(model: &ModelEntry, invariants: bool) -> String {

@@ -34,7 +34,8 @@ Examples:
 
 From the repository: cargo run --release -p roadstead-model -- list
 
-Exit codes: 0 all is as it must be, 1 an invariant is broken, a golden count differs or a mutant survives, 2 wrong usage.";
+Exit codes: 0 all is as it must be, 1 an invariant is broken, a golden count differs or a mutant \
+survives, 2 wrong usage.";
 
 /// Search what production runs for a way to violate its invariants.
 #[derive(Debug, Parser)]

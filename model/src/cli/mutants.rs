@@ -11,7 +11,8 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-Each mutant is a bug of a real system, put back from outside. It is killed when an invariant that its row names breaks; one that survives shows that the checker is too
+Each mutant is a bug of a real system, put back from outside. It is killed when an invariant that \
+its row names breaks; one that survives shows that the checker is too
 weak. Negative controls are changes that are no bugs, and must stay green.
 
 Examples:
@@ -116,7 +117,12 @@ fn conclude(hunted: &[Hunted], output: Output) -> Result<(), Failure> {
     let mutants = killed + of(&[Verdict::Survived, Verdict::WrongInvariant]);
     let green = of(&[Verdict::Green]);
     let controls = green + of(&[Verdict::FalseAlarm]);
-    output.value(&serde_json::json!({ "killed": killed, "mutants": mutants, "green": green, "controls": controls }))?;
+    output.value(&serde_json::json!({
+        "killed": killed,
+        "mutants": mutants,
+        "green": green,
+        "controls": controls,
+    }))?;
     let mut failures: Vec<String> = hunted.iter().filter_map(failure).collect();
     failures.extend(hunted.iter().flat_map(|one| one.remarks.clone()));
     let line = format!(

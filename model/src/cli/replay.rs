@@ -12,7 +12,8 @@ use super::{
 use crate::{catalog::Catalog, report::told};
 
 const AFTER_HELP: &str = "\
-The actions are taken by what is built now. Exit code 1: the invariant still breaks, or the actions are not possible any more; 0: they are, and nothing breaks.
+The actions are taken by what is built now. Exit code 1: the invariant still breaks, or the \
+actions are not possible any more; 0: they are, and nothing breaks.
 
 Examples:
   roadstead-model replay target/model/raft-quick.json";
@@ -33,7 +34,11 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
     let scripted = system
         .script(&saved.actions)
         .map_err(|error| Failure::Failed { error: error.to_string(), hint })?;
-    output.value(&json!({ "origin": saved.origin, "steps": scripted.steps, "counterexample": scripted.found }))?;
+    output.value(&json!({
+        "origin": saved.origin,
+        "steps": scripted.steps,
+        "counterexample": scripted.found,
+    }))?;
     let Some(found) = scripted.found else {
         let trace =
             system.trace(&saved.actions).map_err(|error| Failure::failed(error.to_string()))?;

@@ -22,8 +22,10 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-Lines of JSON. An object begins a model. A list that begins with a word is something that can be seen; they are numbered from 0. Every other list is a step: from which state, to
-which (null: no further step is taken there), the numbers of what was seen, and what each member is called in the state that it leads to.
+Lines of JSON. An object begins a model. A list that begins with a word is something that can be \
+seen; they are numbered from 0. Every other list is a step: from which state, to
+which (null: no further step is taken there), the numbers of what was seen, and what each member \
+is called in the state that it leads to.
 
 Examples:
   roadstead-model steps | proof/check runs
@@ -107,7 +109,12 @@ fn print_pbft(
     let quorum = pbft::steps::quorum(&small.bounds);
     let members: Vec<u8> = (1..=members).collect();
     let head = json!({
-        "model": small.name, "members": members, "liars": liars, "quorum": quorum, "views": views, "length": length
+        "model": small.name,
+        "members": members,
+        "liars": liars,
+        "quorum": quorum,
+        "views": views,
+        "length": length,
     });
     writeln!(out, "{head}")?;
     let mut known = HashMap::new();

@@ -12,7 +12,8 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-A walk is drawn from the seed and its number, so the same seed walks the same walks everywhere; another seed walks others. An invariant that a walk breaks is told by the
+A walk is drawn from the seed and its number, so the same seed walks the same walks everywhere; \
+another seed walks others. An invariant that a walk breaks is told by the
 fewest actions that still break it.
 
 Examples:

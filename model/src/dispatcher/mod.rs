@@ -228,7 +228,12 @@ impl Dispatcher {
                 out.push(Action::Send { link: Link::Client, group, life: 0 });
             }
         }
-        out.retain(|action| !matches!(action, Action::Send { link, .. } if state.wires[*link as usize].is_none()));
+        out.retain(|action| {
+            !matches!(
+                action,
+                Action::Send { link, .. } if state.wires[*link as usize].is_none()
+            )
+        });
     }
 
     fn controls(&self, state: &State, out: &mut Vec<Action>) {

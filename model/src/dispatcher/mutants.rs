@@ -56,8 +56,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W7-late",
-        mechanism: "what was found for one life is put into the mailbox that the group's number has \
-            by then",
+        mechanism: "what was found for one life is put into the mailbox that the group's number \
+                    has by then",
         source: OURS,
         invariants: &["I-D1"],
         put_in: |decisions| {
@@ -94,8 +94,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W10",
-        mechanism: "two registrations of one number at the same time both succeed: each looks, then \
-            takes",
+        mechanism: "two registrations of one number at the same time both succeed: each looks, \
+                    then takes",
         source: "jgroups-extras/jgroups-raft#254; camunda/camunda#5356 (the same race for votes)",
         invariants: &["I-D3"],
         put_in: |decisions| decisions.registration = Registration::LooksFirst,

@@ -137,7 +137,8 @@ pub fn register(catalog: &mut Catalog) {
             RESTARTS,
         )
         .golden(110_199, 18);
-    let bounds = "a peer up- or downgraded between 2 connections, a cut, a break, a mixed-up answer, 2 requests";
+    let bounds = "a peer up- or downgraded between 2 connections, a cut, a break, a mixed-up \
+                  answer, 2 requests";
     model.search("negotiation-reconnect", Tier::Ci, bounds, RECONNECT).golden(54_866, 21);
     model
         .search(

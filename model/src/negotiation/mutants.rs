@@ -30,8 +30,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W2",
-        mechanism: "an extended frame is sent before the negotiation's answer: a legacy peer parses \
-            43 bytes as 54",
+        mechanism: "an extended frame is sent before the negotiation's answer: a legacy peer \
+                    parses 43 bytes as 54",
         source: OURS,
         invariants: &["I-W2", "I-W4"],
         put_in: |decisions| decisions.early = true,

@@ -68,16 +68,16 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "B-X3",
-        mechanism: "COMMIT leaves before the lock is durable; after a crash the member tells a lower \
-            one",
+        mechanism: "COMMIT leaves before the lock is durable; after a crash the member tells a \
+                    lower one",
         source: OURS,
         invariants: &["I-B2", "I-B11"],
         put_in: |build| *build = Build::of::<CommitsEarly>(),
     },
     Bug {
         id: "B-X4",
-        mechanism: "VIEW-CHANGE leaves before the promise is durable; after a crash the member votes \
-            in the view that it has left",
+        mechanism: "VIEW-CHANGE leaves before the promise is durable; after a crash the member \
+                    votes in the view that it has left",
         source: OURS,
         invariants: &["I-B10"],
         put_in: |build| *build = Build::of::<LeavesEarly>(),
@@ -126,7 +126,8 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "control-resumes",
-        mechanism: "a primary that starts anew goes on proposing, though it has forgotten proposals",
+        mechanism: "a primary that starts anew goes on proposing, though it has forgotten \
+                    proposals",
         source: OURS,
         invariants: &[],
         put_in: |build| *build = Build::of::<Resumes>(),

@@ -85,7 +85,11 @@ fn propose(member: &Member) -> Vec<Event> {
     let view = small(member.state.hard.view);
     let log = member.log();
     let again = member.said.iter().any(|said| {
-        matches!(said, Said::Proposal(of, end) if *of == view && end.upto(log.len()) == log && end.len() > log.len())
+        matches!(
+            said,
+            Said::Proposal(of, end)
+                if *of == view && end.upto(log.len()) == log && end.len() > log.len()
+        )
     });
     vec![Event::Propose { end: log.then(view, again.into()).position() }]
 }

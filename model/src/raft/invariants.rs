@@ -23,7 +23,8 @@ pub const OF_HISTORIES: [Invariant; 14] = [
     },
     Invariant {
         id: "I-R17b",
-        statement: "nothing is applied that the local disk's log could lose, and a state machine begins where its log goes on",
+        statement: "nothing is applied that the local disk's log could lose, and a state machine \
+                    begins where its log goes on",
         source: "Raft paper fig. 2",
     },
     Invariant {

@@ -239,5 +239,10 @@ fn part_before(one: &LogShape, other: &LogShape, through: Index) -> bool {
     let starts =
         one.runs().iter().chain(other.runs()).map(|run| run.first).filter(|first| *first > low);
     let mut looked_at = starts.chain([low]).filter(|index| *index <= through);
-    looked_at.any(|index| matches!((one.term_at(index), other.term_at(index)), (TermAt::Known(a), TermAt::Known(b)) if a != b))
+    looked_at.any(|index| {
+        matches!(
+            (one.term_at(index), other.term_at(index)),
+            (TermAt::Known(a), TermAt::Known(b)) if a != b
+        )
+    })
 }

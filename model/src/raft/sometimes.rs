@@ -15,7 +15,8 @@ macro_rules! sometimes {
         }
 
         /// All of them.
-        pub const SOMETIMES: &[Sometimes] = &[$(Sometimes { name: $fact, twin_of: &[$($invariant),*] },)*];
+        pub const SOMETIMES: &[Sometimes] =
+            &[$(Sometimes { name: $fact, twin_of: &[$($invariant),*] },)*];
     };
 }
 

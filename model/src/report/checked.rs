@@ -180,7 +180,10 @@ fn cross_check(configuration: &Configuration, checked: &mut Checked, threads: us
         let why = second.found.map_or("time is up".to_owned(), |found| {
             format!("{} is broken: {}", found.invariant, found.values)
         });
-        checked.failures.push(format!("{name}: Stateright's depth-first search did not exhaust what breadth-first search did: {why}"));
+        checked.failures.push(format!(
+            "{name}: Stateright's depth-first search did not exhaust what breadth-first search \
+             did: {why}"
+        ));
     } else if second.states != checked.states {
         checked.failures.push(format!(
             "{name}: breadth-first search counts {} states and Stateright's depth-first search {}: \

@@ -7,13 +7,18 @@ use super::{Hunted, Verdict, text::count};
 const HEAD: &str = "\
 # Mutants: bugs of real systems, and who catches them
 
-Written by `cargo run --release -p roadstead-model -- mutants --markdown docs/mutants.md`; do not edit.
+Written by `cargo run --release -p roadstead-model -- mutants --markdown docs/mutants.md`; do not \
+edit.
 
-Each row is a bug that a real system made, put back into the functions that production runs, from outside. A mutant is killed when a search finds a
-way to violate an invariant that its row names. Breadth-first search gives the shortest way; a random walk's is reduced until nothing can be left out; a
-script is a trace that search does not find within its budget. Negative controls are changes that are no bugs: nothing may kill them.
+Each row is a bug that a real system made, put back into the functions that production runs, from \
+outside. A mutant is killed when a search finds a
+way to violate an invariant that its row names. Breadth-first search gives the shortest way; a \
+random walk's is reduced until nothing can be left out; a
+script is a trace that search does not find within its budget. Negative controls are changes that \
+are no bugs: nothing may kill them.
 
-Bugs of the disk, the host, the port and the clients have [a document of their own](mutants-of-the-runtime.md).
+Bugs of the disk, the host, the port and the clients have [a document of their \
+own](mutants-of-the-runtime.md).
 So have [the bugs of PBFT's runtime](mutants-of-pbft.md).
 ";
 
@@ -38,7 +43,8 @@ pub fn mutants_document(hunted: &[Hunted]) -> String {
         mutants.len(),
         controls.len()
     );
-    text += "| mutant | mechanism | source | model | killed by | engine | steps | searched |\n|---|---|---|---|---|---|---:|---:|\n";
+    text += "| mutant | mechanism | source | model | killed by | engine | steps | searched |\n\
+             |---|---|---|---|---|---|---:|---:|\n";
     for one in &mutants {
         let steps = one.depth().map_or("–".to_owned(), |depth| depth.to_string());
         let by = if one.good() {
@@ -51,7 +57,9 @@ pub fn mutants_document(hunted: &[Hunted]) -> String {
         text += &row(&cells);
     }
     if !controls.is_empty() {
-        text += "\n## Negative controls\n\n| control | mechanism | source | model | verdict | searched |\n|---|---|---|---|---|---:|\n";
+        text += "\n## Negative controls\n\n\
+                 | control | mechanism | source | model | verdict | searched |\n\
+                 |---|---|---|---|---|---:|\n";
         for one in &controls {
             text += &row(&[
                 one.id,

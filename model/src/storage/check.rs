@@ -61,8 +61,8 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-S1",
-        statement: "a journal that loses synced rounds is noticed, but for so many that the witness \
-            may lag behind, and for no vote that was told",
+        statement: "a journal that loses synced rounds is noticed, but for so many that the \
+                    witness may lag behind, and for no vote that was told",
         source: "docs/decisions/0007-witness.md",
     },
 ];

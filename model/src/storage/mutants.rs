@@ -131,8 +131,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-C22",
-        mechanism: "entries are applied that the local log does not hold durably: the applied index \
-            outlives them",
+        mechanism: "entries are applied that the local log does not hold durably: the applied \
+                    index outlives them",
         source: "rabbitmq/ra#562; tikv/tikv#4560",
         invariants: &["I-N4", "DUTY-5"],
         put_in: |decisions| {
@@ -214,8 +214,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F32",
-        mechanism: "keys begin with a number that is used again: a new life finds its predecessor's \
-            data",
+        mechanism: "keys begin with a number that is used again: a new life finds its \
+                    predecessor's data",
         source: "ResilientDB pull request 212",
         invariants: &["I-D5"],
         put_in: |decisions| decisions.number = |in_use, _| in_use + 1,

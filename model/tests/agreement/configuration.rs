@@ -72,8 +72,8 @@ pub(crate) const THREE: Configuration = Configuration {
         },
         Unreached {
             action: "Campaign",
-            why: "for the same reason nobody campaigns on grants that were given before the granter \
-                campaigned itself",
+            why: "for the same reason nobody campaigns on grants that were given before the \
+                  granter campaigned itself",
             count: 1,
             is: |vector| vector.0.iter().all(|member| member.role == "Candidate"),
         },

@@ -206,8 +206,10 @@ fn refused(change: Option<(&str, &str)>, build: Build) -> Refused {
 #[test]
 fn a_model_that_reaches_too_little_is_seen() {
     fn deaf(params: &Params, state: &mut State, event: Event, out: &mut Vec<Effect>) {
-        if !matches!(&event, Event::Receive { message: Message::PreVote { term, .. }, .. } if term.0 > 1)
-        {
+        if !matches!(
+            &event,
+            Event::Receive { message: Message::PreVote { term, .. }, .. } if term.0 > 1
+        ) {
             step(params, state, event, out);
         }
     }

@@ -70,7 +70,12 @@ pub(crate) fn run() -> Run {
     let mut begin = vec![
         ("RunNodes".to_owned(), format!("{{{}}}", nodes.join(", "))),
         ("RunPreVote".to_owned(), "TRUE".to_owned()),
-        ("RunBegin".to_owned(), "[n \\in RunNodes |-> [term |-> 0, vote |-> \"none\", log |-> <<>>, base |-> 0, commit |-> 0]]".to_owned()),
+        (
+            "RunBegin".to_owned(),
+            "[n \\in RunNodes |-> [term |-> 0, vote |-> \"none\", log |-> <<>>, base |-> 0, commit \
+             |-> 0]]"
+                .to_owned(),
+        ),
         ("RunRoles".to_owned(), "[n \\in RunNodes |-> \"Follower\"]".to_owned()),
         ("RunMessages".to_owned(), "{}".to_owned()),
         ("RunRequests".to_owned(), "0".to_owned()),

@@ -42,7 +42,10 @@ fn table() -> String {
         )
         .expect("a string takes everything");
     }
-    text.push_str("\nRows of the list of bugs that this model cannot put back today:\n\n| rows | what they wait for |\n|---|---|\n");
+    text.push_str(
+        "\nRows of the list of bugs that this model cannot put back today:\n\n\
+         | rows | what they wait for |\n|---|---|\n",
+    );
     for (rows, reason) in ABSENT {
         writeln!(text, "| {rows} | {reason} |").expect("a string takes everything");
     }

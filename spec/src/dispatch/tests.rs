@@ -156,7 +156,12 @@ proptest! {
     #[test]
     fn no_frame_reaches_another_groups_mailbox(
         moves in proptest::collection::vec((
-            prop_oneof![Just(Move::Register), Just(Move::Deregister), Just(Move::Bury), Just(Move::Route)],
+            prop_oneof![
+                Just(Move::Register),
+                Just(Move::Deregister),
+                Just(Move::Bury),
+                Just(Move::Route)
+            ],
             0..3i32,
             0..3u64,
         ), 0..80)
@@ -170,7 +175,10 @@ proptest! {
             match made {
                 Move::Register => {
                     let allowed = present.is_none() && !buried.contains(&(group, incarnation));
-                    prop_assert_eq!(registry.register(group, incarnation, number, 0).is_ok(), allowed);
+                    prop_assert_eq!(
+                        registry.register(group, incarnation, number, 0).is_ok(),
+                        allowed
+                    );
                     live.extend(allowed.then_some((group, incarnation, number)));
                 }
                 Move::Deregister => {
@@ -182,9 +190,15 @@ proptest! {
                     buried.push((group, incarnation));
                 }
                 Move::Route => {
-                    let expected = live.iter().find(|(g, i, _)| (*g, *i) == (group, incarnation)).map(|(_, _, m)| m);
+                    let expected = live
+                        .iter()
+                        .find(|(g, i, _)| (*g, *i) == (group, incarnation))
+                        .map(|(_, _, m)| m);
                     prop_assert_eq!(registry.route(group, incarnation, 0).ok(), expected);
-                    prop_assert_eq!(registry.route_any(group, 0).ok().copied(), present.map(|at| live[at].2));
+                    prop_assert_eq!(
+                        registry.route_any(group, 0).ok().copied(),
+                        present.map(|at| live[at].2)
+                    );
                 }
             }
             prop_assert_eq!(registry.len(), live.len());

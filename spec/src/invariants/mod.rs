@@ -233,8 +233,8 @@ pub const ALL: &[Invariant] = &[
     },
     Invariant {
         id: "I-R19",
-        statement: "votes, requests for votes and acknowledgements leave only behind the write that \
-            they rest on",
+        statement: "votes, requests for votes and acknowledgements leave only behind the write \
+                    that they rest on",
         source: "Raft paper fig. 2, \"updated on stable storage before responding\"",
         check: Check::Transition(gates_are_kept),
     },

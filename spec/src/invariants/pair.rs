@@ -72,7 +72,12 @@ fn first_difference(one: &State, other: &State, through: Index) -> Option<Index>
         .filter(|first| *first > low);
     let looked_at = starts.chain([low]).filter(|index| *index <= through);
     looked_at
-        .filter(|&index| matches!((one.log.term_at(index), other.log.term_at(index)), (TermAt::Known(a), TermAt::Known(b)) if a != b))
+        .filter(|&index| {
+            matches!(
+                (one.log.term_at(index), other.log.term_at(index)),
+                (TermAt::Known(a), TermAt::Known(b)) if a != b
+            )
+        })
         .min()
 }
 

@@ -135,7 +135,10 @@ pub fn truncates_only_on_conflict(transition: &Transition<'_>) -> Result<(), Bro
             _ => None,
         };
         let new = slice.and_then(|slice| slice.term_of(*from));
-        let conflicts = matches!((before.log.term_at(*from), new), (TermAt::Known(old), Some(new)) if old != new);
+        let conflicts = matches!(
+            (before.log.term_at(*from), new),
+            (TermAt::Known(old), Some(new)) if old != new
+        );
         holds("I-R15", conflicts && *from > before.commit, || {
             format!("from {from} of {:?}, commit {}, by {slice:?}", before.log, before.commit)
         })?;
@@ -372,9 +375,12 @@ pub fn install_never_rewinds(transition: &Transition<'_>) -> Result<(), Broken> 
     let old = effects.iter().any(
         |effect| matches!(effect, Effect::InstallSnapshot { at, .. } if at.index <= before.commit),
     );
-    let conflicts = effects
-        .iter()
-        .any(|effect| matches!(effect, Effect::InstallSnapshot { at, keep_suffix, .. } if *keep_suffix != before.log.holds(*at)));
+    let conflicts = effects.iter().any(|effect| {
+        matches!(
+            effect,
+            Effect::InstallSnapshot { at, keep_suffix, .. } if *keep_suffix != before.log.holds(*at)
+        )
+    });
     holds("I-N2", !rewinds && !old && !conflicts, || {
         format!("{before:?} became {after:?} by {effects:?}")
     })

@@ -4,7 +4,7 @@
 //! ```text
 //!             election timeout                quorum would vote              quorum voted
 //!   Follower ────────────────▶ PreCandidate ───────────────────▶ Candidate ───────────────▶ Leader
-//!      ▲                         term stays                   term + 1, own vote          opens its term
+//!      ▲                         term stays                   term + 1, own vote    opens its term
 //!      └────────── a leader's word, a higher term, a quorum unheard, a stalled disk ──────────┘
 //! ```
 //!

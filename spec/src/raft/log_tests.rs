@@ -88,32 +88,52 @@ proptest! {
     fn a_shape_is_a_list_of_terms(changes in prop::collection::vec(change(), 0..40)) {
         let (log, list) = build(&changes);
         prop_assert_eq!(log.base(), list.base);
-        prop_assert_eq!(log.last_id(), EntryId { term: Term(list.newest()), index: Index(list.last()) });
+        prop_assert_eq!(
+            log.last_id(),
+            EntryId { term: Term(list.newest()), index: Index(list.last()) }
+        );
         for index in 0..list.last() + 3 {
             prop_assert_eq!(log.term_at(Index(index)), list.term_at(index), "index {}", index);
         }
         let rebuilt = LogShape::from_runs(log.base(), log.runs().to_vec(), log.last());
         prop_assert_eq!(rebuilt.as_ref(), Ok(&log));
         for term in 0..list.newest() + 2 {
-            let newer = list.terms.iter().position(|other| *other > term).unwrap_or(list.terms.len());
-            prop_assert_eq!(log.last_with_term_at_most(Term(term)), list.base.index.plus(newer as u64));
+            let newer =
+                list.terms.iter().position(|other| *other > term).unwrap_or(list.terms.len());
+            prop_assert_eq!(
+                log.last_with_term_at_most(Term(term)),
+                list.base.index.plus(newer as u64)
+            );
         }
     }
 
     #[test]
-    fn a_slice_is_a_part_of_it(changes in prop::collection::vec(change(), 0..40), after in 0u64..60, max in 0u32..20) {
+    fn a_slice_is_a_part_of_it(
+        changes in prop::collection::vec(change(), 0..40),
+        after in 0u64..60,
+        max in 0u32..20,
+    ) {
         let (log, list) = build(&changes);
         let slice = log.slice(Index(after), max);
         prop_assert_eq!(slice.is_some(), matches!(list.term_at(after), TermAt::Known(_)));
         let Some(slice) = slice else { return Ok(()) };
         prop_assert!(slice.is_valid());
-        let terms: Vec<u64> = list.terms.iter().copied().skip((after - list.base.index.0) as usize).take(max as usize).collect();
+        let terms: Vec<u64> = list
+            .terms
+            .iter()
+            .copied()
+            .skip((after - list.base.index.0) as usize)
+            .take(max as usize)
+            .collect();
         let sent = terms_of(&slice);
         prop_assert_eq!(slice.entries(), sent.len() as u64);
         prop_assert_eq!(&terms[..sent.len()], &sent[..]);
         let mut runs = terms.clone();
         runs.dedup();
-        prop_assert!(sent.len() == terms.len() || (slice.runs.len() == SLICE_RUNS_MAX && runs.len() > SLICE_RUNS_MAX));
+        prop_assert!(
+            sent.len() == terms.len()
+                || (slice.runs.len() == SLICE_RUNS_MAX && runs.len() > SLICE_RUNS_MAX)
+        );
         prop_assert_eq!(catch_up::first_missing(&log, &slice), None);
         for through in after.saturating_sub(1)..after + 22 {
             let split = slice.split(Index(through));
@@ -145,9 +165,12 @@ proptest! {
             leaders.append(Term(term + 2 * (number as u64 + raise) + 1), *count);
         }
         term = list.last();
-        let Some(slice) = leaders.slice(Index(term.saturating_sub(back)), 100) else { return Ok(()) };
+        let Some(slice) = leaders.slice(Index(term.saturating_sub(back)), 100) else {
+            return Ok(());
+        };
         let missing = catch_up::first_missing(&own, &slice);
-        let naive = (slice.prev.index.0 + 1..=slice.last.0).find(|&index| own.term_at(Index(index)) != leaders.term_at(Index(index)));
+        let naive = (slice.prev.index.0 + 1..=slice.last.0)
+            .find(|&index| own.term_at(Index(index)) != leaders.term_at(Index(index)));
         prop_assert_eq!(missing, naive.map(Index));
         if let Some(first) = missing {
             own.truncate_from(first);
@@ -163,9 +186,16 @@ proptest! {
     /// Whatever a peer reports, true or not, the next probe is one that the leader can make, or it
     /// says that a snapshot is needed.
     #[test]
-    fn any_report_is_survived(changes in prop::collection::vec(change(), 0..40), last in any::<u64>(), runs in prop::collection::vec((0u64..40, any::<u64>()), 0..32)) {
+    fn any_report_is_survived(
+        changes in prop::collection::vec(change(), 0..40),
+        last in any::<u64>(),
+        runs in prop::collection::vec((0u64..40, any::<u64>()), 0..32),
+    ) {
         let (log, _) = build(&changes);
-        let runs = runs.iter().map(|&(term, first)| Run { term: Term(term), first: Index(first % 64) }).collect();
+        let runs = runs
+            .iter()
+            .map(|&(term, first)| Run { term: Term(term), first: Index(first % 64) })
+            .collect();
         let prev = catch_up::retry_at(&log, 3, &super::Behind { last: Index(last % 64), runs });
         prop_assert!(prev <= log.last());
     }

@@ -220,8 +220,8 @@ impl fmt::Display for BadParams {
             Self::KeepsLessInTransfer { keep, transfer } => {
                 write!(
                     f,
-                    "keep_entries_transfer ({transfer}) is below keep_entries ({keep}); raise it to \
-                     {keep} or more"
+                    "keep_entries_transfer ({transfer}) is below keep_entries ({keep}); raise it \
+                     to {keep} or more"
                 )
             }
         }

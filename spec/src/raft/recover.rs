@@ -92,8 +92,8 @@ impl fmt::Display for Unrecoverable {
             Self::AppliedBehindLog { applied, base } => {
                 write!(
                     f,
-                    "the state machine applied entries through {applied}, but the log begins behind \
-                     {base}: applied data was lost"
+                    "the state machine applied entries through {applied}, but the log begins \
+                     behind {base}: applied data was lost"
                 )
             }
         }?;

@@ -5,8 +5,10 @@
 //! for its term and its last entry, and hears nothing else until all have answered:
 //!
 //! ```text
-//!   Recover ──▶ Recovering ── all others answered ──▶ Follower, in a term in which it has no vote left to give twice
-//!              deaf and mute                          no vote for a log behind `held`, no campaign before its own log reaches it
+//!   Recover ──▶ Recovering ── all others answered ──▶ Follower, in a term in which it has no
+//!              deaf and mute                          vote left to give twice;
+//!                                                     no vote for a log behind `held`, no
+//!                                                     campaign before its own log reaches it
 //! ```
 //!
 //! Why that is enough. *Votes:* whoever got its vote had made that term durable before it asked,

@@ -29,8 +29,8 @@ pub enum CorrelationError {
     Unasked(MessageType),
     /// An answer of another type than the oldest request's.
     #[error(
-        "a {found} came where a {expected} was due; close the connection, its answers can no longer \
-         be told apart"
+        "a {found} came where a {expected} was due; close the connection, its answers can no \
+         longer be told apart"
     )]
     OutOfOrder {
         /// What was due.

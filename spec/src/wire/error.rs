@@ -68,8 +68,8 @@ pub enum WireError {
     },
     /// The body is larger than this connection allows. Found before anything is allocated.
     #[error(
-        "a frame announces a body of {size} bytes, {limit} are allowed; send less at once, or raise \
-         `limits.max_entry_bytes` on the node"
+        "a frame announces a body of {size} bytes, {limit} are allowed; send less at once, or \
+         raise `limits.max_entry_bytes` on the node"
     )]
     BodyTooLarge {
         /// The size announced.
@@ -93,8 +93,8 @@ pub enum WireError {
     },
     /// The accepted byte is neither 0 nor 1, or set in a request.
     #[error(
-        "the accepted byte is {0}; it is 0 or 1 in an answer and 0 in a request: check the sender's \
-         release"
+        "the accepted byte is {0}; it is 0 or 1 in an answer and 0 in a request: check the \
+         sender's release"
     )]
     Accepted(u8),
     /// A message type that this release does not know.

@@ -4,7 +4,8 @@
 //! ```text
 //! offset size field
 //!  0     8    magic "ROADHELO"
-//!  8     2    length of the whole hello, u16: 80 from a client, 120 from a node; what a later release adds behind is skipped
+//!  8     2    length of the whole hello, u16: 80 from a client, 120 from a node; what a later
+//!            release adds behind is skipped
 //! 10     1    kind: 0 offer, 1 agreement, 2 refusal
 //! 11     1    refusal code, 0 otherwise
 //! 12     4    CRC-32 over bytes 0..12 and 16..length
@@ -16,8 +17,10 @@
 //! 56     8    boot nonce
 //! 64     8    connection nonce: the dialer's, echoed
 //! 72     8    feature bits
-//! 80    32    of a node: the numbers of its folder's newest starts, 8 times u32, newest first; 0 unknown
-//! 112    8    of a node that refuses an older copy: the count of starts (`boot`) in which it met the other end last; 0 otherwise
+//! 80    32    of a node: the numbers of its folder's newest starts, 8 times u32, newest first;
+//!            0 unknown
+//! 112    8    of a node that refuses an older copy: the count of starts (`boot`) in which it
+//!            met the other end last; 0 otherwise
 //! ```
 
 use super::bytes::{Reader, Short, crc32, patch};

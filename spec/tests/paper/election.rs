@@ -221,7 +221,12 @@ fn a_winner_opens_its_term_and_tells_everybody() {
     let mut member = Member::with(3, 4, &[1, 4]);
     let effects = member.win();
     assert_eq!(member.terms(), [1, 4, 5]);
-    let noop = |effect: &Effect| matches!(effect, Effect::Persist { append: Some(append), .. } if append.origin == Origin::Noop);
+    let noop = |effect: &Effect| {
+        matches!(
+            effect,
+            Effect::Persist { append: Some(append), .. } if append.origin == Origin::Noop
+        )
+    };
     assert!(effects.iter().any(noop));
     assert_eq!((appended(&effects, 2), appended(&effects, 3)), (vec![(3, 3)], vec![(3, 3)]));
     assert_eq!(gates(&effects), [Gate::Now, Gate::Now]);

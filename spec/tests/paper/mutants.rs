@@ -27,7 +27,10 @@ fn check(name: &str, step: StepFn, voters: u32, invariants: bool) {
 }
 
 macro_rules! mutants {
-    ($($(#[doc = $doc:literal])* $test:ident, $mutant:ident, $voters:literal, [$($invariants:literal)*] { $($rule:item)* })*) => {$(
+    ($(
+        $(#[doc = $doc:literal])*
+        $test:ident, $mutant:ident, $voters:literal, [$($invariants:literal)*] { $($rule:item)* }
+    )*) => {$(
         struct $mutant;
         impl Rules for $mutant { $($rule)* }
         $(#[doc = $doc])*
@@ -63,7 +66,9 @@ mutants! {
     }
     /// An older term's entry is committed by counting. (figure 8; logcabin#44, PySyncObj#169)
     c01_old_term_committed_by_counting, OldTermByCounting, 3, [true] {
-        fn may_commit(log: &LogShape, _: Term, index: Index) -> bool { matches!(log.term_at(index), TermAt::Known(_)) }
+        fn may_commit(log: &LogShape, _: Term, index: Index) -> bool {
+            matches!(log.term_at(index), TermAt::Known(_))
+        }
     }
     /// A late append truncates a suffix that matches. (openraft@9540c904)
     c03_matching_suffix_truncated, MatchingSuffixTruncated, 3, [true false] {
@@ -74,11 +79,15 @@ mutants! {
     }
     /// The follower's commit index goes back. (PySyncObj#166)
     c04_commit_goes_back, CommitGoesBack, 3, [true] {
-        fn follower_commit(_: &State, leader_commit: Index, verified: Index) -> Index { leader_commit.min(verified) }
+        fn follower_commit(_: &State, leader_commit: Index, verified: Index) -> Index {
+            leader_commit.min(verified)
+        }
     }
     /// The follower commits what this message did not verify. (SandTable, WRaft#118.2)
     c05_commit_beyond_the_verified, CommitBeyondVerified, 3, [true false] {
-        fn follower_commit(state: &State, leader_commit: Index, _: Index) -> Index { state.commit.max(leader_commit.min(state.log.last())) }
+        fn follower_commit(state: &State, leader_commit: Index, _: Index) -> Index {
+            state.commit.max(leader_commit.min(state.log.last()))
+        }
     }
     /// A late acknowledgement takes the match index back. (PySyncObj#167)
     c06_late_acknowledgement_counts, LateAcknowledgementCounts, 3, [true] {
@@ -130,7 +139,14 @@ mutants! {
     /// (dissertation §4.2.3)
     heard_leader_is_disturbed, HeardLeaderIsDisturbed, 3, [true] {
         fn grants_pre_vote(state: &State, from: NodeId, term: Term, last: EntryId) -> bool {
-            !matches!(state.role, Role::Leader(_)) && Self::grants_vote(Self::hard_after(state.hard, term), &state.log, from, term, last)
+            !matches!(state.role, Role::Leader(_))
+                && Self::grants_vote(
+                    Self::hard_after(state.hard, term),
+                    &state.log,
+                    from,
+                    term,
+                    last,
+                )
         }
     }
 }

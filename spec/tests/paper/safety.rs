@@ -25,7 +25,11 @@ fn is_among(packet: &Packet, nodes: &[u32]) -> bool {
 
 /// Whether a packet carries or asks about no entry behind `last`.
 fn is_through(packet: &Packet, last: u64) -> bool {
-    !matches!(&packet.body, Body::Message { message: Message::AppendEntries { slice, .. }, .. } if slice.last > Index(last))
+    !matches!(
+        &packet.body,
+        Body::Message { message: Message::AppendEntries { slice, .. }, .. }
+            if slice.last > Index(last)
+    )
 }
 
 const FIGURE_7: [&[u64]; 7] = [

@@ -242,9 +242,10 @@ fn an_old_snapshot_is_only_answered() {
         let before = member.state.log.clone();
         let effects = member.step(received(at));
         assert_eq!((member.state.log.clone(), member.commit()), (before, 4), "{at}");
-        assert!(
-            matches!(sent(&effects).as_slice(), [(2, Message::AppendEntriesResponse { result: Ok(index), .. })] if *index == at.index)
-        );
+        assert!(matches!(
+            sent(&effects).as_slice(),
+            [(2, Message::AppendEntriesResponse { result: Ok(index), .. })] if *index == at.index
+        ));
     }
 }
 
@@ -288,7 +289,11 @@ fn an_append_across_the_snapshots_end_fits() {
     let effects = member.step(received(entry(3, 5)));
     assert!(restarts_timer(&effects));
     let effects = member.receive(2, append(4, entry(1, 3), &[3, 3, 4], 6));
-    assert!(effects.iter().any(|effect| matches!(effect, Effect::Persist { append: Some(append), .. } if append.last == Index(6) && append.runs[0].first == Index(6))));
+    assert!(effects.iter().any(|effect| matches!(
+        effect,
+        Effect::Persist { append: Some(append), .. }
+            if append.last == Index(6) && append.runs[0].first == Index(6)
+    )));
     assert_eq!((member.state.log.last_id(), member.commit()), (entry(4, 6), 6));
     member.receive(2, append(4, entry(1, 1), &[1], 6));
     assert_eq!((member.state.log.last_id(), member.commit()), (entry(4, 6), 6));

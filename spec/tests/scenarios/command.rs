@@ -2,24 +2,41 @@
 //! script runs under the papers' rules and under a mutant's, which send different messages.
 //!
 //! ```text
-//! cluster N [keep=K] [slice=K]         start N members with empty disks; entries kept behind a snapshot, entries per message
-//! disk N term=T [vote=V] [log=1x3,2] [committed=I]   restart a member with this disk; 1x3: three entries of term 1; 1..9/2: terms 1 3 5 7 9
-//! timeout N        the election timeout of N passes       minimum N ..     the minimum election timeout passes
-//! heartbeat N      time for heartbeats                    stall N          the disk does not answer
-//! propose N K      K writes of clients                    read N           a linearizable read
-//! deliver A->B [first|last|K]      packets of a link, all that are on it by default; to a member that is down: lost
-//! drop A->B [first|last|K]         the network loses them    duplicate A->B   the newest packet is delivered and stays on the link
-//! sync N [K]       the disk completes the oldest K writes, all by default
-//! settle           deliver and sync everything until nothing moves
-//! elect N with P ..                N campaigns, hears these peers only, and stops as soon as it leads (its opening entry unsynced, its
-//!                                  first AppendEntries on the links); says nothing in between
-//! crash N [K]      memory is gone, and all unsynced writes but the oldest K      restart N
-//! snapshot N       the state machine's data becomes durable
-//! cut A-B ..       links lose everything, both ways        heal            no more
-//! state            what every member knows                flight          what is on the links
-//! refusals A->B    AppendEntries that A refused so far: round trips until the logs' common part was found; more than six violate an invariant
-//! must-lead N      violates an invariant unless N leads             agree           breaks one unless all that are up follow one leader to the end of its log
-//! quietly COMMAND  without recording
+//! cluster N [keep=K] [slice=K]
+//!                    start N members with empty disks; entries kept behind a snapshot, entries per
+//!                    message
+//! disk N term=T [vote=V] [log=1x3,2] [committed=I]
+//!                    restart a member with this disk; 1x3: three entries of term 1; 1..9/2: terms
+//!                    1 3 5 7 9
+//! timeout N          the election timeout of N passes
+//! minimum N ..       the minimum election timeout passes
+//! heartbeat N        time for heartbeats
+//! stall N            the disk does not answer
+//! propose N K        K writes of clients
+//! read N             a linearizable read
+//! deliver A->B [first|last|K]
+//!                    packets of a link, all that are on it by default; to a member that is down:
+//!                    lost
+//! drop A->B [first|last|K]
+//!                    the network loses them
+//! duplicate A->B     the newest packet is delivered and stays on the link
+//! sync N [K]         the disk completes the oldest K writes, all by default
+//! settle             deliver and sync everything until nothing moves
+//! elect N with P ..  N campaigns, hears these peers only, and stops as soon as it leads (its
+//!                    opening entry unsynced, its first AppendEntries on the links); says nothing
+//!                    in between
+//! crash N [K]        memory is gone, and all unsynced writes but the oldest K
+//! restart N
+//! snapshot N         the state machine's data becomes durable
+//! cut A-B ..         links lose everything, both ways
+//! heal               no more
+//! state              what every member knows
+//! flight             what is on the links
+//! refusals A->B      AppendEntries that A refused so far: round trips until the logs' common part
+//!                    was found; more than six violate an invariant
+//! must-lead N        violates an invariant unless N leads
+//! agree              breaks one unless all that are up follow one leader to the end of its log
+//! quietly COMMAND    without recording
 //! ```
 
 use crate::cluster::{Cluster, Link, Packet};

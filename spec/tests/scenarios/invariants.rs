@@ -99,7 +99,11 @@ impl Invariants {
             let Some(id) = log.id_at(index).filter(|id| id.index > Index(0)) else { continue };
             let committed = *self.committed.entry(index).or_insert(id.term);
             if committed != id.term {
-                self.report(format!("State Machine Safety: {} commits entry {id}, but {index}@{committed} was committed", state.id));
+                self.report(format!(
+                    "State Machine Safety: {} commits entry {id}, but {index}@{committed} was \
+                     committed",
+                    state.id
+                ));
             }
         }
     }

@@ -66,7 +66,8 @@ macro_rules! scenarios {
             for file in std::fs::read_dir(folder()).expect("the folder is there") {
                 let path = file.expect("it can be listed").path();
                 if path.extension().is_some_and(|extension| extension == "txt") {
-                    let name = path.file_stem().and_then(|stem| stem.to_str()).expect("a plain name");
+                    let name =
+                        path.file_stem().and_then(|stem| stem.to_str()).expect("a plain name");
                     assert!(listed.contains(&name), "{name}.txt is not in the list");
                 }
             }

@@ -413,8 +413,16 @@ proptest! {
         }
         let (src, dst) = (1, 2);
         let (term, index) = (u64::from(flags) << 33, u64::from(flags) << 32);
-        let header =
-            LegacyRequest { message_type, src, dst, term, last_log_term: term, last_log_index: index, commit_index: index, flags };
+        let header = LegacyRequest {
+            message_type,
+            src,
+            dst,
+            term,
+            last_log_term: term,
+            last_log_index: index,
+            commit_index: index,
+            flags,
+        };
         if let Ok(Question::Message { message: Message::AppendEntries { slice, .. }, payloads }) =
             Question::read(&header, &body, Round(1), &Limits::default())
         {
@@ -422,9 +430,18 @@ proptest! {
             prop_assert_eq!(slice.entries(), payloads.len() as u64);
             prop_assert!(payloads.iter().all(|span| body.get(span.range.clone()).is_some()));
         }
-        let header = LegacyResponse { message_type, src, dst, term, next_index: index, accepted: flags & 1 == 0, flags };
+        let header = LegacyResponse {
+            message_type,
+            src,
+            dst,
+            term,
+            next_index: index,
+            accepted: flags & 1 == 0,
+            flags,
+        };
         let id = ReadId { node: NodeId(1), boot: 1, number: 1 };
-        let append = Asked::Append { term: Term(1), round: Round(1), prev: Index(1), last: Index(2) };
+        let append =
+            Asked::Append { term: Term(1), round: Round(1), prev: Index(1), last: Index(2) };
         for asked in [
             Asked::Ping,
             Asked::PreVote { term: Term(1) },

@@ -80,16 +80,24 @@ fn text(bytes: &[u8]) -> &str {
 
 fn server(server: &Server<'_>) -> Json {
     json!({
-        "id": server.id, "dc_id": server.dc_id, "endpoint": text(server.endpoint.bytes()), "aux": text(server.aux.bytes()),
-        "type_flags": server.server_type, "learner": server.server_type & server_type::LEARNER != 0,
-        "new_joiner": server.server_type & server_type::NEW_JOINER != 0, "priority": server.priority,
+        "id": server.id,
+        "dc_id": server.dc_id,
+        "endpoint": text(server.endpoint.bytes()),
+        "aux": text(server.aux.bytes()),
+        "type_flags": server.server_type,
+        "learner": server.server_type & server_type::LEARNER != 0,
+        "new_joiner": server.server_type & server_type::NEW_JOINER != 0,
+        "priority": server.priority,
     })
 }
 
 fn config(config: &ClusterConfig<'_>) -> Json {
     json!({
-        "log_idx": config.log_index, "prev_log_idx": config.prev_log_index, "async_replication": config.async_replication,
-        "user_ctx": text(config.user_context), "servers": config.servers.iter().map(server).collect::<Vec<_>>(),
+        "log_idx": config.log_index,
+        "prev_log_idx": config.prev_log_index,
+        "async_replication": config.async_replication,
+        "user_ctx": text(config.user_context),
+        "servers": config.servers.iter().map(server).collect::<Vec<_>>(),
     })
 }
 
@@ -137,7 +145,11 @@ fn value(value: &Value<'_>, bytes: &[u8]) -> Json {
                 &sync.snapshot;
             json!({
                 "snapshot": {
-                    "type": snapshot_type, "last_log_idx": last_log_index, "last_log_term": last_log_term, "size": size, "config": config(members),
+                    "type": snapshot_type,
+                    "last_log_idx": last_log_index,
+                    "last_log_term": last_log_term,
+                    "size": size,
+                    "config": config(members),
                 },
                 "object_id": sync.object_id, "done": sync.done, "data": hex(sync.data),
             })
@@ -168,7 +180,10 @@ fn entry(header: &LegacyRequest, entry: &Entry<'_>) -> Json {
     let name =
         VALUE_NAMES.iter().find(|(number, _)| *number == entry.value_type).map(|(_, name)| name);
     let mut fields = json!({
-        "term": entry.term, "val_type": entry.value_type, "val_type_name": name, "size": entry.value.len(),
+        "term": entry.term,
+        "val_type": entry.value_type,
+        "val_type_name": name,
+        "size": entry.value.len(),
         "value": value(&decoded, entry.value),
     });
     if let Some(timestamp) = entry.timestamp {
@@ -188,10 +203,19 @@ fn request(name: &str, header: LegacyRequest, body: &[u8], frame: &[u8]) -> Json
     header.encode(&mut again, |body| decoded.encode(header.flags, body)).unwrap();
     assert_eq!(hex(&again), hex(frame), "{name}");
     let mut fields = json!({
-        "marker": frame[0], "type": header.message_type.number(), "type_name": format!("{}_request", header.message_type.name()),
-        "src": header.src, "dst": header.dst, "term": header.term, "last_log_term": header.last_log_term,
-        "last_log_idx": header.last_log_index, "commit_idx": header.commit_index, "body_size": body.len(),
-        "crc": crc_at(frame, 46), "crc_ok": true, "flags": format!("{:#04x}", header.flags),
+        "marker": frame[0],
+        "type": header.message_type.number(),
+        "type_name": format!("{}_request", header.message_type.name()),
+        "src": header.src,
+        "dst": header.dst,
+        "term": header.term,
+        "last_log_term": header.last_log_term,
+        "last_log_idx": header.last_log_index,
+        "commit_idx": header.commit_index,
+        "body_size": body.len(),
+        "crc": crc_at(frame, 46),
+        "crc_ok": true,
+        "flags": format!("{:#04x}", header.flags),
         "entries": decoded.entries.iter().map(|it| entry(&header, it)).collect::<Vec<_>>(),
     });
     // NuRaft has one name for both: `client_request` and `request_vote_request` are its own
@@ -215,9 +239,18 @@ fn response(name: &str, header: LegacyResponse, body: &[u8], frame: &[u8]) -> Js
     header.encode(&mut again, |body| rebuilt.encode(header.flags, body)).unwrap();
     assert_eq!(hex(&again), hex(frame), "{name}");
     let mut fields = json!({
-        "marker": frame[0], "type": header.message_type.number(), "type_name": header.message_type.name(),
-        "src": header.src, "dst": header.dst, "term": header.term, "next_idx": header.next_index, "accepted": u8::from(header.accepted),
-        "ctx_size": body.len(), "crc": crc_at(frame, 31), "crc_ok": true, "flags": format!("{:#04x}", header.flags),
+        "marker": frame[0],
+        "type": header.message_type.number(),
+        "type_name": header.message_type.name(),
+        "src": header.src,
+        "dst": header.dst,
+        "term": header.term,
+        "next_idx": header.next_index,
+        "accepted": u8::from(header.accepted),
+        "ctx_size": body.len(),
+        "crc": crc_at(frame, 31),
+        "crc_ok": true,
+        "flags": format!("{:#04x}", header.flags),
     });
     if let Some(meta) = decoded.meta {
         fields["meta"] = json!(text(meta));

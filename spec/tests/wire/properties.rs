@@ -200,9 +200,13 @@ proptest! {
     fn a_frame_cut_short_is_not_yet_a_frame((message, payloads) in message_with_payloads()) {
         let frame = encode(&message, &payloads);
         for length in 0..frame.len() {
-            prop_assert_eq!(next_frame(Version::Extended, &frame[..length], &Limits::default()), Ok(None));
+            prop_assert_eq!(
+                next_frame(Version::Extended, &frame[..length], &Limits::default()),
+                Ok(None)
+            );
             prop_assert!(ExtendedHeader::decode(&frame[..length]).is_err());
-            let wanted = bytes_wanted(Version::Extended, &frame[..length], &Limits::default()).unwrap();
+            let wanted =
+                bytes_wanted(Version::Extended, &frame[..length], &Limits::default()).unwrap();
             prop_assert_eq!(wanted, if length < 43 { 43 } else { frame.len() });
         }
     }
@@ -220,23 +224,45 @@ proptest! {
             broken[at.index(frame.len())] ^= 1_u8 << bit;
         }
         if broken != frame {
-            prop_assert!(!matches!(next_frame(Version::Extended, &broken, &Limits::default()), Ok(Some(_))));
+            prop_assert!(!matches!(
+                next_frame(Version::Extended, &broken, &Limits::default()),
+                Ok(Some(_))
+            ));
         }
     }
 
     #[test]
-    fn client_requests_survive_the_wire(timeout_ms: u32, id: u64, bytes in vec(any::<u8>(), 0..300), write: bool, stale: bool) {
+    fn client_requests_survive_the_wire(
+        timeout_ms: u32,
+        id: u64,
+        bytes in vec(any::<u8>(), 0..300),
+        write: bool,
+        stale: bool,
+    ) {
         let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
-        let operation = if write { Operation::Write(&bytes) } else { Operation::Query { bytes: &bytes, consistency } };
+        let operation = if write {
+            Operation::Write(&bytes)
+        } else {
+            Operation::Query { bytes: &bytes, consistency }
+        };
         let request = ClientRequest { timeout_ms, operation };
         let mut frame = Vec::new();
         request.encode(None, GroupId::DEFAULT, id, &mut frame).unwrap();
         let (header, body) = ExtendedHeader::decode(&frame).unwrap();
-        prop_assert_eq!((header.index, header.src, ClientRequest::decode(&header, body)), (id, None, Ok(request)));
+        prop_assert_eq!(
+            (header.index, header.src, ClientRequest::decode(&header, body)),
+            (id, None, Ok(request))
+        );
     }
 
     #[test]
-    fn answers_survive_the_wire(index in index(), term in term(), bytes in vec(any::<u8>(), 0..300), text in ".{0,40}", pick in 0..5_u8) {
+    fn answers_survive_the_wire(
+        index in index(),
+        term in term(),
+        bytes in vec(any::<u8>(), 0..300),
+        text in ".{0,40}",
+        pick in 0..5_u8,
+    ) {
         let outcome = match pick {
             0 => ClientResponse::Committed { index, term, bytes: &bytes },
             1 => ClientResponse::QueryResult { applied: index, bytes: &bytes },
@@ -252,13 +278,32 @@ proptest! {
     }
 
     #[test]
-    fn snapshots_survive_the_wire(term in term(), at in entry_id(), transfer: u64, sequence: u64, done: bool, items in vec(any::<u8>(), 0..300)) {
-        let chunk = SnapshotChunk { term, transfer, at, sequence, done, crc: SnapshotChunk::crc_of(&items), items: &items };
+    fn snapshots_survive_the_wire(
+        term in term(),
+        at in entry_id(),
+        transfer: u64,
+        sequence: u64,
+        done: bool,
+        items in vec(any::<u8>(), 0..300),
+    ) {
+        let chunk = SnapshotChunk {
+            term,
+            transfer,
+            at,
+            sequence,
+            done,
+            crc: SnapshotChunk::crc_of(&items),
+            items: &items,
+        };
         let mut frame = Vec::new();
         chunk.encode(&ROUTE, &mut frame).unwrap();
         let (header, body) = ExtendedHeader::decode(&frame).unwrap();
-        prop_assert_eq!(SnapshotChunk::decode(&header, body), Ok((ROUTE.incarnation, chunk, Default::default())));
-        let answer = SnapshotAnswer { term, transfer, next: sequence, result: SnapshotResult::Busy };
+        prop_assert_eq!(
+            SnapshotChunk::decode(&header, body),
+            Ok((ROUTE.incarnation, chunk, Default::default()))
+        );
+        let answer =
+            SnapshotAnswer { term, transfer, next: sequence, result: SnapshotResult::Busy };
         frame.clear();
         answer.encode(&ROUTE, &mut frame).unwrap();
         let (header, body) = ExtendedHeader::decode(&frame).unwrap();
@@ -266,7 +311,11 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_a_decoder_panic(bytes in vec(any::<u8>(), 0..400), flags: u32, message_type in any_type()) {
+    fn no_bytes_make_a_decoder_panic(
+        bytes in vec(any::<u8>(), 0..400),
+        flags: u32,
+        message_type in any_type(),
+    ) {
         decode_all(&bytes, flags, message_type);
     }
 

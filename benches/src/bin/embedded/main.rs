@@ -13,11 +13,10 @@ use std::{error::Error, net::SocketAddr, process::ExitCode, time::Duration};
 
 /// Measure writes to a group of three members without disks, from within the leader's process
 #[derive(Debug, Parser)]
-#[command(
-    after_help = "Examples:\n  embedded                                  64 writers on 64 threads, 128 bytes\n  \
-                        embedded --writers 1                      one writer\n  \
-                        embedded --writers 64 --threads 1         64 writers as tasks of one thread"
-)]
+#[command(after_help = "Examples:\n  \
+    embedded                                  64 writers on 64 threads, 128 bytes\n  \
+    embedded --writers 1                      one writer\n  \
+    embedded --writers 64 --threads 1         64 writers as tasks of one thread")]
 struct Arguments {
     /// Writers; each waits for its write's outcome before it goes on
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
@@ -26,7 +25,11 @@ struct Arguments {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1024))]
     threads: Option<u32>,
     /// Bytes of a write
-    #[arg(long, default_value_t = 128, value_parser = clap::value_parser!(u32).range(0..=1_048_576))]
+    #[arg(
+        long,
+        default_value_t = 128,
+        value_parser = clap::value_parser!(u32).range(0..=1_048_576)
+    )]
     payload: u32,
     /// Seconds that are measured
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]

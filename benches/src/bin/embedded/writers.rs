@@ -136,9 +136,16 @@ impl Measured {
     pub(crate) fn json(&self) -> String {
         let quantile = |q| self.latency_us.value_at_quantile(q);
         serde_json::json!({
-            "writers": self.writers, "threads": self.threads, "payload_bytes": self.payload_bytes, "seconds": self.seconds,
-            "load_average": self.load_average, "writes_per_second": self.per_second(), "p50_us": quantile(0.5), "p99_us": quantile(0.99),
-            "p999_us": quantile(0.999), "max_us": self.latency_us.max(),
+            "writers": self.writers,
+            "threads": self.threads,
+            "payload_bytes": self.payload_bytes,
+            "seconds": self.seconds,
+            "load_average": self.load_average,
+            "writes_per_second": self.per_second(),
+            "p50_us": quantile(0.5),
+            "p99_us": quantile(0.99),
+            "p999_us": quantile(0.999),
+            "max_us": self.latency_us.max(),
         })
         .to_string()
     }

@@ -69,11 +69,12 @@ impl Asked {
         };
         let asker = token.map(|token| jwt::asker(policy.jwt.as_ref(), token));
         let group = metadata.get(GROUP_KEY).map(|value| {
-            let group = value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
+            let group =
+                value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
             group.ok_or_else(|| {
                 Status::invalid_argument(format!(
-                    "roadstead: {GROUP_KEY}: {value:?} is no group; a group is a whole number, 0 to \
-                     2147483647"
+                    "roadstead: {GROUP_KEY}: {value:?} is no group; a group is a whole number, 0 \
+                     to 2147483647"
                 ))
             })
         });

@@ -137,7 +137,8 @@ impl Etcd {
         let asked = Asked::of(request, &self.0.policy)?;
         if !asked.share.as_ref().is_some_and(|share| share.is_admin) {
             return Err(Status::permission_denied(
-                "roadstead: members are changed from the node's own machine, or with a client certificate",
+                "roadstead: members are changed from the node's own machine, or with a client \
+                 certificate",
             ));
         }
         self.is_root(&asked).await?;

@@ -101,8 +101,8 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::NoSpace { .. } => Status::resource_exhausted(NO_SPACE),
         Rejection::TooLarge { .. } => Status::invalid_argument(REQUEST_TOO_LARGE),
         Rejection::NoSuchGroup => Status::not_found(format!(
-            "roadstead: group {group} is not on this node; ask one of its members (`roadstead group \
-             list` shows what is where)"
+            "roadstead: group {group} is not on this node; ask one of its members (`roadstead \
+             group list` shows what is where)"
         )),
         Rejection::GroupFailed(reason) => Status::unavailable(format!(
             "roadstead: group {group} has stopped on this node ({reason}); ask another member"
@@ -258,7 +258,8 @@ mod tests {
             (
                 of_service(KvError::TooManyKeys),
                 ResourceExhausted,
-                "roadstead: the request touches too many keys at once; split it into several ranges",
+                "roadstead: the request touches too many keys at once; split it into several \
+                 ranges",
             ),
             (
                 rejected(Rejection::TooLarge { limit: 7 }),

@@ -26,20 +26,23 @@ pub(super) struct Keyspace {
 pub(super) enum NoGroup {
     /// Its keys belong to two groups, or one of its ranges does.
     #[error(
-        "roadstead: the request spans group {first_group} ({first}) and group {second_group} ({second}); send one request to each, or name the group \
-         that is to serve all of it in the request's metadata, as roadstead-group"
+        "roadstead: the request spans group {first_group} ({first}) and group {second_group} \
+         ({second}); send one request to each, or name the group that is to serve all of it in the \
+         request's metadata, as roadstead-group"
     )]
     Spans { first: Place, first_group: GroupId, second: Place, second_group: GroupId },
     /// No route covers a key, and there is no default group.
     #[error(
-        "roadstead: no group is meant for {0}; set default_group under [etcd] in the node's configuration, add a [[route]], or name a group in the \
-         request's metadata, as roadstead-group"
+        "roadstead: no group is meant for {0}; set default_group under [etcd] in the node's \
+         configuration, add a [[route]], or name a group in the request's metadata, as \
+         roadstead-group"
     )]
     Unrouted(Place),
     /// The request names no key, and there is no default group.
     #[error(
-        "roadstead: the request has no key that could tell its group; set default_group under [etcd] in the node's configuration, or name a group in \
-         the request's metadata, as roadstead-group"
+        "roadstead: the request has no key that could tell its group; set default_group under \
+         [etcd] in the node's configuration, or name a group in the request's metadata, as \
+         roadstead-group"
     )]
     NoDefault,
 }
@@ -239,8 +242,9 @@ mod tests {
         }
         assert_eq!(
             ask(&keyspace, &[("/a", "/z")]).unwrap_err().to_string(),
-            "roadstead: the request spans group 1 (key \"/a\") and group 3 (keys from \"/orders/\"); send one request to each, or name the group that is \
-             to serve all of it in the request's metadata, as roadstead-group"
+            "roadstead: the request spans group 1 (key \"/a\") and group 3 (keys from \
+             \"/orders/\"); send one request to each, or name the group that is to serve all of it \
+             in the request's metadata, as roadstead-group"
         );
     }
 

@@ -103,7 +103,11 @@ impl Etcd {
             .groups()
             .filter(|group| !options.groups.iter().any(|here| here.group == *group))
         {
-            tracing::info!(%group, "keys are routed to a group that the configuration does not name; they are refused while it is not on this node");
+            tracing::info!(
+                %group,
+                "keys are routed to a group that the configuration does not name; they are refused \
+                 while it is not on this node"
+            );
         }
         let cluster = options.cluster;
         let etcd = Self(Arc::new(Shared {

@@ -40,7 +40,10 @@ pub(super) async fn route(
         }
         Err(NoGroup::Unrouted(_) | NoGroup::NoDefault) => {
             let error = ApiError::new(ErrorCode::NoSuchGroup, "no group is meant for the request");
-            Err(error.with_hint("name one; or set default_group under [etcd] in the nodes' configuration, or add a [[route]]"))
+            Err(error.with_hint(
+                "name one; or set default_group under [etcd] in the nodes' configuration, or add a \
+                 [[route]]",
+            ))
         }
     }
 }

@@ -39,8 +39,8 @@ impl Etcd {
         let asked = &Asked::read(metadata, &self.0.policy)?;
         if asked.group.is_some() {
             return Err(Status::invalid_argument(
-                "roadstead: users and roles are the same in all groups that keys are routed to; leave \
-                 roadstead-group out",
+                "roadstead: users and roles are the same in all groups that keys are routed to; \
+                 leave roadstead-group out",
             ));
         }
         let groups = self.0.all_groups()?;

@@ -38,7 +38,8 @@ pub(super) enum Unserved {
     )]
     TooLarge,
     #[error(
-        "busy: requests take all their memory; try again (changes that were asked for may have happened)"
+        "busy: requests take all their memory; try again (changes that were asked for may have \
+         happened)"
     )]
     Busy,
     #[error("the group has another service by now")]

@@ -369,8 +369,9 @@ mod tests {
         };
         assert_eq!([0.0, 1.0].map(|share| reads(&draw(share, 10, 16))), [0, 1_000]);
         assert!((250..350).contains(&reads(&draw(0.3, 10, 16))));
-        assert!(
-            draw(0.0, 20, 2).iter().all(|request| matches!(request, Request::Put { key, .. } if ("00"..="13").contains(&key.as_str())))
-        );
+        assert!(draw(0.0, 20, 2).iter().all(|request| matches!(
+            request,
+            Request::Put { key, .. } if ("00"..="13").contains(&key.as_str())
+        )));
     }
 }

@@ -41,10 +41,11 @@ use self::{
 use super::{block_on, endpoints::Endpoints, failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
-A write counts when it is acknowledged: committed on a quorum of disks and applied. Each run says whether the machine was quiet; otherwise its figures \
-count for nothing. In a closed loop (--clients) each client waits for its outcome before it goes on. In an open loop (--rate) requests begin on a \
-schedule whether or not earlier ones have ended, and latencies count from when a request should have begun, so that a stall shows in all requests that \
-it held up.
+A write counts when it is acknowledged: committed on a quorum of disks and applied. Each run says \
+whether the machine was quiet; otherwise its figures count for nothing. In a closed loop \
+(--clients) each client waits for its outcome before it goes on. In an open loop (--rate) requests \
+begin on a schedule whether or not earlier ones have ended, and latencies count from when a \
+request should have begun, so that a stall shows in all requests that it held up.
 
 Options of one target alone follow its address: native://127.0.0.1:7400?groups=5&connections=4
 
@@ -56,7 +57,8 @@ Examples:
   roadstead bench --service contract
   roadstead bench --rate 1000,2000,4000 --save open.json
   roadstead bench --target etcd://127.0.0.1:2379 --clients 1,64,256 --connections 1,8,16
-  roadstead bench --compare etcd=etcd://127.0.0.1:2379 roadstead=etcd://127.0.0.1:7400 --rounds 5 --quiet-wait 120
+  roadstead bench --compare etcd=etcd://127.0.0.1:2379 roadstead=etcd://127.0.0.1:7400 --rounds 5 \
+  --quiet-wait 120
   roadstead bench --compare one=native five=native?groups=5 --clients 64
   roadstead bench plot open.json -o open.svg";
 
@@ -75,7 +77,13 @@ pub(super) struct Args {
     #[arg(long, value_names = ["NAME=TARGET", "NAME=TARGET"], num_args = 2)]
     compare: Vec<NamedTarget>,
     /// Runs of each target of --compare
-    #[arg(long, value_name = "N", default_value_t = 5, requires = "compare", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 5,
+        requires = "compare",
+        value_parser = clap::value_parser!(u32).range(1..=1_000)
+    )]
     rounds: u32,
     #[command(flatten)]
     options: Options,
@@ -85,7 +93,12 @@ pub(super) struct Args {
     /// Wait before each run until the machine is quiet, but no longer than this: the load average
     /// at most 1.5 or, behind an earlier run, whose load it would be, the processors at most 10 %
     /// busy
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=86_400))]
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = 0,
+        value_parser = clap::value_parser!(u64).range(0..=86_400)
+    )]
     quiet_wait: u64,
     /// Command of the shell that runs before each run; $1 is the target's name. It may start one
     /// target and stop the other

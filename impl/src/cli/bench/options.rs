@@ -11,7 +11,13 @@ use super::super::failure::Failure;
 pub(super) struct Options {
     /// Closed loop: how many clients, each of which waits for its outcome before it goes on; a run
     /// for each number [default: 64]
-    #[arg(long, value_name = "N,…", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=65_536), conflicts_with = "rate")]
+    #[arg(
+        long,
+        value_name = "N,…",
+        value_delimiter = ',',
+        value_parser = clap::value_parser!(u32).range(1..=65_536),
+        conflicts_with = "rate"
+    )]
     pub(super) clients: Option<Vec<u32>>,
     /// Open loop: how many requests begin per second, whether or not earlier ones have ended; a run
     /// for each number
@@ -26,7 +32,12 @@ pub(super) struct Options {
     pub(super) in_flight_max: Option<u32>,
     /// Connections, one number for all runs or one for each; client number i uses connection i
     /// modulo this [default: 1]
-    #[arg(long, value_name = "N,…", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=4_096))]
+    #[arg(
+        long,
+        value_name = "N,…",
+        value_delimiter = ',',
+        value_parser = clap::value_parser!(u32).range(1..=4_096)
+    )]
     pub(super) connections: Option<Vec<u32>>,
     /// etcd targets: which endpoints take the requests [default: leader]
     #[arg(long, value_enum)]
@@ -146,8 +157,12 @@ impl Options {
         let words = overrides.iter().map(|(name, value)| format!("--{name}={value}"));
         all.try_update_from(words).map_err(|error| {
             let text = error.to_string();
-            let first = text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
-            Failure::Usage(format!("{target}: {first}; what follows ? are options of this command without their dashes, such as ?groups=5"))
+            let first =
+                text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
+            Failure::Usage(format!(
+                "{target}: {first}; what follows ? are options of this command without their \
+                 dashes, such as ?groups=5"
+            ))
         })?;
         Ok(all.options)
     }

@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn lines_of_the_kernels_table_are_read() {
-        let listens = "   0: 0100007F:1CE8 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 4711 1 0000000000000000 100 0 0 10 0";
+        let listens = "   0: 0100007F:1CE8 00000000:0000 0A 00000000:00000000 00:00000000 \
+                       00000000  1000        0 4711 1 0000000000000000 100 0 0 10 0";
         assert_eq!(parse_listener(listens), Some((7_400, 4_711)));
         assert_eq!(
             parse_listener(&listens.replace(" 0A ", " 01 ")),

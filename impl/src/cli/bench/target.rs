@@ -55,8 +55,18 @@ impl FromStr for Target {
         let protocol = match protocol {
             "native" => Protocol::Native,
             "etcd" if cfg!(feature = "etcd") => Protocol::Etcd,
-            "etcd" => return Err("this program was built without the feature `etcd`; build it with that, or use native://".to_owned()),
-            other => return Err(format!("`{other}` is no protocol; write native://HOST:PORT,… or etcd://HOST:PORT,…")),
+            "etcd" => {
+                return Err(
+                    "this program was built without the feature `etcd`; build it with that, or use \
+                     native://"
+                        .to_owned(),
+                );
+            }
+            other => {
+                return Err(format!(
+                    "`{other}` is no protocol; write native://HOST:PORT,… or etcd://HOST:PORT,…"
+                ));
+            }
         };
         let endpoints = nodes.split(',').filter(|node| !node.is_empty());
         let endpoints = endpoints
@@ -82,7 +92,12 @@ impl FromStr for NamedTarget {
         let (name, target) = text
             .split_once('=')
             .filter(|(name, _)| !name.is_empty() && !name.contains(['/', ':', '?']))
-            .ok_or_else(|| format!("`{text}` has no name; write NAME=PROTOCOL://HOST:PORT,…, such as etcd=etcd://127.0.0.1:2379"))?;
+            .ok_or_else(|| {
+                format!(
+                    "`{text}` has no name; write NAME=PROTOCOL://HOST:PORT,…, such as \
+                     etcd=etcd://127.0.0.1:2379"
+                )
+            })?;
         Ok(Self { name: name.to_owned(), target: target.parse()? })
     }
 }

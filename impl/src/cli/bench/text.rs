@@ -62,7 +62,8 @@ pub(super) fn outcome(run: &Run) -> String {
             );
         }
         (Pace::Closed { .. }, None) => {
-            text += "  closed loop: a stall is in the latencies of those who waited, not of those who would have asked meanwhile\n"
+            text += "  closed loop: a stall is in the latencies of those who waited, not of those \
+                     who would have asked meanwhile\n"
         }
         (Pace::Open { .. }, _) => {
             text += "  open loop: latencies count from when a request should have begun\n"
@@ -71,7 +72,8 @@ pub(super) fn outcome(run: &Run) -> String {
     if let Some(open) = &result.open_loop {
         let _ = writeln!(
             text,
-            "  begun late by more than 5 ms: {}, never begun: {}; begun behind their time p50 {}, p99 {}, max {}",
+            "  begun late by more than 5 ms: {}, never begun: {}; begun behind their time p50 {}, \
+             p99 {}, max {}",
             open.late,
             open.not_started,
             seconds(open.start_delay_p50_seconds),

@@ -138,9 +138,12 @@ mod tests {
 
     #[test]
     fn syncs_of_either_program_are_found() {
-        let ours = "# TYPE roadstead_storage_rounds counter\nroadstead_storage_rounds_total{} 40.0\nroadstead_storage_witness_syncs_total{} 2.0\n# EOF\n";
+        let ours = "# TYPE roadstead_storage_rounds counter\n\
+                    roadstead_storage_rounds_total{} 40.0\n\
+                    roadstead_storage_witness_syncs_total{} 2.0\n# EOF\n";
         assert_eq!(sum_of_syncs(ours), Some(42.0));
-        let etcd = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} 3\netcd_disk_wal_fsync_duration_seconds_count 7\n";
+        let etcd = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} 3\n\
+                    etcd_disk_wal_fsync_duration_seconds_count 7\n";
         assert_eq!(sum_of_syncs(etcd), Some(7.0));
         assert_eq!(sum_of_syncs("up 1\n"), None);
     }

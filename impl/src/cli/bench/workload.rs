@@ -79,8 +79,8 @@ impl Workload {
         let connections = options.connections.as_deref().unwrap_or(&[1]);
         if connections.len() != 1 && connections.len() != paces.len() {
             return Err(Failure::Usage(format!(
-                "--connections has {} numbers for {} runs; give one number for all runs, or one for \
-                 each of --clients or --rate",
+                "--connections has {} numbers for {} runs; give one number for all runs, or one \
+                 for each of --clients or --rate",
                 connections.len(),
                 paces.len()
             )));

@@ -15,9 +15,8 @@ use std::{fs, path::PathBuf};
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
     /// Deploy a contract, and print its address
-    #[command(
-        after_help = "Example:\n  roadstead contract deploy Token.json Gold 1000000 --from alice.key"
-    )]
+    #[command(after_help = "Example:\n  roadstead contract deploy Token.json Gold 1000000 --from \
+                            alice.key")]
     Deploy {
         /// JSON with "abi" and "bytecode", as Foundry and Hardhat write it
         file: PathBuf,
@@ -28,9 +27,10 @@ pub(super) enum Command {
         sender: Sender,
     },
     /// Send a transaction, and print its hash
-    #[command(
-        after_help = "Examples:\n  roadstead contract send 0x5FbD… 'transfer(address,uint256)' 0x7099… 25 --from alice.key\n  roadstead contract send 0x7099… --value 1000 --from alice.key"
-    )]
+    #[command(after_help = "Examples:\n  \
+                            roadstead contract send 0x5FbD… 'transfer(address,uint256)' 0x7099… 25 \
+                            --from alice.key\n  \
+                            roadstead contract send 0x7099… --value 1000 --from alice.key")]
     Send {
         /// A contract, or any account
         to: Address,
@@ -45,7 +45,8 @@ pub(super) enum Command {
     },
     /// Print what a function returns; nothing changes
     #[command(
-        after_help = "Example:\n  roadstead contract call 0x5FbD… 'balanceOf(address)(uint256)' 0x7099…"
+        after_help = "Example:\n  roadstead contract call 0x5FbD… 'balanceOf(address)(uint256)' \
+                      0x7099…"
     )]
     Call {
         /// The contract

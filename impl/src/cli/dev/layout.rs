@@ -111,8 +111,8 @@ impl Layout {
         }
         if let Some(there) = count(kept).filter(|&there| there != nodes) {
             return Err(Failure::Usage(format!(
-                "{} holds a cluster of {there} nodes; leave out --nodes, begin anew with --fresh, or name \
-                 another folder with --dir",
+                "{} holds a cluster of {there} nodes; leave out --nodes, begin anew with --fresh, \
+                 or name another folder with --dir",
                 args.dir.display()
             )));
         }
@@ -194,8 +194,8 @@ fn choose<T: PartialEq + fmt::Display>(
     let there = kept.iter().flat_map(|node| &node.groups).map(of).next();
     match (asked, there) {
         (Some(asked), Some(there)) if asked != there => Err(Failure::Usage(format!(
-            "{} holds groups of {there}, and a group keeps its {what}; leave out --{what}, begin anew \
-             with --fresh, or name another folder with --dir",
+            "{} holds groups of {there}, and a group keeps its {what}; leave out --{what}, begin \
+             anew with --fresh, or name another folder with --dir",
             args.dir.display()
         ))),
         (asked, there) => Ok(asked.or(there)),
@@ -327,8 +327,9 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
     let secret = if keys.is_some() { format!("key = \"{KEY}\"\n") } else { String::new() };
     let protocol = if keys.is_some() { Protocol::Pbft } else { Protocol::Raft };
     let mut text = format!(
-        "# Written by `roadstead dev`. Changes stay as long as nodes, ports and groups stay the same.\n\
-         node = {}\ncluster = \"{CLUSTER}\"\ndata = \"data\"\n{secret}\n[listen]\naddr = \"{}\"\n",
+        "# Written by `roadstead dev`. Changes stay as long as nodes, ports and groups stay the \
+         same.\nnode = {}\ncluster = \"{CLUSTER}\"\ndata = \"data\"\n{secret}\n[listen]\n\
+         addr = \"{}\"\n",
         place.id, place.endpoint
     );
     for peer in *places {
@@ -350,8 +351,8 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
         let id = place.id;
         let _ = write!(
             text,
-            "\n[tls]\ncert = \"../{TLS}/node-{id}.pem\"\nkey = \"../{TLS}/node-{id}-key.pem\"\nca = \
-             \"../{TLS}/ca.pem\"\n"
+            "\n[tls]\ncert = \"../{TLS}/node-{id}.pem\"\nkey = \"../{TLS}/node-{id}-key.pem\"\n\
+             ca = \"../{TLS}/ca.pem\"\n"
         );
     }
     if let Some(first) = groups.keys().next()

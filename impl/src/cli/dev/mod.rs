@@ -21,7 +21,8 @@ use super::{block_on, failure::Failure, output::Output};
 use crate::{config::Protocol, service};
 
 const AFTER_HELP: &str = "\
-Each node's folder DIR/nN/ holds node.toml, pid, log and data/. What is there already is started again; --fresh begins anew.
+Each node's folder DIR/nN/ holds node.toml, pid, log and data/. What is there already is started \
+again; --fresh begins anew.
 
 Examples:
   roadstead dev

@@ -14,7 +14,8 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-Every write keeps what it replaced readable as an older revision, which takes memory and disk until it is compacted.
+Every write keeps what it replaced readable as an older revision, which takes memory and disk \
+until it is compacted.
 
 Examples:
   roadstead kv compact                         only the newest revision stays readable

@@ -119,7 +119,11 @@ pub(super) fn put_json(response: &PutResponse, encoding: Encoding) -> Value {
 
 /// The whole answer.
 pub(super) fn delete_json(response: &DeleteRangeResponse, encoding: Encoding) -> Value {
-    json!({ "revision": response.revision, "deleted": response.deleted, "prev_kvs": kvs_json(&response.prev_kvs, encoding) })
+    json!({
+        "revision": response.revision,
+        "deleted": response.deleted,
+        "prev_kvs": kvs_json(&response.prev_kvs, encoding),
+    })
 }
 
 /// The whole answer.
@@ -134,7 +138,11 @@ pub(super) fn txn_json(response: &TxnResponse, encoding: Encoding) -> Value {
             ResponseOp::Txn(txn) => json!({ "txn": txn_json(txn, encoding) }),
         })
         .collect();
-    json!({ "revision": response.revision, "succeeded": response.succeeded, "responses": responses })
+    json!({
+        "revision": response.revision,
+        "succeeded": response.succeeded,
+        "responses": responses,
+    })
 }
 
 #[cfg(test)]
@@ -177,7 +185,14 @@ mod tests {
     fn json_says_when_bytes_are_no_text() {
         let response =
             RangeResponse { revision: 9, kvs: vec![kv(b"b", b"\xff")], more: true, count: 7 };
-        let item = json!({"key": "b", "value_hex": "ff", "create_revision": 2, "mod_revision": 3, "version": 2, "lease": 0});
+        let item = json!({
+            "key": "b",
+            "value_hex": "ff",
+            "create_revision": 2,
+            "mod_revision": 3,
+            "version": 2,
+            "lease": 0,
+        });
         assert_eq!(
             range_json(&response, Encoding::Text),
             json!({"revision": 9, "count": 7, "more": true, "kvs": [item]})

@@ -18,9 +18,12 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-FILE comes from `roadstead kv save`, or from `etcdctl snapshot save` with a roadstead node. Each group in it is restored to
-the group of the same number, which must be there and empty, and which nobody should use before the command has ended.
-If it fails in the middle, remove the group, add it again with a higher --generation, and begin anew.
+FILE comes from `roadstead kv save`, or from `etcdctl snapshot save` with a roadstead node. Each \
+group in it is restored to
+the group of the same number, which must be there and empty, and which nobody should use before \
+the command has ended.
+If it fails in the middle, remove the group, add it again with a higher --generation, and begin \
+anew.
 
 Examples:
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft
@@ -80,8 +83,8 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 
 fn several_groups() -> Failure {
     Failure::Usage(
-        "--group: the file holds several groups, and the first one is restored now; remove it again, and \
-         leave the option out: each is restored to the group of its number"
+        "--group: the file holds several groups, and the first one is restored now; remove it \
+         again, and leave the option out: each is restored to the group of its number"
             .to_owned(),
     )
 }

@@ -20,7 +20,8 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-The file holds the keys as they are when the command begins, without their history, and leases, users and roles. Writes may
+The file holds the keys as they are when the command begins, without their history, and leases, \
+users and roles. Writes may
 go on meanwhile. FILE is replaced when the new one is whole.
 
 Examples:

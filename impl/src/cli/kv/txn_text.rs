@@ -193,7 +193,9 @@ mod tests {
 
     #[test]
     fn everything_of_the_text_form_arrives() {
-        let text = "value(\"a b\") = \"x=\\\"y\\\"\"\nmod(k)>5\nver(\"k\") != \"0\"\n\nput \"a b\" \"line\\n\" --prev-kv\nput a=b --flag\nget k z\n\ndel u/ --prefix\n";
+        let text = "value(\"a b\") = \"x=\\\"y\\\"\"\nmod(k)>5\nver(\"k\") != \"0\"\n\n\
+                    put \"a b\" \"line\\n\" --prev-kv\nput a=b --flag\nget k z\n\n\
+                    del u/ --prefix\n";
         let expected = TxnRequest {
             compare: vec![
                 compare("a b", CompareResult::Equal, CompareTarget::Value("x=\"y\"".into())),

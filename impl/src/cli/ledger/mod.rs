@@ -19,9 +19,9 @@ pub(super) enum Utxo {
     List(read::List),
     Transaction(read::One),
     /// Print the public key of a secret, which is how others name its owner
-    #[command(
-        after_help = "Examples:\n  roadstead utxo keys carol.key --new\n  roadstead ledger keys carol.key"
-    )]
+    #[command(after_help = "Examples:\n  \
+                            roadstead utxo keys carol.key --new\n  \
+                            roadstead ledger keys carol.key")]
     Keys {
         /// File with the secret
         file: PathBuf,

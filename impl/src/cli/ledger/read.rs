@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 
 /// Show what somebody owns
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Examples:\n  roadstead utxo wallet alice.key\n  roadstead ledger wallet ed25519:3b6a…"
-)]
+#[command(after_help = "Examples:\n  \
+                        roadstead utxo wallet alice.key\n  \
+                        roadstead ledger wallet ed25519:3b6a…")]
 pub(in crate::cli) struct Wallet {
     /// A public key, or the file of its secret
     #[arg(value_parser = owner)]
@@ -28,9 +28,9 @@ pub(in crate::cli) struct Wallet {
 
 /// List transactions, oldest first
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Examples:\n  roadstead utxo list --after 100 --limit 10\n  roadstead ledger list --asset 9f2c…"
-)]
+#[command(after_help = "Examples:\n  \
+                        roadstead utxo list --after 100 --limit 10\n  \
+                        roadstead ledger list --asset 9f2c…")]
 pub(in crate::cli) struct List {
     /// Only the history of this asset
     #[arg(long)]

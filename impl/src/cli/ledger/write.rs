@@ -17,7 +17,8 @@ Example:
   roadstead ledger create '{\"ship\": \"Vasa\"}' --amount 100 --from alice.key";
 
 const TRANSFER_HELP: &str = "\
-Spends the largest outputs of the senders; the change goes to the owner of the last one. Prints the id of the transaction.
+Spends the largest outputs of the senders; the change goes to the owner of the last one. Prints \
+the id of the transaction.
 
 Examples:
   roadstead utxo transfer ed25519:3b6a…=30 --from alice.key
@@ -129,7 +130,8 @@ pub(in crate::cli) async fn pay(
         }
     }
     Err(Failure::refused(format!(
-        "insufficient funds: {wanted} are needed, and one transaction can spend {taken} of the senders"
+        "insufficient funds: {wanted} are needed, and one transaction can spend {taken} of the \
+         senders"
     )))
 }
 

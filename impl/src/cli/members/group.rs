@@ -8,7 +8,8 @@ use crate::{
 use clap::{Args as ClapArgs, ValueEnum};
 
 const AFTER_HELP: &str = "\
-Clients go on writing. A new member gets the data first, and its vote when it has caught up. The command ends when the
+Clients go on writing. A new member gets the data first, and its vote when it has caught up. The \
+command ends when the
 change is committed; the group then finishes it by itself, whoever leads. Raft groups only.
 
 Examples:
@@ -95,7 +96,8 @@ pub(super) fn edit(
                 (false, false) => return stranger(old),
                 _ if now.voters.contains(&new) => {
                     return Err(Failure::refused(format!(
-                        "node {new} is a voter of group {id} already; name another node, or remove node {old}"
+                        "node {new} is a voter of group {id} already; name another node, or remove \
+                         node {old}"
                     )));
                 }
                 (true, _) => now.unchanged().without(old).with_voter(new),

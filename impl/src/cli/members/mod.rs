@@ -153,7 +153,8 @@ impl Nodes {
         Err(Failure::unavailable(
             format!("node {node} does not join; {}", seen.progress()),
             format!(
-                "its log says why; the change waits for it until `roadstead group members {id} cancel`"
+                "its log says why; the change waits for it until `roadstead group members {id} \
+                 cancel`"
             ),
         ))
     }

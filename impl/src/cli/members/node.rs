@@ -14,15 +14,19 @@ use crate::{
 use clap::Subcommand;
 
 const REPLACE_HELP: &str = "\
-Start the new node first: a new id, an empty data folder, the others as [[peer]], and no [[group]]. The old one may be
-dead. Groups are copied one after the other while clients write. If the command is interrupted, run it again.
+Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
+[[group]]. The old one may be
+dead. Groups are copied one after the other while clients write. If the command is interrupted, \
+run it again.
 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
 
 const FORGET_HELP: &str = "\
-A forgotten node is told nothing any more. If it returns, it keeps its copies, and lost members of a recovered group go on
-as a second group. So forget only nodes that cannot return with their data. `roadstead node address` takes it back.
+A forgotten node is told nothing any more. If it returns, it keeps its copies, and lost members of \
+a recovered group go on
+as a second group. So forget only nodes that cannot return with their data. `roadstead node \
+address` takes it back.
 
 Example:
   roadstead node forget 3";

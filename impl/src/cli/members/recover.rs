@@ -7,8 +7,10 @@ use clap::Args as ClapArgs;
 use serde::Serialize;
 
 const AFTER_HELP: &str = "\
-The last resort: acknowledged writes that only the lost nodes held are lost. The survivor with the newest log begins a
-new life of the group, and the other survivors take its data. The lost nodes must be off: if they run where no survivor
+The last resort: acknowledged writes that only the lost nodes held are lost. The survivor with the \
+newest log begins a
+new life of the group, and the other survivors take its data. The lost nodes must be off: if they \
+run where no survivor
 reaches them, they go on as a second group. Without --yes nothing is changed.
 
 Example:
@@ -64,9 +66,14 @@ pub(in crate::cli) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Ok(plan)
     })?;
     output.value(&plan, |Plan { id, from, last, uncommitted, survivors, done }| {
-        let end = if *done { "done; the voters are" } else { "nothing was changed; with --yes the voters become" };
+        let end = if *done {
+            "done; the voters are"
+        } else {
+            "nothing was changed; with --yes the voters become"
+        };
         format!(
-            "group {id}: node {from} has the newest log, through entry {last}; {uncommitted} entries of it may never have been acknowledged\n\
+            "group {id}: node {from} has the newest log, through entry {last}; {uncommitted} \
+             entries of it may never have been acknowledged\n\
              later writes, which only lost members can have held, are lost\n{end} {}",
             list(survivors)
         )

@@ -22,7 +22,8 @@ pub enum BadMembers {
     NoGroup(GroupId),
     /// A member is not described.
     #[error(
-        "member {0} needs a [[peer]] with `id`, `addr` and its public `key`, as a pbft group has them"
+        "member {0} needs a [[peer]] with `id`, `addr` and its public `key`, as a pbft group has \
+         them"
     )]
     NoKey(u32),
     /// Too few to tolerate one that lies.

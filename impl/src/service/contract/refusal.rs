@@ -13,7 +13,8 @@ pub enum Refusal {
     Malformed,
     /// See [`BYTES_MAX`].
     #[error(
-        "oversized data: a transaction, its events and the result of a call have at most {BYTES_MAX} bytes each"
+        "oversized data: a transaction, its events and the result of a call have at most \
+         {BYTES_MAX} bytes each"
     )]
     TooLarge,
     /// The bytes are no transaction, or one with blobs or authorizations.

@@ -59,7 +59,11 @@ impl Asking {
     ) -> bool {
         let start = self.frames.len();
         let sent = encode(&mut self.frames).map_err(|error| {
-            tracing::error!(%error, "a request could not be said in version 0; this is a defect of Roadstead, please report it");
+            tracing::error!(
+                %error,
+                "a request could not be said in version 0; this is a defect of Roadstead, please \
+                 report it"
+            );
         });
         let kept = sent.is_ok_and(|asked| {
             self.waiting.sent(asked.message_type(), Sent { asked, at: now }).is_ok()

@@ -135,7 +135,11 @@ impl Answering {
         while let Some(answer) = self.queue.pop() {
             let buffer = if self.peer.is_some() { &mut frames } else { out.client(conn) };
             if let Err(error) = answer.encode(node, term, buffer) {
-                tracing::error!(%error, "an answer could not be said in version 0; this is a defect of Roadstead, please report it");
+                tracing::error!(
+                    %error,
+                    "an answer could not be said in version 0; this is a defect of Roadstead, \
+                     please report it"
+                );
                 out.closes.push((conn, Untranslatable::from(error).into()));
             }
         }
@@ -181,7 +185,12 @@ impl Links {
         result: SnapshotResult,
         standing: Standing,
     ) -> bool {
-        let is_it = |open: &Open| matches!(open.what, Owed::Chunk { transfer: asked, .. } if asked == transfer);
+        let is_it = |open: &Open| {
+            matches!(
+                open.what,
+                Owed::Chunk { transfer: asked, .. } if asked == transfer
+            )
+        };
         let Some(answering) = self
             .answering
             .values_mut()
@@ -194,7 +203,9 @@ impl Links {
         if result == SnapshotResult::Continue
             && answering.open.iter().any(|open| is_it(open) && is_early(open))
         {
-            return true; // the piece itself is still under way to the applier, which speaks again when it has it
+            // The piece itself is still under way to the applier, which speaks again when it has
+            // it.
+            return true;
         }
         let answer = |open: &Open| {
             let sequence = if let Owed::Chunk { sequence, .. } = open.what { sequence } else { 0 };
@@ -207,7 +218,12 @@ impl Links {
     /// heartbeats.
     pub(super) fn ask_again_for_chunks(&mut self, now: Millis, patience: u64) {
         for answering in self.answering.values_mut() {
-            let is_late = |open: &Open| matches!(open.what, Owed::Chunk { since, .. } if now.since(since) > patience);
+            let is_late = |open: &Open| {
+                matches!(
+                    open.what,
+                    Owed::Chunk { since, .. } if now.since(since) > patience
+                )
+            };
             let again = |open: &Open| {
                 let sequence =
                     if let Owed::Chunk { sequence, .. } = open.what { sequence } else { 0 };

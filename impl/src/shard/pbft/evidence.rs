@@ -59,7 +59,13 @@ impl Replica {
             && self.record.evidence.iter().all(|[known, _]| self.proposer(known) != by)
             && [one, other].iter().all(is_signed)
         {
-            tracing::error!(group = %self.group, member = %by, view = %one.view, "{}", Equivocation::ADVICE);
+            tracing::error!(
+                group = %self.group,
+                member = %by,
+                view = %one.view,
+                "{}",
+                Equivocation::ADVICE
+            );
             self.record.evidence.push([one, other]);
             self.keep(ctx);
             self.show(ctx, one, Some(other));

@@ -95,7 +95,12 @@ impl Replica {
     /// Its signature does not fit, or what it proposes is no batch.
     fn forged(&self, ctx: &mut Context, by: NodeId) {
         ctx.counters.malformed += 1;
-        tracing::warn!(group = %self.group, member = %by, "a message is not what its sender may have signed: it lies, or the nodes' files do not list the same keys and members");
+        tracing::warn!(
+            group = %self.group,
+            member = %by,
+            "a message is not what its sender may have signed: it lies, or the nodes' files do not \
+             list the same keys and members"
+        );
     }
 
     /// Whether the core could do anything with a message.
@@ -176,7 +181,12 @@ impl Replica {
             let message = Message::Complaint { view: standing.view };
             self.say(ctx, from, message, &NOTHING);
         }
-        let change = |signed: &&Signed| matches!(signed.message, Message::ViewChange { view, .. } if view == own.view);
+        let change = |signed: &&Signed| {
+            matches!(
+                signed.message,
+                Message::ViewChange { view, .. } if view == own.view
+            )
+        };
         let lacks = match &self.votes.beginning {
             Some(beginning) if beginning.message.view() == own.view => Some(beginning),
             _ => self.said.iter().find(change),

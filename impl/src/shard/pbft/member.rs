@@ -144,7 +144,12 @@ impl Member for Replica {
 
     fn absent_at(&mut self, peer: NodeId) {
         if self.absent_at.insert(peer) {
-            tracing::warn!(group = %self.group, %peer, "the member does not have this group; add it there, with the same generation and members");
+            tracing::warn!(
+                group = %self.group,
+                %peer,
+                "the member does not have this group; add it there, with the same generation and \
+                 members"
+            );
         }
     }
 

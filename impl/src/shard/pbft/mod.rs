@@ -141,8 +141,8 @@ impl Replica {
         let Recovered { hard, base, runs, last, kept, .. } = recovered;
         let node = ctx.options.node;
         let keys = ctx.options.keys.as_ref().ok_or(
-            "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, and \
-             write `key = \"n1.key\"` into the configuration",
+            "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, \
+             and write `key = \"n1.key\"` into the configuration",
         )?;
         if hard != HardState::new(hard.term, hard.vote) {
             return Err(FORGOTTEN.to_owned());
@@ -271,8 +271,10 @@ impl Replica {
 }
 
 /// A member that forgot what it signed may sign something else: it would count as one that lies.
-const FORGOTTEN: &str = "this node's data folder is an older copy of itself, or replaces a lost one: a member of a pbft group that forgot what it \
-signed must not sign again, and the others go on without it. To have all members again, make a new group (raise `generation` on all members) and copy the data";
+const FORGOTTEN: &str = "this node's data folder is an older copy of itself, or replaces a lost \
+                         one: a member of a pbft group that forgot what it signed must not sign \
+                         again, and the others go on without it. To have all members again, make a \
+                         new group (raise `generation` on all members) and copy the data";
 
 /// Term and vote, as the store has them for every protocol: the view, and the primary with whom
 /// this member entered it. A new group begins in view 1, which nobody needs to write down.

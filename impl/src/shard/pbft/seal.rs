@@ -125,7 +125,10 @@ impl Seal {
         hash.update(&record.service);
         for member in &record.members {
             let key = keys.nodes.get(member).ok_or_else(|| {
-                format!("member {member} has no key; add the line that `roadstead keys show` prints there to its [[peer]]")
+                format!(
+                    "member {member} has no key; add the line that `roadstead keys show` prints \
+                     there to its [[peer]]"
+                )
             })?;
             hash.update(member.0.to_le_bytes());
             hash.update(key.as_bytes());

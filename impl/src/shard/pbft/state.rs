@@ -248,7 +248,12 @@ impl Replica {
         let (hash, next, moved, staged) = (Sha256::new(), 0, ctx.now, None);
         self.states.receiving =
             Some(Receiving { transfer, at, view, state, hash, bytes: 0, next, moved, staged });
-        tracing::info!(group = %self.group, from = %transfer.sender, at = %at.index, "receiving the state of a checkpoint");
+        tracing::info!(
+            group = %self.group,
+            from = %transfer.sender,
+            at = %at.index,
+            "receiving the state of a checkpoint"
+        );
     }
 
     /// The applier is ready for the next piece.
@@ -277,7 +282,12 @@ impl Replica {
         if !receiving.take(&chunk) {
             self.states.receiving = None;
             ctx.out.job(self.key, Work::StageAbort { transfer });
-            tracing::warn!(group = %self.group, member = %transfer.sender, "the state that the member sent is not the one that a quorum signed: it lies, or its disk does; another one is asked");
+            tracing::warn!(
+                group = %self.group,
+                member = %transfer.sender,
+                "the state that the member sent is not the one that a quorum signed: it lies, or \
+                 its disk does; another one is asked"
+            );
             return;
         }
         ctx.out.job(self.key, Work::StageChunk { transfer, chunk });

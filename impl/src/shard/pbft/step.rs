@@ -295,7 +295,13 @@ impl Replica {
             self.gathered.clear();
             self.patience.turn(ctx.now);
             ctx.counters.elections += u64::from(is.view != before.view);
-            tracing::info!(group = %self.group, view = %is.view, entered = is.entered, primary = %self.primary(), "view changed");
+            tracing::info!(
+                group = %self.group,
+                view = %is.view,
+                entered = is.entered,
+                primary = %self.primary(),
+                "view changed"
+            );
             if is.entered {
                 (self.entered_by, self.proposed) = (self.outbox.issued(), Index(0));
                 self.send_unplaced(ctx);

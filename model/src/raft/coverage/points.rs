@@ -2,12 +2,16 @@
 //! with its reason.
 
 macro_rules! points {
-    ($($name:ident: $rule:literal, $outcome:literal $(, not as [$($role:literal)*]: $reason:ident)*;)*) => {
+    ($(
+        $name:ident: $rule:literal, $outcome:literal
+        $(, not as [$($role:literal)*]: $reason:ident)*;
+    )*) => {
         /// An outcome of a rule.
         #[derive(Clone, Copy)]
         pub(super) enum Point { $($name,)* }
         /// Rules, their outcomes, and the roles (`f`, `p`, `c`, `l`) in which they are not reached.
-        pub(super) const POINTS: &[(&str, &str, &[(&[char], &str)])] = &[$(($rule, $outcome, &[$((&[$($role),*], $reason)),*]),)*];
+        pub(super) const POINTS: &[(&str, &str, &[(&[char], &str)])] =
+            &[$(($rule, $outcome, &[$((&[$($role),*], $reason)),*]),)*];
     };
 }
 
@@ -19,8 +23,11 @@ const ONLY_A_PRE_CANDIDATE: &str = "who campaigns was a pre-candidate or an heir
 const LEADS_ALREADY: &str = "it leads already";
 const NOT_AT_ONCE: &str = "a pre-candidate has others to ask, so it is a candidate before it leads";
 const A_LEADER_GRANTS_NONE: &str = "a leader grants none";
-const UNREACHED_SO_FAR: &str = "it can be: after an error a leader goes back this far for who has not answered in its term; no walk of this length comes there";
-const OVERTAKEN_AND_ELECTED: &str = "it can be: a snapshot overtakes applying, and an election comes before that applying ends; no walk of this length comes there";
+const UNREACHED_SO_FAR: &str = "it can be: after an error a leader goes back this far for who has \
+                                not answered in its term; no walk of this length comes there";
+const OVERTAKEN_AND_ELECTED: &str = "it can be: a snapshot overtakes applying, and an election \
+                                     comes before that applying ends; no walk of this length comes \
+                                     there";
 
 points! {
     TermOf: "term_of", "a term";
@@ -66,7 +73,8 @@ points! {
     FollowerCommits: "follower_commit", "raised";
     FollowerKeeps: "follower_commit", "kept";
     AppendGated: "append_answer_gate", "after persist";
-    DurableAtStart: "durable_at_start", "nothing", not as ['p']: NOT_AT_ONCE, not as ['l']: LEADS_ALREADY;
+    DurableAtStart: "durable_at_start", "nothing",
+        not as ['p']: NOT_AT_ONCE, not as ['l']: LEADS_ALREADY;
     DurableAppended: "durable_after_append", "unchanged", not as ['p']: NOT_AT_ONCE;
     DurableRaised: "durable_after", "raised", not as ['f' 'p' 'c']: ONLY_A_LEADER;
     DurableOldTerm: "durable_after", "of an older term", not as ['f' 'p' 'c']: ONLY_A_LEADER;

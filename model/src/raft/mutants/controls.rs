@@ -13,7 +13,9 @@ use roadstead_spec::{
 
 rules! {
     OneStepBack {
-        fn retry_at(log: &LogShape, _: u32, behind: &Behind) -> Index { behind.last.min(log.last()).prev() }
+        fn retry_at(log: &LogShape, _: u32, behind: &Behind) -> Index {
+            behind.last.min(log.last()).prev()
+        }
     }
     NeverCompacts {
         fn compact_through(_: &Params, _: &State, _: Index) -> Index { Index(0) }
@@ -21,10 +23,12 @@ rules! {
     EntryByEntry {
         fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> {
             let first = slice.prev.index.next().max(log.base().index);
-            (first.0..=slice.last.0).map(Index).find(|index| match (log.term_at(*index), slice.term_of(*index)) {
-                (TermAt::Known(own), Some(new)) => own != new,
-                (TermAt::Compacted, _) | (TermAt::Known(_), None) => false,
-                (TermAt::Beyond, _) => true,
+            (first.0..=slice.last.0).map(Index).find(|index| {
+                match (log.term_at(*index), slice.term_of(*index)) {
+                    (TermAt::Known(own), Some(new)) => own != new,
+                    (TermAt::Compacted, _) | (TermAt::Known(_), None) => false,
+                    (TermAt::Beyond, _) => true,
+                }
             })
         }
     }
@@ -39,7 +43,11 @@ rules! {
     }
     LeaseEndsWithTransfer {
         fn confirmed_round(config: &Config, leader: &Leader) -> Round {
-            if leader.heir.is_none() { Round(u64::MAX) } else { Paper::confirmed_round(config, leader) }
+            if leader.heir.is_none() {
+                Round(u64::MAX)
+            } else {
+                Paper::confirmed_round(config, leader)
+            }
         }
     }
 }

@@ -22,7 +22,11 @@ outbox_rules! {
     }
     OwnStepOnly {
         fn send_after(gate: Gate, tickets: Tickets) -> Ticket {
-            if gate == Gate::AfterPersist && tickets.awaited > tickets.before_step { tickets.awaited } else { Ticket::NONE }
+            if gate == Gate::AfterPersist && tickets.awaited > tickets.before_step {
+                tickets.awaited
+            } else {
+                Ticket::NONE
+            }
         }
     }
     SnapshotsAreNotAwaited {
@@ -258,8 +262,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S07b.raft",
-        mechanism: "as B-S07, and nobody looks at the start whether log and data fit each other: the \
-            state machine goes on behind a hole",
+        mechanism: "as B-S07, and nobody looks at the start whether log and data fit each other: \
+                    the state machine goes on behind a hole",
         source: "the check in `recover`, taken out",
         invariants: &["I-R17b"],
         build: doing(Environment {
@@ -322,8 +326,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C24",
-        mechanism: "a leader that steps down tells its clients that nothing happened; their entries \
-            are committed, and written again",
+        mechanism: "a leader that steps down tells its clients that nothing happened; their \
+                    entries are committed, and written again",
         source: "openraft#2095",
         invariants: &["I-L4"],
         build: doing(Environment { answers: Answers::RefusedOnStepDown, ..Environment::DUTIFUL }),

@@ -21,16 +21,26 @@ rules! {
         fn request_vote_gate() -> Gate { Gate::Now }
     }
     BothMustBeAhead {
-        fn is_up_to_date(candidate: EntryId, own: EntryId) -> bool { candidate.term >= own.term && candidate.index >= own.index }
+        fn is_up_to_date(candidate: EntryId, own: EntryId) -> bool {
+            candidate.term >= own.term && candidate.index >= own.index
+        }
     }
     OneAheadSuffices {
-        fn is_up_to_date(candidate: EntryId, own: EntryId) -> bool { !(own.term > candidate.term && own.index > candidate.index) }
+        fn is_up_to_date(candidate: EntryId, own: EntryId) -> bool {
+            !(own.term > candidate.term && own.index > candidate.index)
+        }
     }
     OldVotesCount {
         fn counts_vote(_: Term, _: Term, granted: bool) -> bool { granted }
     }
     VotesAgain {
-        fn grants_vote(hard: HardState, log: &LogShape, _: NodeId, term: Term, last: EntryId) -> bool {
+        fn grants_vote(
+            hard: HardState,
+            log: &LogShape,
+            _: NodeId,
+            term: Term,
+            last: EntryId,
+        ) -> bool {
             term == hard.term && Self::is_up_to_date(last, log.last_id())
         }
     }
@@ -48,7 +58,11 @@ rules! {
     }
     RefusalTeachesNothing {
         fn term_of(message: &Message) -> Option<Term> {
-            if matches!(message, Message::PreVoteResponse { .. }) { None } else { Paper::term_of(message) }
+            if matches!(message, Message::PreVoteResponse { .. }) {
+                None
+            } else {
+                Paper::term_of(message)
+            }
         }
     }
     FormerLeaderIsRefused {
@@ -61,7 +75,8 @@ rules! {
     }
     PreVoteIgnoresLog {
         fn grants_pre_vote(state: &State, _: NodeId, term: Term, _: EntryId) -> bool {
-            term > state.hard.term && !matches!(state.role, Role::Follower { heard: true, .. } | Role::Leader(_))
+            term > state.hard.term
+                && !matches!(state.role, Role::Follower { heard: true, .. } | Role::Leader(_))
         }
     }
     OnlyMatchesRestartTheTimer {
@@ -79,14 +94,20 @@ rules! {
         }
     }
     NeedsAnAnswer {
-        fn elects(config: &Config, granted: &NodeSet) -> bool { granted.len() >= Self::quorum(config.voters().count()).max(2) }
+        fn elects(config: &Config, granted: &NodeSet) -> bool {
+            granted.len() >= Self::quorum(config.voters().count()).max(2)
+        }
     }
     TermsOf32Bits {
         fn grants_pre_vote(state: &State, from: NodeId, term: Term, last: EntryId) -> bool {
             Paper::grants_pre_vote(state, from, term, last)
         }
         fn hard_after(hard: HardState, seen: Term) -> HardState {
-            if seen > hard.term { HardState::new(Term(u64::from(seen.0 as u32)), None) } else { hard }
+            if seen > hard.term {
+                HardState::new(Term(u64::from(seen.0 as u32)), None)
+            } else {
+                hard
+            }
         }
     }
 }

@@ -55,7 +55,11 @@ rules! {
     }
     LearnersCount {
         fn agreed<T: Ord + Copy + Default>(config: &Config, of: impl Fn(NodeId) -> T) -> T {
-            if config.is_joint() { Paper::agreed(config, of) } else { majority(config.members(), of) }
+            if config.is_joint() {
+                Paper::agreed(config, of)
+            } else {
+                majority(config.members(), of)
+            }
         }
     }
     SnapshotDropsOldSide {
@@ -82,7 +86,12 @@ rules! {
         }
     }
     Unconditional {
-        fn first_config(params: &Params, state: &State, _: Index, goal: &Goal) -> Result<Config, Unchanged> {
+        fn first_config(
+            params: &Params,
+            state: &State,
+            _: Index,
+            goal: &Goal,
+        ) -> Result<Config, Unchanged> {
             Paper::first_config(params, state, state.log.configured_at(), goal)
         }
     }
@@ -122,8 +131,10 @@ fn joiner_founds(params: &Params, state: &mut State, event: Event, out: &mut Vec
 
 fn hears_members_only(params: &Params, state: &mut State, event: Event, out: &mut Vec<Effect>) {
     let is_stranger = |from: &NodeId| params.config(&state.log).part(*from).is_none();
-    if !matches!(&event, Event::Receive { from, message: Message::AppendEntries { .. } } if is_stranger(from))
-    {
+    if !matches!(
+        &event,
+        Event::Receive { from, message: Message::AppendEntries { .. } } if is_stranger(from)
+    ) {
         step(params, state, event, out);
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! A mutant is killed by an invariant. Where an invariant of single steps would catch it before it
 //! does harm, the hunt under invariants of whole histories
-//! ([`Checker::History`](super::Checker::History)) shows the harm itself. Those that no search finds
-//! have a script. What cannot be put back today is listed in [`absent`].
+//! ([`Checker::History`](super::Checker::History)) shows the harm itself. Those that no search
+//! finds have a script. What cannot be put back today is listed in [`absent`].
 
 pub mod absent;
 mod controls;

@@ -20,7 +20,11 @@ rules! {
     }
     RoleIsALease {
         fn confirmed_round(config: &Config, leader: &Leader) -> Round {
-            if Self::still_leads(config, leader) { Round(u64::MAX) } else { Paper::confirmed_round(config, leader) }
+            if Self::still_leads(config, leader) {
+                Round(u64::MAX)
+            } else {
+                Paper::confirmed_round(config, leader)
+            }
         }
     }
     ServesWhatItHas {
@@ -70,7 +74,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R07",
-        mechanism: "a leader that was restarted serves before it has applied again what clients saw",
+        mechanism: "a leader that was restarted serves before it has applied again what clients \
+                    saw",
         source: "openraft#1511, #1246; RedisLabs/redisraft#18",
         invariants: &["I-L2"],
         build: core::<ServesWhatItHas>(),

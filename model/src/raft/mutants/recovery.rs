@@ -15,7 +15,11 @@ rules! {
     }
     AcknowledgesAtOnce {
         fn is_deaf(role: &Role, message: &Message) -> bool {
-            matches!(role, Role::Recovering(_)) && !matches!(message, Message::RecoveryResponse { .. } | Message::AppendEntries { .. })
+            matches!(role, Role::Recovering(_))
+                && !matches!(
+                    message,
+                    Message::RecoveryResponse { .. } | Message::AppendEntries { .. }
+                )
         }
     }
     AsksAQuorum {
@@ -28,7 +32,11 @@ rules! {
     }
     HasItsVoteAgain {
         fn hard_after_recovery(state: &State, recovering: &Recovering) -> HardState {
-            HardState { term: state.hard.term.max(recovering.term), vote: None, held: recovering.last }
+            HardState {
+                term: state.hard.term.max(recovering.term),
+                vote: None,
+                held: recovering.last,
+            }
         }
     }
 }

@@ -13,10 +13,14 @@ use roadstead_spec::{
 
 rules! {
     CountsOlderTerms {
-        fn may_commit(log: &LogShape, _: Term, index: Index) -> bool { matches!(log.term_at(index), TermAt::Known(_)) }
+        fn may_commit(log: &LogShape, _: Term, index: Index) -> bool {
+            matches!(log.term_at(index), TermAt::Known(_))
+        }
     }
     StopsAtOlderTerm {
-        fn may_commit(log: &LogShape, term: Term, _: Index) -> bool { log.runs().iter().all(|run| run.term == term) }
+        fn may_commit(log: &LogShape, term: Term, _: Index) -> bool {
+            log.runs().iter().all(|run| run.term == term)
+        }
     }
     TruncatesWhatMatches {
         fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> {
@@ -27,21 +31,28 @@ rules! {
     TruncatesBehindEmpty {
         fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> {
             let first = slice.prev.index.max(log.base().index).next();
-            (first <= slice.last && first <= log.last()).then_some(first).or_else(|| Paper::first_missing(log, slice))
+            (first <= slice.last && first <= log.last())
+                .then_some(first)
+                .or_else(|| Paper::first_missing(log, slice))
         }
     }
     CommitGoesBack {
-        fn follower_commit(_: &State, leader_commit: Index, verified: Index) -> Index { leader_commit.min(verified) }
+        fn follower_commit(_: &State, leader_commit: Index, verified: Index) -> Index {
+            leader_commit.min(verified)
+        }
     }
     CommitsUnverified {
-        fn follower_commit(state: &State, leader_commit: Index, _: Index) -> Index { state.commit.max(leader_commit.min(state.log.last())) }
+        fn follower_commit(state: &State, leader_commit: Index, _: Index) -> Index {
+            state.commit.max(leader_commit.min(state.log.last()))
+        }
     }
     LateAckCounts {
         fn matched_after(_: Index, acknowledged: Index) -> Index { acknowledged }
     }
     UnsortedProgress {
         fn quorum_index(config: &Config, leader: &Leader) -> Index {
-            let matched: Vec<Index> = leader.peers.iter().map(|(_, peer)| peer.matched).chain([leader.durable]).collect();
+            let matched: Vec<Index> =
+                leader.peers.iter().map(|(_, peer)| peer.matched).chain([leader.durable]).collect();
             matched[matched.len() - Self::quorum(config.voters().count())]
         }
     }
@@ -60,17 +71,24 @@ rules! {
         }
     }
     NeverSendsSnapshots {
-        fn retry_at(log: &LogShape, most: u32, behind: &Behind) -> Index { Paper::retry_at(log, most, behind).max(log.base().index) }
+        fn retry_at(log: &LogShape, most: u32, behind: &Behind) -> Index {
+            Paper::retry_at(log, most, behind).max(log.base().index)
+        }
     }
     OpeningEntryCountsEarly {
-        fn durable_after_append(durable: Index, last: Index) -> Index { if durable == Index(0) { last } else { durable } }
+        fn durable_after_append(durable: Index, last: Index) -> Index {
+            if durable == Index(0) { last } else { durable }
+        }
     }
     NeverComparesTerms {
-        fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> { (slice.last > log.last()).then(|| log.last().next()) }
+        fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> {
+            (slice.last > log.last()).then(|| log.last().next())
+        }
     }
     OverwritesFromTheStart {
         fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> {
-            (slice.last > slice.prev.index && slice.prev.index <= log.base().index).then(|| log.base().index.next())
+            (slice.last > slice.prev.index && slice.prev.index <= log.base().index)
+                .then(|| log.base().index.next())
                 .or_else(|| Paper::first_missing(log, slice))
         }
     }
@@ -82,20 +100,25 @@ rules! {
     }
     CannotCutTheFirst {
         fn first_missing(log: &LogShape, slice: &Slice) -> Option<Index> {
-            Paper::first_missing(log, slice).filter(|first| *first > log.base().index.next() || *first > log.last())
+            Paper::first_missing(log, slice)
+                .filter(|first| *first > log.base().index.next() || *first > log.last())
         }
     }
     NoOpeningEntry {
         fn opening_entries() -> u64 { 0 }
     }
     AsksAtTheSamePlace {
-        fn retry_at(log: &LogShape, _: u32, behind: &Behind) -> Index { behind.last.min(log.last()) }
+        fn retry_at(log: &LogShape, _: u32, behind: &Behind) -> Index {
+            behind.last.min(log.last())
+        }
     }
 }
 
 outbox_rules! {
     RewritesCountAsDurable {
-        fn gates_wait_for(write: &Write) -> bool { !matches!(write, Write::Persist { truncate_from: Some(_), .. }) }
+        fn gates_wait_for(write: &Write) -> bool {
+            !matches!(write, Write::Persist { truncate_from: Some(_), .. })
+        }
     }
     AppliesBeforeDurable {
         fn apply_through(committed: Index, _: Index) -> Index { committed }
@@ -253,8 +276,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C08",
-        mechanism: "the progress of peers is taken for sorted when it is not: an index is committed \
-            without a quorum",
+        mechanism: "the progress of peers is taken for sorted when it is not: an index is \
+                    committed without a quorum",
         source: "openraft#1802",
         invariants: &["I-R4", "I-R5"],
         build: core::<UnsortedProgress>(),
@@ -303,8 +326,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E11",
-        mechanism: "a client's entry is accepted by a leader, and stamped after another thread made \
-            it step down: two entries of one name",
+        mechanism: "a client's entry is accepted by a leader, and stamped after another thread \
+                    made it step down: two entries of one name",
         source: "hashicorp/raft#695",
         invariants: &["I-R3", "I-R5", "I-R4", "I-R12"],
         build: Build::PAPER.stepping(stamps_late),
@@ -346,7 +369,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C29",
-        mechanism: "what was committed before it was flushed is not looked at again after the flush",
+        mechanism: "what was committed before it was flushed is not looked at again after the \
+                    flush",
         source: "redpanda-data/redpanda#31642",
         invariants: &["I-V3"],
         build: Build { durable: forgets_to_apply, ..Build::PAPER },
@@ -405,7 +429,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F05",
-        mechanism: "a missing entry's term is 0, and so matches: an append behind a gap is accepted",
+        mechanism: "a missing entry's term is 0, and so matches: an append behind a gap is \
+                    accepted",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-N3", "I-R19b", "I-R16", "I-R19"],
         build: core::<GapsMatch>(),

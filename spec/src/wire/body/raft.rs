@@ -1,7 +1,8 @@
 //! The messages of the Raft core.
 //!
 //! ```text
-//! incarnation u64 | postcard of raft::Message | per entry of an AppendEntries: kind u8, length u32, bytes
+//! incarnation u64 | postcard of raft::Message
+//!                 | per entry of an AppendEntries: kind u8, length u32, bytes
 //! ```
 //!
 //! The header repeats what routing, counting and a look at a capture need, and must agree with the

@@ -59,8 +59,8 @@ pub enum LegacyError {
     NoNul,
     /// A payload that does not fit its CRC.
     #[error(
-        "an entry's checksum is {stored:08x}, its bytes say {computed:08x}; the payload was damaged \
-         on its way"
+        "an entry's checksum is {stored:08x}, its bytes say {computed:08x}; the payload was \
+         damaged on its way"
     )]
     PayloadCrc {
         /// As in the entry.

@@ -4,8 +4,10 @@
 //! ```text
 //! dialer                                      acceptor
 //!   | v0 ping (type 18), flag OFFER, one entry   |
-//!   | of value type 231: hello ----------------> |   NuRaft: answers type 19, flags 0, nothing else
-//!   | <---------------- type 19 ---------------- |   ours:   type 19, flag 0x80, ctx = hello (agreement or refusal)
+//!   | of value type 231: hello ----------------> |   NuRaft: answers type 19, flags 0,
+//!   |                                            |           nothing else
+//!   | <---------------- type 19 ---------------- |   ours:   type 19, flag 0x80, ctx = hello
+//!   |                                            |           (agreement or refusal)
 //!   | the version is now fixed for this connection |
 //! ```
 //!

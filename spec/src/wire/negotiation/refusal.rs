@@ -55,8 +55,8 @@ impl fmt::Display for RefusalCode {
                 "our cluster id differs from its own: set the same `cluster` on both nodes"
             }
             Self::WrongNode => {
-                "another node than we dialled lives at that address: correct the address in `peers`, \
-                 or with `roadstead node address`"
+                "another node than we dialled lives at that address: correct the address in \
+                 `peers`, or with `roadstead node address`"
             }
             Self::WrongStore => {
                 "it remembers another data folder for our node id: bring that back, or if it is \
@@ -67,7 +67,9 @@ impl fmt::Display for RefusalCode {
                 "it could not read our hello: the bytes were damaged on their way"
             }
             Self::SameNode => "it has our own node id: give each node an id of its own",
-            Self::UnknownNode => "this node is not among its `peers`: add it with `roadstead node address`",
+            Self::UnknownNode => {
+                "this node is not among its `peers`: add it with `roadstead node address`"
+            }
             Self::OlderCopy => "our data folder is an older copy of the one that it knows",
             Self::Unknown => "a reason that only a later release knows: see its log",
         })
@@ -93,8 +95,8 @@ pub enum Refusal {
     },
     /// Address reuse: another node answers, or we are taken for another.
     #[error(
-        "node {expected} was dialled and node {found} lives at that address; correct the address in \
-         `peers`, or with `roadstead node address`"
+        "node {expected} was dialled and node {found} lives at that address; correct the address \
+         in `peers`, or with `roadstead node address`"
     )]
     WrongNode {
         /// Whom the dialer wanted; 0: a client, which does not say.
@@ -117,8 +119,9 @@ pub enum Refusal {
     UnknownNode(NodeId),
     /// A data folder that this node id did not have before.
     #[error(
-        "node {node} had data folder {remembered} and now has {found}, which may have forgotten a vote; bring the old one back, or if it is lost start the \
-         node with an empty data folder and `--replaces {remembered}`"
+        "node {node} had data folder {remembered} and now has {found}, which may have forgotten a \
+         vote; bring the old one back, or if it is lost start the node with an empty data folder \
+         and `--replaces {remembered}`"
     )]
     WrongStore {
         /// Which node.
@@ -130,8 +133,9 @@ pub enum Refusal {
     },
     /// A data folder that does not know the start in which it was met last.
     #[error(
-        "node {node} was met in start {met} of its data folder, and the one that it has now, in start {boot}, does not know that start: it is an \
-         older copy, or one of two copies that run; the node comes back by itself once it has asked every other member of its groups"
+        "node {node} was met in start {met} of its data folder, and the one that it has now, in \
+         start {boot}, does not know that start: it is an older copy, or one of two copies that \
+         run; the node comes back by itself once it has asked every other member of its groups"
     )]
     OlderCopy {
         /// Which node.
@@ -163,8 +167,8 @@ pub enum Refusal {
     },
     /// The versions do not overlap.
     #[error(
-        "the peer speaks header versions {lowest} to {highest}, this end needs 1; upgrade the older \
-         node"
+        "the peer speaks header versions {lowest} to {highest}, this end needs 1; upgrade the \
+         older node"
     )]
     NoCommonVersion {
         /// The peer's lowest.
@@ -174,8 +178,8 @@ pub enum Refusal {
     },
     /// The peer speaks version 0 only and this end needs version 1.
     #[error(
-        "the peer speaks the legacy header only, and this end needs the extended one; set `header = \
-         \"auto\"` or upgrade the peer"
+        "the peer speaks the legacy header only, and this end needs the extended one; set `header \
+         = \"auto\"` or upgrade the peer"
     )]
     PeerIsLegacy,
     /// The hello is damaged or not where it belongs.

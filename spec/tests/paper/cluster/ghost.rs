@@ -113,8 +113,8 @@ impl Ghost {
             let (first, term) = *self.committed.entry(index).or_insert((entry, state.hard.term));
             if first != entry {
                 return Err(format!(
-                    "I-R5: entry {index} is committed as {first:?} in term {term}, and as {entry:?} \
-                     by {}",
+                    "I-R5: entry {index} is committed as {first:?} in term {term}, and as \
+                     {entry:?} by {}",
                     state.id
                 ));
             }

@@ -112,7 +112,9 @@ impl Stream {
                     look_at = Instant::now() + LEADER_INTERVAL;
                     self.look_for_leaders().await?;
                 }
-                () = sleep_until(self.notify_at.unwrap_or(look_at)), if self.notify_at.is_some() => {
+                () = sleep_until(self.notify_at.unwrap_or(look_at)),
+                    if self.notify_at.is_some() =>
+                {
                     self.notify();
                 }
             }

@@ -37,7 +37,8 @@ pub(super) fn admit(
     let query = &request.query;
     if query.len() > QUERY_BYTES_MAX || query.matches(['{', '[', '(']).count() > BRACKETS_MAX {
         return Err(error(format!(
-            "a query has at most {QUERY_BYTES_MAX} bytes and {BRACKETS_MAX} opening brackets; pass data as variables"
+            "a query has at most {QUERY_BYTES_MAX} bytes and {BRACKETS_MAX} opening brackets; pass \
+             data as variables"
         )));
     }
     let bytes = bytes + request.variables.values().map(values).sum::<usize>() * VALUE_BYTES;
@@ -96,7 +97,8 @@ fn copies<'d>(
                         || it.node.response_key().node.len() > ALIAS_BYTES_MAX =>
                 {
                     return Err(error(format!(
-                        "a field has at most {ARGUMENTS_MAX} arguments, and a name {ALIAS_BYTES_MAX} bytes"
+                        "a field has at most {ARGUMENTS_MAX} arguments, and a name \
+                         {ALIAS_BYTES_MAX} bytes"
                     )));
                 }
                 Selection::Field(it) => (Some(&it.node.selection_set), &it.node.arguments[..]),

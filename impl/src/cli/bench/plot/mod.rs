@@ -22,7 +22,8 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-The files hold what --save or --json wrote: one value per line. Runs of one name and one workload are one series; of several rounds the medians are
+The files hold what --save or --json wrote: one value per line. Runs of one name and one workload \
+are one series; of several rounds the medians are
 drawn, and whiskers from the least to the most.
 
 Examples:
@@ -74,7 +75,10 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         }
     }
     let figure = Figure::of(results).map_err(|format| {
-        Failure::Usage(format!("a result has format {format}, and this program knows {FORMAT}; plot it with the release that wrote it"))
+        Failure::Usage(format!(
+            "a result has format {format}, and this program knows {FORMAT}; plot it with the \
+             release that wrote it"
+        ))
     })?;
     if figure.cases.is_empty() {
         return Err(Failure::Usage(

@@ -62,8 +62,9 @@ impl Svg {
     /// An empty picture of this size on a light ground.
     pub(super) fn new(width: f64, height: f64) -> Self {
         let mut svg = Self(format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" width=\"{width:.0}\" height=\"{height:.0}\" \
-             font-family=\"system-ui, -apple-system, 'Segoe UI', Helvetica, Arial, sans-serif\">\n"
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" \
+             width=\"{width:.0}\" height=\"{height:.0}\" font-family=\"system-ui, -apple-system, \
+             'Segoe UI', Helvetica, Arial, sans-serif\">\n"
         ));
         svg.rectangle(Area { left: 0.0, top: 0.0, width, height }, "#ffffff");
         svg
@@ -72,7 +73,10 @@ impl Svg {
     /// A filled rectangle.
     pub(super) fn rectangle(&mut self, area: Area, colour: &str) {
         let Area { left, top, width, height } = area;
-        self.push(format_args!("<rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" fill=\"{colour}\"/>"));
+        self.push(format_args!(
+            "<rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" \
+             fill=\"{colour}\"/>"
+        ));
     }
 
     /// A straight line.
@@ -97,7 +101,8 @@ impl Svg {
     /// A dot, with what it means for those who point at it.
     pub(super) fn dot(&mut self, at: (f64, f64), colour: &str, meaning: &str) {
         self.push(format_args!(
-            "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\" fill=\"{colour}\"><title>{}</title></circle>",
+            "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\" \
+             fill=\"{colour}\"><title>{}</title></circle>",
             at.0,
             at.1,
             escape(meaning)

@@ -119,8 +119,8 @@ impl Leaders {
                     };
                     return Err(Failure::unavailable(
                         format!("none of the endpoints leads{reasons}"),
-                        "name all members of the cluster, wait for an election, or ask wherever you \
-                         like with --endpoint-mode all",
+                        "name all members of the cluster, wait for an election, or ask wherever \
+                         you like with --endpoint-mode all",
                     ));
                 };
                 vec![self.place(leader.endpoint)]

@@ -1,4 +1,5 @@
-//! Transactions as clients of GraphQL see and send them. Amounts are texts: its numbers have 32 bits.
+//! Transactions as clients of GraphQL see and send them. Amounts are texts: its numbers have
+//! 32 bits.
 
 use crate::{
     hex,
