@@ -27,7 +27,7 @@ pub enum Unreadable {
     /// There is nothing to check.
     #[error(
         "{}: no trace file (*.trace) is here; nodes write them when started with --trace. A dump \
-         (*.ring) begins in the middle and cannot be checked: `show` tells it",
+         (*.ring) begins in the middle and cannot be checked: `show` prints it",
         .0.display()
     )]
     Empty(PathBuf),

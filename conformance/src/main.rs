@@ -33,12 +33,11 @@ Examples:
   roadstead-conformance replay run-1 --json            the verdict for programs
   roadstead-conformance replay run-1 run-2 --outcomes runs.md  and how each rule decided, in which \
                                                                role
-  roadstead-conformance sim --seeds 1..1000            whole nodes in a simulation, with faults, \
-                                                       by seed
+  roadstead-conformance sim --seeds 1..1000            deterministic simulation
   roadstead-conformance mutants                        bugs injected into that simulation, and how \
                                                        each is noticed
-  roadstead-conformance nemesis --minutes 30 --dir run  real nodes under faults; run/report.html \
-                                                        tells what happened
+  roadstead-conformance nemesis --minutes 30 --dir run  fault injection; writes \
+                                                        run/report.html
   roadstead-conformance show n1/dumps/FILE.ring        the last records of a node on which \
                                                        something was wrong
   roadstead-conformance tla run-1 --group 1 --out out  the beginning of group 1's run, for \
@@ -74,7 +73,7 @@ enum Command {
         #[arg(long, value_name = "FILE", conflicts_with = "to_json")]
         outcomes: Option<PathBuf>,
     },
-    /// Run whole nodes in a simulation, with faults, by seed: 0 all is well, 1 something is
+    /// Run deterministic simulation tests with faults, by seed: 0 all is well, 1 something is
     /// violated
     Sim(simulate::Options),
     /// Inject bugs into what lies around simulated nodes: 0 all are noticed, 1 one is not, 2 it
@@ -86,7 +85,7 @@ enum Command {
     /// One node of `nemesis`
     #[command(hide = true)]
     NemesisNode(disturb::Host),
-    /// Tell the last records of a node on which something was wrong: 0 it is reported, 1 its steps
+    /// Print the last records of a node on which something was wrong: 0 it is reported, 1 its steps
     /// do not give its states, 2 it cannot be read
     Show {
         /// A dump, DATA/dumps/*.ring

@@ -84,7 +84,7 @@ fn fact(fact: &Fact) -> String {
             format!("issues write {ticket}: {}, {}", written(write), self::content(content))
         }
         Fact::Compacted { through } => format!("gives up the log through {through}"),
-        Fact::Durable { through } => format!("is told that write {through} is durable"),
+        Fact::Durable { through } => format!("learns that write {through} is durable"),
         Fact::Sent { to, message, after, .. } => {
             format!("sends to {to} behind write {after}: {}", self::message(message))
         }

@@ -1,4 +1,4 @@
-//! `roadstead-conformance sim`: runs seeds, and tells of one that fails as one command.
+//! `roadstead-conformance sim`: runs seeds, and reports one that fails as one command.
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};

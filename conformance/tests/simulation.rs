@@ -1,4 +1,4 @@
-//! Whole nodes by seed: they hold, a seed is one run forever, and what is broken on purpose is
+//! Deterministic simulation: they hold, a seed repeats its run, and what is broken on purpose is
 //! noticed.
 
 use roadstead_conformance::sim::{

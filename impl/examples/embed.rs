@@ -53,7 +53,7 @@ impl StateMachine for GuestBook {
     }
 }
 
-/// Starts a node, writes a name, reads the book and stops the node.
+/// Starts a node, writes a name, reads the address book and stops the node.
 async fn visit(folder: &Path, name: &str) -> Result<String, Box<dyn Error>> {
     let listen = "127.0.0.1:0".parse()?; // any free port; the nodes of a cluster need fixed ones
     let node = Launcher::bind(listen, NodeOptions::new(NodeId(1), listen, folder)).await?;
@@ -74,7 +74,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 #[tokio::test]
-async fn the_book_survives_a_restart() -> Result<(), Box<dyn Error>> {
+async fn the_address_book_survives_a_restart() -> Result<(), Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
     assert_eq!(visit(folder.path(), "Ada").await?, "Ada\n");
     assert_eq!(visit(folder.path(), "Barbara").await?, "Ada\nBarbara\n");

@@ -80,14 +80,14 @@ pub trait StateWrite: StateRead {
     fn delete(&mut self, key: Bytes);
 }
 
-/// Tells something by the bytes of a command or query. It is called on the node's one event loop,
-/// so it must only look at them.
+/// Concludes something from the bytes of a command or query. It is called on the node's one event
+/// loop, so it must only look at them.
 pub type Tells = fn(&[u8]) -> bool;
 
 /// Says in one line what a command does; `None` if it is malformed.
 pub type Describes = fn(&[u8]) -> Option<String>;
 
-/// What all members of a group were told at its birth.
+/// What all members of a group were given at its creation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Genesis<'a> {
     /// Differs between clusters, groups and generations.

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_incarnation_depends_on_all_that_members_are_told_and_on_nothing_else() {
+    fn an_incarnation_depends_on_all_that_members_are_given_and_on_nothing_else() {
         let members = [NodeId(1), NodeId(2), NodeId(3)];
         let of = |cluster, group, generation, members: &[NodeId]| {
             Incarnation::of(cluster, GroupId::new(group).unwrap_or_default(), generation, members)

@@ -63,8 +63,8 @@ impl Timer {
     }
 }
 
-/// Whether a leader proposes what its timers ask for. They know of its lead when it has applied an
-/// entry of its own term.
+/// Whether a leader proposes what its timers ask for. They know of its leadership when it has
+/// applied an entry of its own term.
 pub fn may_propose(applied: crate::Term, current: crate::Term) -> bool {
     applied == current
 }

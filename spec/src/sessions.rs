@@ -121,7 +121,7 @@ impl Table {
         &self.sessions
     }
 
-    /// Judges the command with this digest in entry `index`.
+    /// Checks the command with this digest in entry `index`.
     pub fn judge(&self, stamp: &Stamp, command: [u8; 16], index: Index) -> Verdict<'_> {
         let session = self.sessions.get(&stamp.client);
         let since = session.map_or(self.horizon, |session| session.since);

@@ -165,10 +165,10 @@ impl Disk {
             result.iter().flatten().filter_map(|completion| votes.get(&completion.ticket)).max();
         assert!(
             needs.is_none_or(|batch| *batch <= self.remembered()),
-            "{result:?} is told before the witness remembers {needs:?}"
+            "{result:?} is reported before the witness remembers {needs:?}"
         );
         self.change(|seen| {
-            assert!(!seen.has_failed(), "{result:?} is told after a failure");
+            assert!(!seen.has_failed(), "{result:?} is reported after a failure");
             seen.told.push(result);
         });
     }
@@ -330,7 +330,7 @@ pub fn queue(name: &str) {
         let (theirs, all) = (other.join().unwrap(), takes.join().unwrap());
         assert_eq!(mine, [21]);
         let of = |from| all.iter().copied().filter(|item| item / 10 == from).collect::<Vec<_>>();
-        assert_eq!((of(1), of(2)), (theirs, mine), "what was taken in is taken out, in order");
+        assert_eq!((of(1), of(2)), (theirs, mine), "what was put in is taken out, in order");
         assert_eq!(queue.bytes(), 0);
     });
 }

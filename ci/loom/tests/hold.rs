@@ -111,7 +111,7 @@ fn a_failing_witness_fails_its_votes() {
 }
 
 #[test]
-fn one_failure_is_told_if_both_fail() {
+fn one_failure_is_reported_if_both_fail() {
     threads::run(
         "both fail",
         Plan {

@@ -25,7 +25,7 @@ pub(super) async fn serve(client: &mut Client, options: &Options) -> Result<(), 
             while !client.write(node, *group).await {
                 if begun.elapsed() > DEADLINE {
                     return Err(format!(
-                        "group {group} takes no write in through node {id}, {DEADLINE:?} after the \
+                        "group {group} accepts no write through node {id}, {DEADLINE:?} after the \
                          last fault"
                     ));
                 }
@@ -68,11 +68,11 @@ pub(super) async fn settle(
         match clients::hashes(&addresses, *group).await {
             Ok(hashes) if hashes.len() == 1 => {}
             Ok(hashes) => violations.push(format!(
-                "members of group {group} tell different hashes and revisions of their data: \
+                "members of group {group} report different hashes and revisions of their data: \
                  {hashes:?}"
             )),
             Err(status) => {
-                violations.push(format!("a member of group {group} tells no hash: {status}"))
+                violations.push(format!("a member of group {group} reports no hash: {status}"))
             }
         }
     }

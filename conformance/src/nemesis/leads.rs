@@ -1,4 +1,4 @@
-//! The leads of the clients' groups are passed on, again and again, to each node in turn.
+//! Leadership of the clients' groups is transferred, again and again, to each node in turn.
 
 use super::admin;
 use std::{net::SocketAddr, time::Duration};

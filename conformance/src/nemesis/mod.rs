@@ -133,7 +133,7 @@ pub struct Outcome {
     pub accused: BTreeSet<u32>,
     /// How long answers took.
     pub latencies: Latencies,
-    /// What clients were told instead of an answer, and how often.
+    /// Errors that clients got instead of an answer, and how often.
     pub errors: BTreeMap<String, u64>,
     /// How long the clients ran.
     pub lasted: Duration,

@@ -1,4 +1,4 @@
-//! One page that tells a run: the verdict, the faults over time, who led, and how long answers
+//! One page that reports a run: the verdict, the faults over time, who led, and how long answers
 //! took.
 
 use super::{Options, Outcome};
@@ -37,7 +37,7 @@ pub fn page(options: &Options, outcome: &Outcome) -> String {
                 h2 { "Faults" } (faults(outcome))
                 h2 { "Leaders" } (leaders(options, outcome))
                 h2 { "Answers" } (answers(outcome))
-                h2 { "What clients were told instead of an answer" } (errors(outcome))
+                h2 { "Errors that clients got instead of an answer" } (errors(outcome))
             }
         }
     };
@@ -69,7 +69,7 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
         (
             "lasted",
             format!(
-                "{:.1} s with {} faults; {} leads",
+                "{:.1} s with {} faults; {} leaderships",
                 outcome.lasted.as_secs_f64(),
                 outcome.faults.len(),
                 outcome.leads()

@@ -150,7 +150,7 @@ bugs! {
     WrongSender,
     /// in one of fifty batches of frames a bit of the first is flipped behind the checksum
     FrameFlipped,
-    /// nodes are not told that a connection stands
+    /// nodes are not notified that a connection is up
     UpUntold,
     /// whoever reads back from the log gets what follows instead
     ReadsShifted,
@@ -168,7 +168,7 @@ bugs! {
     FramesReversed,
     /// while faults last, one of five hundred pieces of a connection's bytes has a flipped bit
     BytesFlipped,
-    /// nodes are not told that a connection broke
+    /// nodes are not notified that a connection broke
     DownUntold,
     /// one of three chunks of snapshots is damaged before it is stored
     ChunkDamaged,

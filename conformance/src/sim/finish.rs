@@ -83,7 +83,7 @@ fn catch_up(cluster: &mut Cluster, bound: Micros) {
                 break;
             }
             if cluster.now > bound {
-                return late(cluster, group, "took no write in");
+                return late(cluster, group, "accepted no write");
             }
         }
     }
@@ -172,7 +172,7 @@ fn compare(cluster: &mut Cluster) {
         if hashes.is_empty() {
             return cluster.violated(
                 None,
-                format!("no member of group {group} tells a hash of its data: {answers:?}"),
+                format!("no member of group {group} reports a hash of its data: {answers:?}"),
             );
         }
     }

@@ -76,7 +76,7 @@ impl Hunted {
     }
 }
 
-/// Runs them, some at a time, and tells of each as soon as it is done. Returns them in their order.
+/// Runs them, some at a time, and reports each as soon as it is done. Returns them in their order.
 pub fn hunt(all: &[&Injected], threads: usize, tell: impl Fn(&Hunted) + Sync) -> Vec<Hunted> {
     let (next, hunted) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     thread::scope(|scope| {
@@ -106,9 +106,9 @@ docs/mutants-of-the-runtime.md`; do not edit.
 The [mutants of the model](mutants.md) put bugs of real systems back into the functions that \
 decide. These lie where no function of the core is: on the
 disk, in the host that carries effects out, in the port, with the clients. Each is injected into \
-the [simulation](simulation.md) of whole nodes, one at a time,
+the [simulation](simulation.md) of a cluster, one at a time,
 and must be found as what it is; the seed alone, without the bug, holds. `roadstead-conformance \
-sim --seeds N --inject MUTANT` repeats a run, and tells it
+sim --seeds N --inject MUTANT` repeats a run, and prints it
 with as few faults as are needed. Rows are numbered as those of the model; a row that stands \
 there, too, is a bug that both notice. Controls are no bugs of
 the runtime, or ones that it must stand: nothing may break.

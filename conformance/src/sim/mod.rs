@@ -1,4 +1,4 @@
-//! Whole nodes by seed: the shards, stores, appliers, key-value services and port sessions of
+//! Deterministic simulation: the shards, stores, appliers, key-value services and port sessions of
 //! production, on a simulated network, clock and disk.
 //!
 //! A seed draws a cluster, its clients and at least six kinds of fault ([`plan`]). The run is a

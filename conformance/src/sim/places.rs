@@ -66,7 +66,7 @@ fn form_one_log(answers: &[Placed]) -> Result<(), String> {
     Ok(())
 }
 
-/// A value is found with the revision that its writer was told.
+/// A value is found with the revision that was returned to its writer.
 fn agree_on_revisions(answers: &[Placed]) -> Result<(), String> {
     let mut known = BTreeMap::new();
     for one in answers {

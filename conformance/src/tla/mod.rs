@@ -34,7 +34,7 @@ pub enum NoModule {
     Unreadable(#[from] Unreadable),
     /// A run that is none is not worth a second opinion.
     #[error(
-        "node {node}, record {record}: the run is rejected: {}: {}; `replay` tells more",
+        "node {node}, record {record}: the run is rejected: {}: {}; `replay` says more",
         .broken.rule,
         .broken.why
     )]
@@ -174,7 +174,7 @@ impl Teller {
             // No record tells the entries of a snapshot, nor that it was sent: no window goes
             // beyond.
             if let Some(window) = &mut self.window {
-                window.ended = "then a snapshot was received, which cannot be told";
+                window.ended = "then a snapshot was received, which cannot be translated";
                 return Ok(());
             }
             let mut logs =

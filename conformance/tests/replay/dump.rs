@@ -73,7 +73,7 @@ fn show(path: &Path, options: &[&str]) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn a_dump_is_told_and_its_steps_are_executed_again() {
+fn a_dump_is_printed_and_its_steps_are_executed_again() {
     let folder = TempDir::new().unwrap();
     let facts = facts();
     assert!(facts.len() > 2, "it stands, and is told that it may go on");
@@ -121,7 +121,7 @@ fn a_dump_that_begins_in_the_middle_says_so() {
 
 /// Goal: what is missing is reported, and nothing is executed across it.
 #[test]
-fn a_missing_record_is_told_and_ends_what_can_be_executed() {
+fn a_missing_record_is_reported_and_ends_what_can_be_executed() {
     let folder = TempDir::new().unwrap();
     let facts = facts();
     let path = dump(folder.path(), 0, &facts[..1]);

@@ -1,4 +1,4 @@
-//! Errors as the API tells them: what failed, on which object, why, and what to do.
+//! Errors as the API reports them: what failed, on which object, why, and what to do.
 
 use crate::{
     api::types::{ErrorBody, ErrorCode},

@@ -80,7 +80,7 @@ impl Applier {
         }
     }
 
-    /// From now on each [`super::Outcome::Applied`] tells what was applied, for the record of the
+    /// From now on each [`super::Outcome::Applied`] reports what was applied, for the record of the
     /// run.
     #[must_use]
     pub fn traced(mut self) -> Self {

@@ -163,7 +163,7 @@ fn run_lead(args: &Lead, output: Output) -> Result<(), Failure> {
     let led: Led = block_on(async {
         let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
         let leader = group.leader.ok_or_else(|| {
-            let hint = "`roadstead status` tells why; try again when it has one";
+            let hint = "`roadstead status` says why; try again when it has one";
             Failure::unavailable(format!("group {} has no leader", args.id), hint)
         })?;
         let nodes = addresses(&admin, &args.writer.endpoints).await?;

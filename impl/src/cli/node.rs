@@ -45,7 +45,7 @@ pub(super) struct Args {
     /// Least important lines of the log [default: `[log] level` of the configuration]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<LogLevel>,
-    /// Record everything that the node is told and does, one file per start, to be checked later
+    /// Record all inputs and effects of the node, one file per start, to be checked later
     /// (docs/replay.md)
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,

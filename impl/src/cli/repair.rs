@@ -1,4 +1,4 @@
-//! `roadstead repair`: cuts off what a power cut left of a write that nobody was told of.
+//! `roadstead repair`: cuts off what a power cut left of a write that was never acknowledged.
 
 use std::path::PathBuf;
 

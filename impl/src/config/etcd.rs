@@ -11,7 +11,7 @@ use super::{
 };
 use crate::jwt::Jwt;
 
-/// How keys are spread over groups for clients that name none. Every node should be told the same:
+/// How keys are spread over groups for clients that name none. Every node should be given the same:
 /// keys are looked for where they were written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EtcdConfig {

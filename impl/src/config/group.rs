@@ -1,4 +1,4 @@
-//! What a group is told at its birth, checked the same way whether it comes from a file, a request
+//! A group's settings at its creation, checked the same way whether it comes from a file, a request
 //! or code.
 
 use std::{collections::BTreeSet, fmt};
@@ -75,7 +75,7 @@ impl Protocol {
     }
 }
 
-/// A group as its members agreed on it. Two members that were told different things have different
+/// A group as its members agreed on it. Two members that were configured differently have different
 /// incarnations and never talk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
@@ -107,7 +107,7 @@ pub struct GroupDraft<'d> {
     pub protocol: Option<&'d str>,
     /// `members`, in any order.
     pub members: &'d [u32],
-    /// The text of the file `genesis`. The service judges it.
+    /// The text of the file `genesis`. The service validates it.
     pub genesis: &'d str,
 }
 

@@ -178,7 +178,7 @@ parameters! {
         inflight_entries: usize = "inflight_entries", 16_384, fast 16_384, 1 => 1_048_576;
         /// Entries that one message carries at most.
         entries_per_message: usize = "entries_per_message", 1_024, fast 1_024, 1 => 65_536;
-        /// Writes of a group that were taken in and have no outcome yet; the next one is answered
+        /// Writes of a group that were accepted and have no outcome yet; the next one is answered
         /// "busy".
         group_writes: usize = "group_writes", 16_384, fast 16_384, 1 => 1_048_576;
         /// Bytes of those writes.

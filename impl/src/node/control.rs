@@ -361,7 +361,7 @@ impl EventLoop {
         self.parts.reclaimer.iter().for_each(|reclaimer| reclaimer.set_room(room));
         if room == Room::Enough {
             self.short_since = None;
-            return tracing::info!("there is room on the disk again; writes are taken in");
+            return tracing::info!("there is room on the disk again; writes are accepted");
         }
         if self.short_since.is_none() {
             self.short_since = Some(Instant::now());

@@ -350,7 +350,7 @@ fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Result<(), Grou
     match group.members.iter().find(|member| !has_key(member)) {
         Some(member) => refuse(format!(
             "member {member} has no key here, and members of a pbft group sign what they say; \
-             `roadstead keys --help` tells how to give it one"
+             `roadstead keys --help` says how to give it one"
         )),
         None => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! What a node is told at its start, and why it may refuse to start.
+//! A node's options at its start, and why it may refuse to start.
 
 use super::files::TooFewFiles;
 use crate::{
@@ -163,7 +163,7 @@ impl fmt::Display for Data {
     }
 }
 
-/// What a node is told at its start.
+/// A node's options at its start.
 #[derive(Debug)]
 pub struct NodeOptions {
     /// This node.
@@ -199,7 +199,7 @@ pub struct NodeOptions {
     pub services: Services,
     /// What stands between the node and the databases of its data folder.
     pub engines: Engines,
-    /// Folder for the record of this run, one file per boot, to be judged later: see
+    /// Folder for the record of this run, one file per boot, to be checked later: see
     /// [`crate::trace`]. It may be the same for all nodes.
     pub trace: Option<PathBuf>,
     /// Folder for the last records of a node without a trace on which something is wrong; `None`:

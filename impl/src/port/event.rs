@@ -1,4 +1,4 @@
-//! What the port tells the node.
+//! What the port reports to the node.
 
 use super::close::CloseReason;
 use bytes::Bytes;
@@ -38,7 +38,7 @@ pub struct Frame {
     pub body: Bytes,
 }
 
-/// What the port tells the node, in the order in which it happened on each connection.
+/// What the port reports to the node, in the order in which it happened on each connection.
 #[derive(Debug)]
 pub enum PortEvent {
     /// A link with a peer was negotiated. Comes before any of its frames.

@@ -209,8 +209,8 @@ impl Port {
         }
     }
 
-    /// Tells how many bytes of bulk data each peer would take now before they would only wait here;
-    /// 0 while their link is down.
+    /// Reports how many bytes of bulk data each peer would take now before they would only wait
+    /// here; 0 while their link is down.
     pub fn bulk_room(&self, mut tell: impl FnMut(NodeId, usize)) {
         for (node, peer) in self.inner.peers.borrow().iter() {
             let dialled = peer.bulk_links().dialled.borrow();
@@ -269,7 +269,7 @@ impl Port {
         self.inner.local.set(Local { boot, starts, ..self.inner.local.get() });
     }
 
-    /// Everything that the port can tell about itself.
+    /// Everything that the port can report about itself.
     pub fn status(&self) -> PortStatus {
         let inner = &self.inner;
         let mut clients = inner.client_traffic.get();

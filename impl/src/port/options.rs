@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Everything that [`super::Port::bind`] needs.
 #[derive(Clone, Debug)]
 pub struct PortOptions {
-    /// Where to listen; port 0 lets the system choose, [`super::Port::local_addr`] tells.
+    /// Where to listen; port 0 lets the system choose, [`super::Port::local_addr`] returns it.
     pub listen: SocketAddr,
     /// Who this node is (a node id that is valid, not a client) and which headers it agrees to.
     pub local: Local,

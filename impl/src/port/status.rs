@@ -1,4 +1,4 @@
-//! What the port can tell about itself: for the admin API and the metrics.
+//! What the port can report about itself: for the admin API and the metrics.
 
 use super::connection::Traffic;
 use super::event::PeerIdentity;

@@ -104,7 +104,7 @@ impl Campaigns {
 impl Replica {
     /// How long this member waits for a leader from now on: drawn from one to two election timeouts
     /// (Raft paper §5.2), and from more where elections have to give way. One whose disk runs full
-    /// lets the others go first, since it would take no writes in; so does one that stops.
+    /// lets the others go first, since it would accept no writes; so does one that stops.
     pub(crate) fn draw_election_deadline(&self, ctx: &mut Context) -> Millis {
         let configured = self.shortest_wait(ctx);
         let is_unfit = ctx.space.is_short() || ctx.heirs.none_here;

@@ -34,7 +34,7 @@ use std::{
     time::Duration,
 };
 
-/// What a shard is told at its start.
+/// A shard's options at its start.
 #[derive(Clone, Debug)]
 pub struct ShardOptions {
     /// This node.

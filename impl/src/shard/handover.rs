@@ -118,7 +118,7 @@ pub enum NotPassedOn {
     TooEarly,
     /// The heir did not take over in time.
     #[error(
-        "node {0} has not taken over within an election timeout; `roadstead status` tells whether \
+        "node {0} has not taken over within an election timeout; `roadstead status` shows whether \
          it lags"
     )]
     GivenUp(NodeId),

@@ -257,7 +257,7 @@ pub struct Outputs {
     pub applied: Vec<(GroupId, Index)>,
     /// Lifecycle changes for the launcher.
     pub lifecycle: Vec<Lifecycle>,
-    /// The last records, when a group has failed; they tell the turn up to there.
+    /// The last records, when a group has failed; they cover the turn up to there.
     pub dump: Option<Dump>,
 }
 

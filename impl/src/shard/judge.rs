@@ -1,4 +1,4 @@
-//! What a group's state machine tells by the bytes of a request.
+//! What a group's state machine concludes from the bytes of a request.
 
 use crate::state_machine::{StateMachine, Tells};
 use std::panic::catch_unwind;

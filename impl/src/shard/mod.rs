@@ -125,7 +125,7 @@ impl Shard {
         }
     }
 
-    /// Opens a group; what became of it is told by [`Lifecycle`].
+    /// Opens a group; what became of it is reported by [`Lifecycle`].
     ///
     /// # Errors
     /// When the group is here already, or this incarnation was removed.
@@ -189,7 +189,7 @@ impl Shard {
         }
     }
 
-    /// Deletes the data of a removed group; [`Lifecycle::Destroyed`] tells when the last of it is
+    /// Deletes the data of a removed group; [`Lifecycle::Destroyed`] reports when the last of it is
     /// gone.
     pub fn destroy(&mut self, key: GroupKey) {
         self.ctx.out.job(key, Work::Destroy);
@@ -252,7 +252,7 @@ impl Shard {
         self.ctx.large.busy(self.ctx.now).map(|busy| group(busy?.0))
     }
 
-    /// From now on outputs tell what groups have applied.
+    /// From now on outputs report what groups have applied.
     pub fn tell_applied(&mut self) {
         self.ctx.tells_applied = true;
     }

@@ -1,4 +1,4 @@
-//! Requests of clients: taken in, bounded, forwarded to the leader, and given up when nobody waits
+//! Requests of clients: accepted, bounded, forwarded to the leader, and given up when nobody waits
 //! any more.
 
 use super::{

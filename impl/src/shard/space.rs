@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 
 /// A member that complained counts as short of room for so many heartbeats; it complains at each.
 const COMPLAINT_HEARTBEATS: u64 = 5;
-/// A leader without room passes the lead on after this long: by then it knows who else has none.
+/// A leader without room transfers leadership after this long: by then it knows who else has none.
 /// Longer than the longest time between two looks at the disk.
 const PASS_ON_AFTER_MS: u64 = 2_000;
 

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use std::{fmt::Debug, ops::ControlFlow, ops::Range};
 
-/// A keyspace, shared by all groups: keys begin with a prefix that [`super::prefix`] hands out.
+/// A keyspace, shared by all groups: keys begin with a prefix that [`super::prefix`] allocates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Space {
     /// Log database: store id, format version, group registry, hard states, snapshot metadata,

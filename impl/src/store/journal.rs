@@ -137,7 +137,7 @@ fn because(damage: &Damage, witnessed: u64) -> String {
     }
 }
 
-/// What a damaged journal means, judged by the witness.
+/// What a damaged journal means, according to the witness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// A torn write behind everything that the witness remembers.
@@ -149,7 +149,7 @@ pub enum Verdict {
 }
 
 impl Damage {
-    /// Judges by the last batch that the witness remembers.
+    /// Decides by the last batch that the witness remembers.
     pub fn verdict(&self, witnessed: u64) -> Verdict {
         match self.last_batch {
             _ if self.intact_behind => Verdict::Lost,

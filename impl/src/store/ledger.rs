@@ -8,7 +8,7 @@ use super::{
 };
 use std::collections::BTreeMap;
 
-/// Why a claim was refused. A mistake of the program, never of its user.
+/// Why a claim was refused. A bug in the program, never of its user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Clash {
     /// Somebody owns exactly these keys.

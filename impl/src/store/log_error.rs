@@ -57,7 +57,7 @@ pub enum LogError {
     },
 }
 
-/// What the driver did that a log does not allow: a mistake of the program.
+/// What the driver did that a log does not allow: a bug in the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misuse {
     /// Entries must follow the last one.

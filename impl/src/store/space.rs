@@ -58,7 +58,7 @@ pub enum Room {
 pub struct Disk {
     /// What this process may still use.
     pub free: u64,
-    /// Its size; 0 where the system does not tell.
+    /// Its size; 0 where the system does not report it.
     pub total: u64,
 }
 
@@ -131,7 +131,7 @@ impl Reserve {
         self.0
     }
 
-    /// Bytes that must be free for writes to be taken in again.
+    /// Bytes that must be free for writes to be accepted again.
     pub const fn enough(self) -> u64 {
         self.0 + self.0 / 8
     }
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn the_watch_tells_at_once_and_ends_with_its_owner() {
+    fn the_watch_reports_at_once_and_ends_with_its_owner() {
         let folder = tempfile::tempdir().unwrap();
         let here = Disk::of(&folder.path().join("not made yet")).unwrap();
         assert!(here.total >= here.free && here.total > 0);

@@ -35,8 +35,8 @@ pub enum StorageError {
     Record(#[from] RecordError),
     /// The event loop submitted what a log does not allow.
     #[error(
-        "group number {local}, ticket {ticket}: {why}; this is a mistake of the program: please \
-         report it"
+        "group number {local}, ticket {ticket}: {why}; this is a bug in the program: please report \
+         it"
     )]
     Misuse {
         /// Whose submission.

@@ -47,7 +47,7 @@ impl Backlog {
         }
     }
 
-    /// Whether an entry, or several, of so many bytes may be taken in.
+    /// Whether an entry, or several, of so many bytes may be accepted.
     pub const fn takes(self, bytes: usize) -> bool {
         match self {
             Self::Light => true,

@@ -1,4 +1,4 @@
-//! What a node is told about TLS.
+//! A node's TLS options.
 
 use roadstead_spec::NodeId;
 use std::{path::PathBuf, time::Duration};

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_comes_near_is_told() {
+    fn an_expiry_that_comes_near_is_reported() {
         let authority = Authority::new().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let ((cert, key), (ca, _)) = (files(dir.path(), "node"), files(dir.path(), "ca"));

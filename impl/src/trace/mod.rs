@@ -1,4 +1,4 @@
-//! The record of a run on disk: what a node was told and did, precisely enough to judge it
+//! The record of a run on disk: a node's inputs and effects, precisely enough to check them
 //! afterwards (`roadstead_spec::trace`).
 //!
 //! The shard encodes records into a buffer (`Recorder`); the event loop puts the buffer into the

@@ -192,7 +192,7 @@ fn a_gap_between_jobs_of_one_turn_applies_none_of_them() {
 }
 
 #[test]
-fn an_unknown_group_or_incarnation_is_told_so() {
+fn an_unknown_group_or_incarnation_is_reported() {
     let mut node = Node::with_groups(&[1]);
     let successor = GroupKey { incarnation: Incarnation(9), ..group(1) };
     for stranger in [group(2), successor] {

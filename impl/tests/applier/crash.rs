@@ -114,7 +114,7 @@ proptest! {
 }
 
 #[test]
-fn a_checkpoint_covers_the_applies_of_its_own_turn_and_tells_only_what_moved() {
+fn a_checkpoint_covers_the_applies_of_its_own_turn_and_reports_only_what_moved() {
     let mut node = Node::with_groups(&[1, 2]);
     let done = node.turn(vec![Job::Checkpoint, Job::Group(group(1), apply(1, &["put a 1"]))]);
     assert_eq!(done.len(), 2);
@@ -127,7 +127,7 @@ fn a_checkpoint_covers_the_applies_of_its_own_turn_and_tells_only_what_moved() {
 /// Applies go on between the making of a ticket and the end of its sync; they wait for the next
 /// one.
 #[test]
-fn a_checkpoint_does_not_stop_applies_and_tells_no_more_than_its_sync_covers() {
+fn a_checkpoint_does_not_stop_applies_and_reports_no_more_than_its_sync_covers() {
     let mut node = Node::with_groups(&[1]);
     let mut first = vec![Job::Group(group(1), apply(1, &["put a 1"])), Job::Checkpoint];
     node.applier.turn(node.now, &mut first).unwrap();

@@ -75,7 +75,7 @@ fn a_copy_has_what_was_applied() {
 }
 
 #[test]
-fn each_mistake_is_found_by_its_way() {
+fn each_injected_bug_is_found_by_its_way() {
     let check = |mistake| {
         StateMachineHarness::check_determinism(machine(mistake), &["a", "b", "c", "d"], &["last"])
     };

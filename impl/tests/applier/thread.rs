@@ -173,7 +173,7 @@ fn a_failed_commit_is_reported_once_and_ends_the_threads() {
 }
 
 #[test]
-fn a_failed_sync_is_told_too() {
+fn a_failed_sync_is_reported_too() {
     let engine = MemoryEngine::new();
     let (thread, done, fatal) = spawn(Arc::new(engine.clone()));
     thread.sender().try_send(vec![Job::Group(group(1), open(FIRST_EPOCH))]).unwrap();

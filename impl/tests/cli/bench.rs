@@ -189,7 +189,7 @@ fn failures_are_counted_by_kind_and_a_write_that_may_have_happened_is_unknown() 
 /// Goal: a command can prepare each target's runs, and its failure ends the comparison. Method: it
 /// writes down its argument, and fails the fourth time.
 #[test]
-fn a_command_runs_before_each_run_and_is_told_the_target() {
+fn a_command_runs_before_each_run_and_is_given_the_target() {
     let server = EtcdServer::start(1, 1);
     let folder = TempDir::new().unwrap();
     let (a, b) =

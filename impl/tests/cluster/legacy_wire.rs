@@ -316,7 +316,7 @@ async fn no_vote_waits_behind_a_forwarded_write() {
         match code {
             Some(ResultCode::NOT_LEADER) => tokio::task::yield_now().await,
             Some(ResultCode::TIMEOUT) => {
-                assert!(header.accepted, "taken in, and its outcome is open");
+                assert!(header.accepted, "accepted, and its outcome is open");
                 break assert!(
                     asked.elapsed() < Timers::fast().request_timeout,
                     "it did not wait for its own time to be over"

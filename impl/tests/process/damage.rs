@@ -105,7 +105,7 @@ fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
 }
 
 #[test]
-fn a_torn_tail_is_told_checked_and_cut() {
+fn a_torn_tail_is_reported_checked_and_cut() {
     let mut cluster = Cluster::start(&[1], "");
     let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5));
     load.start();

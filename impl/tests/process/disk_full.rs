@@ -302,7 +302,7 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
 }
 
 #[test]
-fn a_reserve_larger_than_half_of_the_disk_is_a_mistake() {
+fn a_reserve_larger_than_half_of_the_disk_is_a_configuration_error() {
     let mut cluster = Cluster::new(&[1], "[storage]\nreserve_bytes = 200_000_000\n");
     let Some(_disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
     let (code, said) = cluster.node(1).refused();

@@ -335,7 +335,7 @@ fn a_gap_is_refused() {
         let error = store.storage.turn(&mut vec![submit(&record, 9, write.clone())]).unwrap_err();
         assert!(
             error.to_string().contains("ticket 9")
-                && error.to_string().contains("mistake of the program"),
+                && error.to_string().contains("bug in the program"),
             "{write:?}: {error}"
         );
     }

@@ -141,7 +141,7 @@ fn stranger(address: SocketAddr) -> TcpStream {
 /// an answer. A node that computes handshakes between two frames answers all of it within a few
 /// turns.
 #[test]
-fn a_crowd_of_handshakes_does_not_hold_up_peers() {
+fn a_flood_of_handshakes_does_not_hold_up_peers() {
     run(async {
         let certificates = Certificates::new();
         let tls = |node| Some(certificates.node(node, Demands::STRICT));

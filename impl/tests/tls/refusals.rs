@@ -115,7 +115,7 @@ fn an_expired_client_certificate_is_refused() {
 /// Goal: both ends of an expired node's links say what is wrong. Method: node 2's certificate ended
 /// yesterday.
 #[test]
-fn an_expired_node_is_refused_and_told() {
+fn an_expired_node_is_refused_with_the_reason() {
     run(async {
         let certificates = Certificates::new();
         let expired = NodeTls::open(&certificates.options_until(2, -1), NodeId(2)).unwrap();

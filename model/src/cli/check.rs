@@ -266,8 +266,8 @@ fn conclude(
     }))?;
     if !green {
         let hint = Some(
-            "an invariant that breaks is told above; a golden count changes with every change of \
-             what is decided"
+            "an invariant that is violated is printed above; a golden count changes with every \
+             change of what is decided"
                 .to_owned(),
         );
         return Err(Failure::Failed {

@@ -29,7 +29,7 @@ Examples:
   roadstead-model check --config ci                 search everything that a change must pass
   roadstead-model walk raft --seed 7 --minutes 10   look where no exhaustive search comes
   roadstead-model mutants                           does the checker notice real bugs?
-  roadstead-model replay target/model/raft.json     tell a counterexample again
+  roadstead-model replay target/model/raft.json     print a counterexample again
   roadstead-model explore raft --port 3000          look at states in a browser
 
 From the repository: cargo run --release -p roadstead-model -- list

@@ -11,7 +11,7 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-Each mutant is a bug of a real system, put back from outside. It is killed when an invariant that \
+Each mutant is a bug of a real system, injected from outside. It is killed when an invariant that \
 its row names breaks; one that survives shows that the checker is too
 weak. Negative controls are changes that are no bugs, and must stay green.
 

@@ -1,4 +1,4 @@
-//! `roadstead-model replay`: a saved counterexample, told again.
+//! `roadstead-model replay`: a saved counterexample, printed again.
 
 use std::path::PathBuf;
 

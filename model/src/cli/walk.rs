@@ -13,7 +13,7 @@ use crate::{
 
 const AFTER_HELP: &str = "\
 A walk is drawn from the seed and its number, so the same seed walks the same walks everywhere; \
-another seed walks others. An invariant that a walk breaks is told by the
+another seed walks others. An invariant that a walk violates is shown by the
 fewest actions that still break it.
 
 Examples:

@@ -49,7 +49,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-C14-composed",
-        mechanism: "one group's sync is not told to the others that wrote in the same round",
+        mechanism: "one group's sync is not reported to the others that wrote in the same round",
         source: "MartinKalema/horizontal-scaling-convex#156 (class)",
         invariants: &["I-F2"],
         put_in: |decisions| decisions.hears = |wrote| [wrote[0], wrote[1] && !wrote[0]],

@@ -80,7 +80,7 @@ impl Fates {
         if after + self.met.len() < self.before {
             return Err(broken(
                 "I-D2",
-                "a frame is gone, and nobody was told and nothing counted".to_owned(),
+                "a frame is gone, and nobody was notified and nothing counted".to_owned(),
             ));
         }
         let mut ages: Vec<u8> = self.met.iter().map(|frame| frame.age).collect();

@@ -54,7 +54,7 @@ fn cpu_seconds() -> f64 {
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// The memory of this process that is in RAM; 0 where `/proc` does not tell.
+/// The memory of this process that is in RAM; 0 where `/proc` does not report it.
 pub fn resident_bytes() -> u64 {
     let pages = fs::read_to_string("/proc/self/statm").ok();
     let pages = pages

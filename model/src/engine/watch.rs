@@ -11,7 +11,7 @@ pub struct Progress {
     pub waiting: u64,
 }
 
-/// Is told now and then; must be quick.
+/// Is called now and then; must be quick.
 pub trait Watch: Sync {
     /// The search is here now.
     fn progress(&self, now: Progress);

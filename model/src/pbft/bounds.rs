@@ -31,7 +31,7 @@ pub struct Bounds {
     pub crashes: u8,
     /// How long disks take.
     pub pace: Pace,
-    /// Whether members hear COMMITs. What is committed is judged by what was signed, so without
+    /// Whether members hear COMMITs. What is committed is decided by what was signed, so without
     /// that only their own knowledge of it is left out, and many states.
     pub commits: bool,
     /// Whether messages are delivered as well that nobody may listen to: votes of other views and

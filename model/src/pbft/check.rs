@@ -1,5 +1,5 @@
-//! What must hold. It is judged by what was signed and by what is on disks, not by what members
-//! think; and with the rules of the paper, whatever the build has.
+//! What must hold. It is checked against what was signed and what is on disks, not against what
+//! members think; and with the rules of the paper, whatever the build has.
 
 use super::{
     Content, Group, Member, PbftModel, Said,
@@ -46,8 +46,8 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-B11",
-        statement: "a VIEW-CHANGE tells a lock that is no lower than any that its member signed \
-            COMMIT for in an earlier view, over all its lives",
+        statement: "a VIEW-CHANGE reports a lock that is no lower than any that its member signed \
+                    COMMIT for in an earlier view, over all its lives",
         source: "Castro & Liskov 1999 §4.4, the set P",
     },
     Invariant {
@@ -158,7 +158,7 @@ pub(super) fn signs(member: &Member, said: Said) -> Result<(), Broken> {
                 _ => true,
             };
             holds("I-B11", member.said.iter().all(is_told), || {
-                format!("member {id} tells {log} of view {of}, and signed COMMIT for more")
+                format!("member {id} reports {log} of view {of}, and signed COMMIT for more")
             })
         }
         Said::Proposal(view, _) | Said::Beginning(view, ..) => {

@@ -18,7 +18,7 @@ const OURS: &str = "a draft of ours";
 pub const ALL: &[Bug<Build>] = &[
     Bug {
         id: "B-P1",
-        mechanism: "a VIEW-CHANGE tells what is committed, not what is prepared",
+        mechanism: "a VIEW-CHANGE reports what is committed, not what is prepared",
         source: RESILIENTDB,
         invariants: &["I-B3", "I-B11"],
         put_in: |build| *build = Build::of::<ReportsCommitted>(),
@@ -68,7 +68,7 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "B-X3",
-        mechanism: "COMMIT leaves before the lock is durable; after a crash the member tells a \
+        mechanism: "COMMIT leaves before the lock is durable; after a crash the member reports a \
                     lower one",
         source: OURS,
         invariants: &["I-B2", "I-B11"],

@@ -1,4 +1,4 @@
-//! What members signed and sent, in few bytes: it is there for ever.
+//! What members signed and sent, in few bytes: it is kept permanently.
 
 use super::{Content, Group, PbftModel};
 use roadstead_spec::{
@@ -16,7 +16,7 @@ pub enum Said {
     Proposal(u8, Content),
     /// PREPARE or COMMIT of a view.
     Vote(u8, Stage, Content),
-    /// VIEW-CHANGE for a view, with the lock that it tells.
+    /// VIEW-CHANGE for a view, with the lock that it reports.
     Change(u8, u8, Content),
     /// NEW-VIEW, with the highest lock of its VIEW-CHANGEs.
     Beginning(u8, u8, Content),

@@ -121,7 +121,7 @@ impl Clients {
             return Ok(());
         }
         holds("I-L1", self.tester.is_consistent(), || {
-            format!("no order explains what clients were told: {:?}", self.tester)
+            format!("no order explains the answers to clients: {:?}", self.tester)
         })
     }
 }

@@ -25,7 +25,7 @@ pub struct Disk {
     pub data: Index,
 }
 
-/// One change of the disk, as it was handed out. Honest ones are what the outbox said; the parts
+/// One change of the disk, as it was returned. Honest ones are what the outbox said; the parts
 /// exist for environments that fail their duty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {

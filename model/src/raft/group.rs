@@ -149,7 +149,7 @@ pub struct Budget {
     pub strangers: u8,
     /// Disks that are replaced by older copies of themselves.
     pub losses: u8,
-    /// Transfers of the lead.
+    /// Leadership transfers.
     pub transfers: u8,
     /// Changes of the members that begin.
     pub changes: u8,

@@ -39,7 +39,7 @@ pub const OF_HISTORIES: [Invariant; 14] = [
     },
     Invariant {
         id: "I-L1",
-        statement: "what clients were told has a legal order: the register is linearizable",
+        statement: "the answers to clients have a legal order: the register is linearizable",
         source: "Dissertation §6.3 and §6.4; Herlihy and Wing 1990",
     },
     Invariant {
@@ -50,7 +50,7 @@ pub const OF_HISTORIES: [Invariant; 14] = [
     },
     Invariant {
         id: "I-L5",
-        statement: "a write that a client was told about is committed",
+        statement: "a write that was acknowledged to a client is committed",
         source: "Dissertation §6.3",
     },
     Invariant {

@@ -175,7 +175,7 @@ pub fn applied_once(live: &Live) -> Result<(), Broken> {
     })
 }
 
-/// I-L5, dissertation §6.3: a write that a client was told about is committed.
+/// I-L5, dissertation §6.3: a write that was acknowledged to a client is committed.
 pub fn acknowledged_is_committed(
     committed: Option<Committed>,
     entry: EntryId,

@@ -190,7 +190,7 @@ pub const SNAPSHOTS: Scope = Scope {
     },
 };
 
-/// A leader passes the lead on while a client writes.
+/// A leader transfers leadership while a client writes.
 pub const TRANSFERS: Scope = Scope {
     words: "3 members, 2 timeouts, 1 entry, 1 transfer, at most 2 in flight",
     bounds: Bounds {

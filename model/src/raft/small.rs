@@ -1,4 +1,4 @@
-//! Bounds so small that others can judge every step: `tla/Raft.tla` (`tests/agreement`), and the
+//! Bounds so small that others can check every step: `tla/Raft.tla` (`tests/agreement`), and the
 //! rules of `proof/raft.py` (`roadstead-model steps`).
 
 use super::{Bounds, Budget, Pace, PreVotes, TIGHT};
@@ -123,7 +123,7 @@ pub const SNAPSHOTS: Small = Small {
     }],
 };
 
-/// A leader that passes the lead on.
+/// A leader that transfers leadership.
 pub const TRANSFERS: Small = Small {
     name: "transfers",
     term_max: Term(2),

@@ -39,7 +39,7 @@ sometimes! {
     FollowerHeldBack: "a follower commits less than its leader did, for want of a match", ["I-R14"];
     Truncated: "an entry is truncated", ["I-R15", "I-R3", "I-R7"];
     Refused: "an append is refused because its prev is missing", ["I-R22", "I-R3"];
-    DuplicateAck: "an acknowledgement arrives that tells nothing new", ["I-R11", "I-R11b"];
+    DuplicateAck: "an acknowledgement arrives that says nothing new", ["I-R11", "I-R11b"];
     StaleMessage: "a message of an older term arrives", ["I-R8", "I-R18"];
     OwnCopyLast: "the own copy completes the quorum", ["I-R13", "I-R6"];
     GateHeld: "a promise waits for the disk", ["I-R19"];
@@ -57,7 +57,7 @@ sometimes! {
     ReadWaits: "a read waits behind another round", ["I-L2b"];
     SnapshotSent: "a snapshot is sent", ["I-N1"];
     SnapshotInstalled: "a snapshot is installed", ["I-N2", "I-N1"];
-    SnapshotOld: "a snapshot arrives that tells nothing new", ["I-N2"];
+    SnapshotOld: "a snapshot arrives that says nothing new", ["I-N2"];
     SuffixKept: "entries behind an installed snapshot are kept", ["I-N2", "I-N3"];
     LogCut: "a log is compacted", ["I-N3"];
     DataLost: "a disk is replaced by an older copy", ["I-R1", "I-R4"];

@@ -81,7 +81,7 @@ fn said(before: &Group, action: Action) -> String {
         }
         Action::DiskStalled(at) => format!("{}'s disk does not answer", id(at)),
         Action::Transfer { member, to } => {
-            format!("{} is to pass the lead on to {}", id(member), id(to))
+            format!("{} is to transfer leadership to {}", id(member), id(to))
         }
         Action::Change { member, goal, late } => format!(
             "{} is asked for goal {goal}{}",

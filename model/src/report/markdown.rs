@@ -10,7 +10,7 @@ const HEAD: &str = "\
 Written by `cargo run --release -p roadstead-model -- mutants --markdown docs/mutants.md`; do not \
 edit.
 
-Each row is a bug that a real system made, put back into the functions that production runs, from \
+Each row is a bug that a real system made, injected into the functions that production runs, from \
 outside. A mutant is killed when a search finds a
 way to violate an invariant that its row names. Breadth-first search gives the shortest way; a \
 random walk's is reduced until nothing can be left out; a

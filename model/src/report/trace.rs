@@ -67,7 +67,7 @@ pub struct Saved {
     pub invariant: String,
     /// The values that broke it.
     pub values: String,
-    /// What happened, for readers of the file; a replay tells it anew.
+    /// What happened, for readers of the file; a replay prints it anew.
     pub trace: Vec<String>,
     /// The actions.
     pub actions: Value,

@@ -24,8 +24,8 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "DUTY-1",
-        statement: "nothing is told before it is durable, and what was told is still there after a \
-            crash",
+        statement: "nothing is acknowledged before it is durable, and what was acknowledged is \
+                    still there after a crash",
         source: "Raft paper fig. 2, \"updated on stable storage before responding\"",
     },
     Invariant {
@@ -62,7 +62,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-S1",
         statement: "a journal that loses synced rounds is noticed, but for so many that the \
-                    witness may lag behind, and for no vote that was told",
+                    witness may lag behind, and for no vote that was sent",
         source: "docs/decisions/0007-witness.md",
     },
 ];
@@ -107,7 +107,7 @@ pub(super) fn told(
                 return Err(broken(
                     "DUTY-1",
                     format!(
-                        "entry {entry} is told to be durable, and the disk has {:?} behind {}",
+                        "entry {entry} is reported as durable, and the disk has {:?} behind {}",
                         image.terms, image.base
                     ),
                 ));
@@ -347,7 +347,7 @@ pub(super) fn tell(before: &State, action: super::Action, after: &State) -> Stri
         if was.map(|was| (was.voted, was.acked)) != Some((member.voted, member.acked)) {
             let _ = write!(
                 told,
-                "; group {} has told vote {:?}, entry {}",
+                "; group {} has reported vote {:?}, entry {}",
                 member.group, member.voted, member.acked
             );
         }

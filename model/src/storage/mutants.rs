@@ -11,7 +11,7 @@ use roadstead_spec::{NodeId, raft::HardState};
 pub const ALL: &[Bug<Decisions>] = &[
     Bug {
         id: "B-E02",
-        mechanism: "term and vote are told before they are durable",
+        mechanism: "term and vote are sent before they are durable",
         source: "NodeDB-Lab/nodedb#161; bakwc/PySyncObj#202; ongardie/raft.tla#5; \
             wenweihu86/raft-java#57",
         invariants: &["DUTY-1"],
@@ -103,14 +103,14 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-S16-unwitnessed",
-        mechanism: "a vote is told before the witness remembers its round",
+        mechanism: "a vote is sent before the witness remembers its round",
         source: "docs/decisions/0007-witness.md",
         invariants: &["I-S1"],
         put_in: |decisions| decisions.votes_wait = false,
     },
     Bug {
         id: "B-S16-early",
-        mechanism: "the witness is told of a round before its sync: a healthy store is refused",
+        mechanism: "the witness records a round before its sync: a healthy store is refused",
         source: "docs/decisions/0007-witness.md",
         invariants: &["I-N4"],
         put_in: |decisions| decisions.slot_behind = false,

@@ -52,9 +52,9 @@ pub struct Member {
     pub compacted: EntryId,
     /// An apply that a snapshot overtook. (Only a bug leaves one.)
     pub late: Option<EntryId>,
-    /// What was told to others: the newest vote (term and for whom).
+    /// What was reported to others: the newest vote (term and for whom).
     pub voted: Option<(u64, u32)>,
-    /// What was told to others: the newest entry that is durable here.
+    /// What was reported to others: the newest entry that is durable here.
     pub acked: EntryId,
 }
 

@@ -226,7 +226,7 @@ fn survived(old: &Member, image: &Image, rotten: bool) -> Result<(), Broken> {
         return Err(broken(
             invariant,
             format!(
-                "group {} told its vote for {to} in term {term}, and the disk holds {:?}",
+                "group {} sent its vote for {to} in term {term}, and the disk holds {:?}",
                 old.group, image.hard
             ),
         ));
@@ -235,7 +235,7 @@ fn survived(old: &Member, image: &Image, rotten: bool) -> Result<(), Broken> {
         return Err(broken(
             invariant,
             format!(
-                "group {} told that it holds {}, and the disk holds {image:?}",
+                "group {} reported that it holds {}, and the disk holds {image:?}",
                 old.group, old.acked
             ),
         ));

@@ -8,8 +8,8 @@ pub(super) const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "a crash left a round that nobody had heard of", twin_of: &["I-F4"] },
     Sometimes { name: "a torn batch was cut off", twin_of: &["I-F4"] },
     Sometimes { name: "one round carried writes of two groups", twin_of: &["I-F4"] },
-    Sometimes { name: "a vote was told", twin_of: &["DUTY-1", "DUTY-3"] },
-    Sometimes { name: "an entry was told to be durable", twin_of: &["DUTY-1", "DUTY-3"] },
+    Sometimes { name: "a vote was sent", twin_of: &["DUTY-1", "DUTY-3"] },
+    Sometimes { name: "an entry was reported as durable", twin_of: &["DUTY-1", "DUTY-3"] },
     Sometimes { name: "a vote waited for the witness", twin_of: &["I-S1"] },
     Sometimes {
         name: "another group went on while a vote waited for the witness",

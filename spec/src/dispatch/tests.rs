@@ -21,7 +21,7 @@ fn a_number_is_registered_once() {
 }
 
 #[test]
-fn a_registry_tells_what_it_holds() {
+fn a_registry_reports_what_it_holds() {
     let mut registry = Registry::new();
     assert!(registry.is_empty());
     registry.register(group(3), NEW, (), 0).unwrap();

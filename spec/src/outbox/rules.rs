@@ -1,4 +1,4 @@
-//! The outbox's decisions, by name, so that a checker can put a mistake back from outside and show
+//! The outbox's decisions, by name, so that a checker can inject a bug from outside and show
 //! that it is caught.
 
 use super::{Ticket, Write};

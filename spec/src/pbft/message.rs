@@ -5,7 +5,7 @@ use crate::NodeId;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// A VIEW-CHANGE as a NEW-VIEW carries it: who signed it, and the lock that it tells.
+/// A VIEW-CHANGE as a NEW-VIEW carries it: who signed it, and the lock that it reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Change {
     /// Who signed it.

@@ -1,4 +1,4 @@
-//! What a group is told from outside and never changes by itself: its members and its limits.
+//! What a group is given from outside and never changes by itself: its members and its limits.
 
 use crate::{
     NodeId,
@@ -24,7 +24,7 @@ impl Default for Limits {
     }
 }
 
-/// What [`super::step()`] is told besides the event. Validated once, by [`Params::new`].
+/// What [`super::step()`] is given besides the event. Validated once, by [`Params::new`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Params {
     members: NodeSet,

@@ -124,7 +124,7 @@ pub trait Rules {
         later().min().filter(|_| is_enough)
     }
 
-    /// What a VIEW-CHANGE tells: the highest certificate. Paper §4.4, the set P.
+    /// What a VIEW-CHANGE reports: the highest certificate. Paper §4.4, the set P.
     fn reports(state: &State) -> Certificate {
         state.hard.lock
     }

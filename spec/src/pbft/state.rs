@@ -41,7 +41,7 @@ impl Hard {
 pub struct State {
     /// Who this is.
     pub id: NodeId,
-    /// View and lock, as last told to the disk.
+    /// View and lock, as last written to the disk.
     pub hard: Hard,
     /// The log.
     pub log: Log,

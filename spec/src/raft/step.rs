@@ -57,7 +57,7 @@ pub(super) struct Step<'a, R> {
     pub(super) params: &'a Params,
     pub(super) state: &'a mut State,
     pub(super) out: &'a mut Vec<Effect>,
-    /// Term or vote differ from what was last told to the disk. A gated send must not be emitted
+    /// Term or vote differ from what was last written to the disk. A gated send must not be emitted
     /// while this is true.
     pub(super) hard_changed: bool,
     pub(super) rules: PhantomData<R>,

@@ -35,7 +35,7 @@ pub const HELLO_MAGIC: [u8; 8] = *b"ROADHELO";
 pub const HELLO_BYTES: usize = 80;
 /// Bytes of a node's hello: with what tells an older copy of a data folder from the folder itself.
 pub const HELLO_BYTES_NODE: usize = HELLO_BYTES + 4 * STARTS_MAX + 8;
-/// How many of its newest starts a folder tells of.
+/// How many of its newest starts a folder reports.
 pub const STARTS_MAX: usize = 8;
 /// Most bytes of a hello, with the unknown tail of a later release.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -180,7 +180,7 @@ pub enum HelloError {
 }
 
 impl Hello {
-    /// Appends [`HELLO_BYTES`] for a client, [`HELLO_BYTES_NODE`] for a node that tells of its
+    /// Appends [`HELLO_BYTES`] for a client, [`HELLO_BYTES_NODE`] for a node that reports its
     /// starts.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let (kind, code) = match self.kind {

@@ -26,7 +26,7 @@ pub enum Traffic {
     Unknown(u8),
 }
 
-/// Tells traffic by its first byte.
+/// Classifies traffic by its first byte.
 pub const fn sniff(first: u8) -> Traffic {
     match first {
         MARKER_LEGACY_REQUEST => Traffic::Frames,

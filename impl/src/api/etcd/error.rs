@@ -1,4 +1,4 @@
-//! Errors as etcd tells them: gRPC code and text of `api/v3rpc/rpctypes/error.go`, since clients
+//! Errors as etcd reports them: gRPC code and text of `api/v3rpc/rpctypes/error.go`, since clients
 //! match on both. What etcd has no words for begins with `roadstead:`.
 //!
 //! Two of them matter for writes. *Unavailable* `etcdserver: no leader`: nothing has happened.

@@ -40,7 +40,7 @@ pub(super) enum NoGroup {
     Unrouted(Place),
     /// The request names no key, and there is no default group.
     #[error(
-        "roadstead: the request has no key that could tell its group; set default_group under \
+        "roadstead: the request has no key that could determine its group; set default_group under \
          [etcd] in the node's configuration, or name a group in the request's metadata, as \
          roadstead-group"
     )]

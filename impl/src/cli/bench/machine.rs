@@ -1,4 +1,4 @@
-//! What the machine can do and is doing: raw syncs, load, flushes. What a system does not tell is
+//! What the machine can do and is doing: raw syncs, load, flushes. What a system does not report is
 //! left out, never guessed.
 
 use std::{

@@ -61,7 +61,7 @@ pub(super) struct Args {
     /// as the folder's nodes do]
     #[arg(long)]
     tls: bool,
-    /// Record everything that the nodes are told and do, to be checked later (docs/replay.md)
+    /// Record all inputs and effects of the nodes, to be checked later (docs/replay.md)
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
     /// Delete the nodes of the folder, with their data, and begin anew

@@ -23,8 +23,8 @@ Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
 
 const FORGET_HELP: &str = "\
-A forgotten node is told nothing any more. If it returns, it keeps its copies, and lost members of \
-a recovered group go on
+Nothing is sent to a forgotten node any more. If it returns, it keeps its copies, and lost members \
+of a recovered group go on
 as a second group. So forget only nodes that cannot return with their data. `roadstead node \
 address` takes it back.
 

@@ -105,7 +105,7 @@ pub struct Seal {
     node: NodeId,
     /// Other nodes have keys, too, and theirs count for nothing here.
     members: Vec<NodeId>,
-    /// Names the group, its members and their keys: members that were told different things do not
+    /// Names the group, its members and their keys: members that were configured differently do not
     /// believe each other.
     genesis: [u8; 32],
 }

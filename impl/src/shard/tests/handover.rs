@@ -83,7 +83,7 @@ fn a_node_that_stops_passes_its_groups_on() {
 /// Goal: nodes that stop together do not pass groups to each other. Method: of three nodes all are
 /// told to stop at once, and are done long before their time is over.
 #[test]
-fn a_node_that_stops_takes_no_lead() {
+fn a_node_that_stops_does_not_accept_leadership() {
     let mut cluster = Cluster::new(30, 1_000, 10, 6);
     cluster.elect(30, 30_000);
     cluster.run(1_000);
@@ -111,7 +111,7 @@ fn leaders_spread_over_the_nodes() {
 
 /// Goal: who is told to lead does so, and stays; who cannot is refused by name.
 #[test]
-fn a_lead_is_passed_on_by_hand() {
+fn leadership_is_transferred_by_hand() {
     let mut cluster = Cluster::new(1, 1_000, 10, 8);
     cluster.elect(1, 30_000);
     cluster.run(35_000);

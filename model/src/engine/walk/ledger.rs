@@ -53,7 +53,7 @@ impl<A> Ledger<A> {
 
     /// Enters the batch of a number.
     pub(super) fn enter(&self, number: u64, batch: Batch<A>, watch: &dyn Watch) {
-        let mut book = self.book.lock().expect("no thread panics while it holds the book");
+        let mut book = self.book.lock().expect("no thread panics while it holds the lock");
         book.early.insert(number, batch);
         while !self.full() {
             let next = book.next;
@@ -73,6 +73,6 @@ impl<A> Ledger<A> {
 
     /// What was counted.
     pub(super) fn total(self) -> Batch<A> {
-        self.book.into_inner().expect("no thread panics while it holds the book").total
+        self.book.into_inner().expect("no thread panics while it holds the lock").total
     }
 }

@@ -284,8 +284,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S06",
-        mechanism: "snapshot and entries are handed out together, in no order: the snapshot takes \
-            the entries behind it away",
+        mechanism: "snapshot and entries are returned together, in no order: the snapshot takes \
+                    the entries behind it away",
         source: "etcd-io/etcd#14721",
         invariants: &["I-R19", "I-R6", "I-R12", "I-N4", "I-R17b"],
         build: splitting(entries_overtake_snapshots),

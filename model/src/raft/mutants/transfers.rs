@@ -1,4 +1,4 @@
-//! Transfers of the lead.
+//! Leadership transfers.
 
 use super::{Bug, Hunt, core, rules};
 use crate::raft::scopes::*;

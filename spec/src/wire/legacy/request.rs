@@ -26,7 +26,7 @@ pub struct Entry<'a> {
     pub timestamp: Option<u64>,
     /// There with flag `CRC_ON_PAYLOAD`.
     pub crc: Option<PayloadCrc>,
-    /// The bytes; [`super::Value::decode`] tells what they mean.
+    /// The bytes; [`super::Value::decode`] says what they mean.
     pub value: &'a [u8],
 }
 

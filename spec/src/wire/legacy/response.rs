@@ -149,7 +149,7 @@ pub enum Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// Tells what the context of an answer means.
+    /// Says what the context of an answer means.
     pub fn decode(message_type: MessageType, body: &ResponseBody<'a>) -> Result<Self, LegacyError> {
         match message_type {
             MessageType::AppendEntriesResponse if body.result_code.is_some() => {
