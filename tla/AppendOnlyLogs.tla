@@ -76,8 +76,9 @@ Spec == Init /\ [][Next]_vars
 
 KnownIsTrue == \A g \in Group, n \in Node : IsPrefix(known[g][n], truth[g])
 
-(* What a refinement is held to, wherever it begins.                        *)
-Grows == KnownIsTrue /\ [][Step]_vars
+(* What a refinement is held to, wherever it begins.  Most of its steps     *)
+(* change nothing here: UNCHANGED adds nothing, but TLC asks it first.      *)
+Grows == KnownIsTrue /\ [][UNCHANGED vars \/ Step]_vars
 
 Bounds == \A g \in Group : Len(truth[g]) <= MaxLength
 

@@ -53,5 +53,7 @@ Receive(c) ==
 
 Next == \E c \in Connections : Progress(c) \/ Send(c) \/ Receive(c)
 
-Spec == Init /\ [][Next]_vars
+(* Most steps of a refinement change nothing here: UNCHANGED adds nothing,  *)
+(* but TLC asks it first.                                                   *)
+Spec == Init /\ [][UNCHANGED vars \/ Next]_vars
 =============================================================================

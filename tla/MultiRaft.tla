@@ -135,9 +135,10 @@ I_D4 == \A pair \in Pairs : connection[pair] # <<>> => ENABLED Arrive(pair)
 Safety == A!Safety /\ B!Safety
 
 (* F2: each group is a group of Raft, and its laws are Raft's.  That it     *)
-(* begins as one, Init and InitLed say.                                     *)
-F2_A == [][A!Next]_varsA
-F2_B == [][B!Next]_varsB
+(* begins as one, Init and InitLed say.  Most steps leave a group alone:    *)
+(* UNCHANGED adds nothing, but TLC asks it first.                           *)
+F2_A == [][UNCHANGED varsA \/ A!Next]_varsA
+F2_B == [][UNCHANGED varsB \/ B!Next]_varsB
 
 THEOREM Spec => [](TypeOK /\ I_D1 /\ I_D4 /\ Safety) /\ F2_A /\ F2_B
 

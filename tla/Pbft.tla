@@ -44,18 +44,23 @@ AtMost(a, b) == a.view < b.view \/ (a.view = b.view /\ Len(a.log) <= Len(b.log))
 
 Said(r, kind, v, at) == [by |-> r, kind |-> kind, view |-> v, at |-> at]
 Vote(r, kind, at) == Said(r, kind, at.view, at)
-Voters(kind, at) == {r \in Correct : Vote(r, kind, at) \in signed}
+Voters(kind, at) == {m.by : m \in {m \in signed : m.at = at /\ m.kind = kind}}
 IsQuorum(correct) == Cardinality(correct) + Faulty >= Quorum
-Backed(kind) == {at \in {m.at : m \in signed} : IsQuorum(Voters(kind, at))}
+
+(* TLCEval(S) is S.  Without it TLC filters the set again at each use.      *)
+Backed(kind) ==
+    TLCEval({at \in {m.at : m \in {m \in signed : m.kind = kind}} : IsQuorum(Voters(kind, at))})
 Prepared == Backed("prepare")
 Committed == Backed("commit")
 
 (* Where view v may begin: at the highest lock of a quorum.  A faulty       *)
-(* replica reports any certificate that exists.                             *)
+(* replica reports any certificate that exists.  Liars alone are no quorum. *)
 Changes(v) == {m \in signed : m.kind = "view-change" /\ m.view = v}
 Begins(v) ==
-    {at \in Prepared \cup {NoLock} :
-        at.view < v /\ IsQuorum({m.by : m \in {c \in Changes(v) : AtMost(c.at, at)}})}
+    LET changes == TLCEval(Changes(v)) IN
+    IF changes = {} THEN {} ELSE
+    TLCEval({at \in Prepared \cup {NoLock} :
+        at.view < v /\ IsQuorum({m.by : m \in {c \in changes : AtMost(c.at, at)}})})
 
 Init ==
     /\ replica = [r \in Correct |-> [view |-> 1, entered |-> TRUE, log |-> <<>>, lock |-> NoLock]]

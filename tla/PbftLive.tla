@@ -34,24 +34,24 @@ Unaided(kind) == {at \in Backed(kind) : Cardinality(Voters(kind, at)) >= Quorum}
 Progress ==
     \/ Cardinality(Changes(MaxView)) >= Quorum /\ NewView
     \/ /\ UNCHANGED newView
-       /\ \E r \in Correct :
-             \/ GivesUp(r, 0)
-             \/ \E begins \in newView : Enter(r, MaxView, begins)
-             \/ replica[r].view = MaxView /\ Accept(r, Proposal)
-             \/ \E at \in Unaided("prepare") : Lock(r, at)
-             \/ \E at \in Unaided("commit") : Learn(r, at.log)
-             \/ \E other \in Correct : Learn(r, known[other])   \* it shows its COMMITs
+       /\ \/ \E r \in Correct :
+                \/ GivesUp(r, 0)
+                \/ \E begins \in newView : Enter(r, MaxView, begins)
+                \/ replica[r].view = MaxView /\ Accept(r, Proposal)
+                \/ \E other \in Correct : Learn(r, known[other])   \* it shows its COMMITs
+          \/ \E at \in Unaided("prepare") : \E r \in Correct : Lock(r, at)
+          \/ \E at \in Unaided("commit") : \E r \in Correct : Learn(r, at.log)
 
 (* What they can bring about besides.                                       *)
 Lies ==
     \/ NewView
     \/ /\ UNCHANGED newView
-       /\ \E r \in Correct :
-             \/ GivesUp(r, Faulty)
-             \/ \E v \in View \ {MaxView} : \E begins \in Begins(v) : Enter(r, v, begins)
-             \/ replica[r].view < MaxView /\ \E value \in Value : Accept(r, value)
-             \/ \E at \in Prepared : Follow(r, at) \/ Lock(r, at)
-             \/ \E at \in Committed : Learn(r, at.log)
+       /\ \/ \E r \in Correct :
+                \/ GivesUp(r, Faulty)
+                \/ replica[r].view < MaxView /\ \E value \in Value : Accept(r, value)
+          \/ \E v \in View \ {MaxView} : \E begins \in Begins(v), r \in Correct : Enter(r, v, begins)
+          \/ \E at \in Prepared, r \in Correct : Follow(r, at) \/ Lock(r, at)
+          \/ \E at \in Committed, r \in Correct : Learn(r, at.log)
 
 LiveSpec == Init /\ newView = {} /\ [][Progress \/ Lies]_all /\ WF_all(Progress)
 

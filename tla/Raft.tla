@@ -274,7 +274,7 @@ Fits(s, m) == m.prev < s.base \/ (m.prev <= Len(s.log) /\ TermAt(s.log, m.prev) 
 (* Raft paper, figure 2, AppendEntries.  Entries that are there already are *)
 (* left alone: a late message is no reason to delete what came after it.    *)
 AcceptAppend(n, m) ==
-    LET s == Following(node[n], m.term)
+    LET s == node[n]
         last == m.prev + Len(m.entries)
         there == \A k \in DOMAIN m.entries :
                     \/ m.prev + k <= s.base
@@ -284,17 +284,16 @@ AcceptAppend(n, m) ==
     /\ m.type = "Append" /\ m.from # n
     /\ m.term >= node[n].term
     /\ Fits(s, m)
-    /\ Become(n, [s EXCEPT !.log = log, !.commit = Max(@, Min(m.commit, last))],
+    /\ Become(n, [Following(s, m.term) EXCEPT !.log = log, !.commit = Max(@, Min(m.commit, last))],
               Ack(n, m, last), {})
     /\ UNCHANGED history
 
 (* An append that does not fit tells that a leader is there.                *)
 RefuseAppend(n, m) ==
-    LET s == Following(node[n], m.term) IN
     /\ m.type = "Append" /\ m.from # n
     /\ m.term >= node[n].term
-    /\ ~Fits(s, m)
-    /\ Become(n, s, {}, {})
+    /\ ~Fits(node[n], m)
+    /\ Become(n, Following(node[n], m.term), {}, {})
     /\ UNCHANGED history
 
 (* Through which index each member has acknowledged n's log in this term.   *)
@@ -413,11 +412,13 @@ InitSettled(leader) ==
     /\ history = [elected |-> {<<1, leader>>}, committed |-> <<[entry |-> opening, term |-> 1]>>, answered |-> {},
                   highest |-> 1, requests |-> 0, crashes |-> 0, stepDowns |-> 0, compactions |-> 0, reads |-> 0]
 
-(* What n does with a message.  Who may give it one, Receive says.          *)
+(* What n does with a message.  Who may give it one, Receive says.  Each of *)
+(* these actions implies the first line, which spares TLC trying them all.  *)
 Handle(n, m) ==
-    \/ GrantPreVote(n, m) \/ GrantVote(n, m)
-    \/ AcceptAppend(n, m) \/ RefuseAppend(n, m)
-    \/ AcceptSnapshot(n, m) \/ AnswerRound(n, m)
+    /\ m.from # n /\ m.term >= node[n].term
+    /\ \/ GrantPreVote(n, m) \/ GrantVote(n, m)
+       \/ AcceptAppend(n, m) \/ RefuseAppend(n, m)
+       \/ AcceptSnapshot(n, m) \/ AnswerRound(n, m)
 
 Receive(n, m) == m \in messages /\ Handle(n, m)
 
@@ -570,7 +571,7 @@ I_R2 == [][\A n \in Node : IsLeader(n) /\ IsLeader(n)' => IsPrefix(node[n].log, 
 (* never changes.                                                           *)
 I_R7 ==
     [][\A n \in Node :
-          /\ ~Crashed => node'[n].commit >= node[n].commit
+          /\ node'[n].commit >= node[n].commit \/ Crashed
           /\ Agree(node[n].log, node'[n].log, node[n].commit) \/ Crashed]_vars
 
 (* The term on a disk never decreases; nor does the one in memory, but by a *)
@@ -578,7 +579,7 @@ I_R7 ==
 I_R8 ==
     [][\A n \in Node :
           /\ disk'[n].stable.term >= disk[n].stable.term
-          /\ ~Crashed => node'[n].term >= node[n].term]_vars
+          /\ node'[n].term >= node[n].term \/ Crashed]_vars
 
 (* Within a term a vote, once given, is kept; on a disk for ever.           *)
 I_R9 ==
@@ -599,7 +600,7 @@ I_R13 ==
 (* their place, or a snapshot does.                                         *)
 I_R15 ==
     [][\A n \in Node :
-          Crashed \/ IsPrefix(node[n].log, node'[n].log) \/
+          IsPrefix(node[n].log, node'[n].log) \/ Crashed \/
           \E m \in messages :
               /\ m.term = node'[n].term
               /\ \/ /\ m.type = "Append" /\ m.entries # <<>>

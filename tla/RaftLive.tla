@@ -32,8 +32,8 @@ Repeated(m) ==
     m.type \in {"Append", "Snapshot"} =>
         IsLeader(m.from) /\ m \in Appends(m.from, node[m.from])
 
-Hears(n) == \E m \in messages : Repeated(m) /\ Receive(n, m) /\ vars' # vars
-Runs(n) == (~\E j \in Node : Leads(j)) /\ node[n].term < MaxTerm /\ Electable(n) /\ Campaign(n, messages)
+Hears == \E m \in messages : Repeated(m) /\ \E n \in Node : Receive(n, m) /\ vars' # vars
+Runs(n) == node[n].term < MaxTerm /\ (~\E j \in Node : Leads(j)) /\ Electable(n) /\ Campaign(n, messages)
 Commits(n) == \E i \in DOMAIN node[n].log : AdvanceCommit(n, i, messages)
 
 (* As long as something can go on, something does.  That is less than to    *)
@@ -41,7 +41,8 @@ Commits(n) == \E i \in DOMAIN node[n].log : AdvanceCommit(n, i, messages)
 (* can be undone, so whoever can act does so in the end.  TLC needs a tenth *)
 (* of the time for it.                                                      *)
 Progress ==
-    \E n \in Node : Sync(n) \/ Hears(n) \/ Runs(n) \/ BecomeLeader(n, messages) \/ Commits(n)
+    \/ \E n \in Node : Sync(n) \/ Runs(n) \/ BecomeLeader(n, messages) \/ Commits(n)
+    \/ Hears
 
 Fairness == WF_vars(Progress)
 

@@ -57,7 +57,7 @@ Follow(n, t) ==
 
 Campaign(n) ==
     LET t == term[n] + 1 IN
-    /\ TakesPart(n) /\ t <= MaxTerm /\ AtLeast(Last(n), held[n])
+    /\ t <= MaxTerm /\ TakesPart(n) /\ AtLeast(Last(n), held[n])
     /\ term' = [term EXCEPT ![n] = t] /\ vote' = [vote EXCEPT ![n] = n]
     /\ role' = [role EXCEPT ![n] = "Candidate"]
     /\ asks' = asks \cup {<<t, n, Last(n)>>}
@@ -66,8 +66,9 @@ Campaign(n) ==
 
 Vote(n, ask) ==
     LET t == ask[1] c == ask[2] IN
-    /\ TakesPart(n) /\ c # n
+    /\ c # n
     /\ t > term[n] \/ (t = term[n] /\ vote[n] \in {Nobody, c})
+    /\ TakesPart(n)
     /\ AtLeast(ask[3], Held(n))
     /\ Follow(n, t) /\ vote' = [vote EXCEPT ![n] = c]
     /\ votes' = votes \cup {<<t, n, c>>}
@@ -85,7 +86,7 @@ Lead(n) ==
 (* A follower has the leader's first k entries, and says so.                *)
 Copy(l, n, k) ==
     LET entries == SubSeq(log[l], 1, k) IN
-    /\ role[l] = "Leader" /\ TakesPart(n) /\ n # l /\ term[n] <= term[l]
+    /\ role[l] = "Leader" /\ n # l /\ term[n] <= term[l] /\ TakesPart(n)
     /\ log' = IF IsPrefix(entries, log[n]) THEN log ELSE [log EXCEPT ![n] = entries]
     /\ Follow(n, term[l])
     /\ vote' = IF term[n] = term[l] THEN vote ELSE [vote EXCEPT ![n] = Nobody]
@@ -99,7 +100,7 @@ Commit(l, k) ==
     /\ UNCHANGED <<term, vote, role, log, held, answers, talk, led, losses>>
 
 LearnTerm(n, m) ==
-    /\ TakesPart(n) /\ TakesPart(m) /\ term[m] > term[n]
+    /\ term[m] > term[n] /\ TakesPart(n) /\ TakesPart(m)
     /\ Follow(n, term[m]) /\ vote' = [vote EXCEPT ![n] = Nobody]
     /\ UNCHANGED <<log, held, answers, talk, led, committed, losses>>
 
@@ -114,7 +115,7 @@ Lose(n, k) ==
     /\ UNCHANGED <<talk, led, committed>>
 
 Answer(m, n) ==
-    /\ TakesPart(m) /\ ~TakesPart(n) /\ \A a \in answers[n] : a[1] # m
+    /\ ~TakesPart(n) /\ TakesPart(m) /\ \A a \in answers[n] : a[1] # m
     /\ answers' = [answers EXCEPT ![n] = @ \cup {<<m, term[m], Held(m)>>}]
     /\ UNCHANGED <<term, vote, role, log, held, talk, led, committed, losses>>
 
