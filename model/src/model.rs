@@ -4,7 +4,7 @@ use roadstead_spec::invariants::{self, ALL, Broken};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     fmt::Debug,
-    hash::{DefaultHasher, Hash, Hasher},
+    hash::{BuildHasher, Hash, Hasher},
 };
 
 /// A closed system under fixed bounds.
@@ -58,9 +58,14 @@ pub trait Model: Send + Sync + 'static {
     fn tell(&self, before: &Self::State, action: Self::Action, after: &Self::State) -> String;
 }
 
+/// The hasher of fingerprints. Its seed is fixed, so that every run has the same ones.
+pub(crate) fn hasher() -> impl Hasher {
+    foldhash::quality::FixedState::default().build_hasher()
+}
+
 /// The [fingerprint](Model::fingerprint) of a state in which nothing is interchangeable.
 pub(crate) fn plain_fingerprint(state: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = hasher();
     state.hash(&mut hasher);
     hasher.finish()
 }

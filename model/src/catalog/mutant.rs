@@ -106,6 +106,13 @@ impl Mutant {
         self
     }
 
+    /// Begins with the hunt that is known to kill it, if `known` names one: ids of mutants, and
+    /// bounds of hunts. The other hunts follow if that one fails.
+    pub fn begins_with(&mut self, known: &[(&str, &str)]) -> &mut Self {
+        self.hunts.sort_by_key(|hunt| !known.contains(&(self.id, hunt.bounds)));
+        self
+    }
+
     fn hunt<W: Model>(&mut self, bounds: &'static str, way: Way, model: W) -> &mut Self {
         self.hunts.push(Hunt { bounds, way, system: erase(model) });
         self

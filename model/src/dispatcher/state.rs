@@ -2,7 +2,7 @@
 
 use super::decisions::group_id;
 use roadstead_spec::{Incarnation, dispatch::Registry};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 /// Names a mailbox and its handler forever: never used twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -230,7 +230,7 @@ impl State {
     }
 
     fn hash_as(&self, groups: [u8; 3]) -> u64 {
-        let mut hasher = DefaultHasher::new();
+        let mut hasher = crate::model::hasher();
         let mut names = Names::new(groups);
         self.budget.hash(&mut hasher);
         for (wire, held) in self.wires.iter().zip(&self.held) {

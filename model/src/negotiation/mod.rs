@@ -33,7 +33,6 @@ use bytes::{CUTS, OTHER_GROUP, cuts};
 use network::{boast, remember};
 use roadstead_spec::invariants::Broken;
 use serde::{Deserialize, Serialize};
-use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The model and its bounds.
 #[derive(Clone, Debug)]
@@ -216,9 +215,7 @@ impl Model for Negotiation {
     }
 
     fn fingerprint(&self, state: &State) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        state.hash(&mut hasher);
-        hasher.finish()
+        crate::model::plain_fingerprint(state)
     }
 
     fn invariants(&self) -> &'static [Invariant] {

@@ -144,6 +144,14 @@ pub fn register(catalog: &mut Catalog) {
             .breadth("as pbft-crash", model(CRASH), limits)
             .walks("as pbft-walk-live", model(LIVE), Plan::steps(1, 100))
             .walks("as pbft-walk-deep", model(DEEP), Plan::steps(1, 2_000_000))
-            .walks("as pbft-walk", model(WIDE), Plan::steps(1, 2_000_000));
+            .walks("as pbft-walk", model(WIDE), Plan::steps(1, 2_000_000))
+            .begins_with(&[
+                ("B-P19", "as pbft-crash"),
+                ("B-X1", "as pbft-five"),
+                ("B-X2", "as pbft-walk-deep"),
+                ("B-X3", "as pbft-crash"),
+                ("B-X4", "as pbft-crash"),
+                ("B-X25", "as pbft-walk-deep"),
+            ]);
     });
 }

@@ -8,11 +8,11 @@ use roadstead_spec::{
     Term,
     pbft::{Paper, Phase, Rules, State},
 };
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 pub(super) fn fingerprint(model: &PbftModel, group: &Group) -> u64 {
     let Group { members, crashes } = group;
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = crate::model::hasher();
     crashes.hash(&mut hasher);
     if members.iter().any(names_others) {
         members.iter().for_each(|member| hash_of(member, true).hash(&mut hasher));
@@ -43,7 +43,7 @@ fn names_others(member: &Member) -> bool {
 fn hash_of(member: &Member, is_named: bool) -> u64 {
     let Member { state, disk, writes, said } = member;
     let State { id, hard, log, learned, phase, votes, complaints, changes } = state;
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = crate::model::hasher();
     if is_named {
         (id, votes, complaints, changes).hash(&mut hasher);
     }

@@ -1,20 +1,27 @@
 //! What can happen in a state.
 
-use super::{Action, Content, Group, Member, PbftModel, Said, group::length, signed::small};
+use super::{
+    Action, Content, Group, Member, PbftModel, Said,
+    group::length,
+    signed::{Lock, small},
+};
 use roadstead_spec::{
     Term,
     pbft::{Change, Paper, Phase, Rules, Stage},
 };
 
 pub(super) fn actions(model: &PbftModel, group: &Group, out: &mut Vec<Action>) {
+    // The same for all members.
+    let voted = [Stage::Prepare, Stage::Commit].map(|stage| (stage, group.voted(stage)));
+    let committed = group.decided(model, Stage::Commit);
     for (at, member) in group.members.iter().enumerate() {
         let place = at as u8;
         if member.state.hard.entered {
             proposals(model, group, place, member, out);
-            votes(model, group, place, member, out);
+            votes(model, group, &voted, place, member, out);
         }
         if model.bounds.commits {
-            learnt(model, group, place, member, out);
+            learnt(&committed, place, member, out);
         }
         if small(member.state.hard.view) < model.bounds.views {
             out.push(Action::Leave(place));
@@ -61,16 +68,23 @@ fn proposals(model: &PbftModel, group: &Group, place: u8, member: &Member, out: 
 }
 
 /// Quorums that tell it something new.
-fn votes(model: &PbftModel, group: &Group, place: u8, member: &Member, out: &mut Vec<Action>) {
+fn votes(
+    model: &PbftModel,
+    group: &Group,
+    voted: &[(Stage, Vec<Lock>)],
+    place: u8,
+    member: &Member,
+    out: &mut Vec<Action>,
+) {
     let (hard, committed) = (member.state.hard, member.state.log.committed().index);
     let view = small(hard.view);
     let needed = model.needed((model.build.quorum)(model.bounds.members.into()));
-    for stage in [Stage::Prepare, Stage::Commit] {
+    for &(stage, ref ends) in voted {
         if stage == Stage::Commit && !model.bounds.commits {
             continue;
         }
         let mut logs: Vec<Content> = Vec::new();
-        for (of, log) in group.voted(stage) {
+        for &(of, log) in ends {
             let is_old = log.len() <= length(committed)
                 || (stage == Stage::Prepare
                     && hard.lock.view == hard.view
@@ -85,10 +99,10 @@ fn votes(model: &PbftModel, group: &Group, place: u8, member: &Member, out: &mut
 }
 
 /// What is committed, and not known to be so here.
-fn learnt(model: &PbftModel, group: &Group, place: u8, member: &Member, out: &mut Vec<Action>) {
+fn learnt(committed: &[Lock], place: u8, member: &Member, out: &mut Vec<Action>) {
     let known = length(member.state.log.committed().index);
     let mut logs: Vec<Content> = Vec::new();
-    for (_, log) in group.decided(model, Stage::Commit) {
+    for &(_, log) in committed {
         if log.len() > known && !logs.contains(&log) {
             logs.push(log);
         }

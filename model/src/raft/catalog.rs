@@ -88,8 +88,7 @@ fn swarms(entry: &mut ModelEntry) {
     walk("raft-walk-members-late", Tier::Ci, members::WIDE, 2);
     walk("raft-walk-3-long", Tier::Nightly, WIDE_3, 1_000);
     walk("raft-walk-5-long", Tier::Nightly, STEPS_5, 500);
-    // Whether an order explains a history takes time that grows exponentially with it: some
-    // thousand steps per second.
+    // Whether an order explains a history takes time that grows exponentially with it.
     let mut histories = |name, tier, steps| {
         entry.walks(
             name,

@@ -12,12 +12,19 @@ use stateright::semantics::{ConsistencyTester, LinearizabilityTester, Sequential
 pub type Client = u8;
 
 /// What clients did, and what they were told.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Clients {
-    tester: LinearizabilityTester<Client, Register>,
-    next: Client,
+    /// In the order of time.
+    events: Vec<(Client, Event)>,
     /// Whose write an entry is; ascending by entry.
     writes: Vec<(EntryId, Client)>,
+}
+
+/// One end of a client's operation.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Event {
+    Asks(Asks),
+    Told(Told),
 }
 
 /// A register of one number.
@@ -53,16 +60,6 @@ impl SequentialSpec for Register {
                 Told::Written
             }
             Asks::Read => Told::Value(self.0),
-        }
-    }
-}
-
-impl Default for Clients {
-    fn default() -> Self {
-        Self {
-            tester: LinearizabilityTester::new(Register::default()),
-            next: 1,
-            writes: Vec::new(),
         }
     }
 }
@@ -108,20 +105,81 @@ impl Clients {
     }
 
     fn enter(&mut self, asks: impl Fn(Client) -> Asks) -> Client {
-        let client = self.next;
-        self.next += 1;
-        // It fails for a client that is waiting already; this one is new.
-        let _ = self.tester.on_invoke(client, asks(client));
+        let client = 1 + self.events.iter().map(|(client, _)| *client).max().unwrap_or(0);
+        self.events.push((client, Event::Asks(asks(client))));
         client
     }
 
     fn told(&mut self, client: Client, told: Told) -> Result<(), Broken> {
-        // It fails for a client that does not wait: an answer that comes twice.
-        if self.tester.on_return(client, told).is_err() {
+        // An answer that comes twice.
+        if self.is_answered(client) {
             return Ok(());
         }
-        holds("I-L1", self.tester.is_consistent(), || {
-            format!("no order explains the answers to clients: {:?}", self.tester)
+        self.events.push((client, Event::Told(told)));
+        holds("I-L1", self.tester(|client| self.matters(client)).is_consistent(), || {
+            format!("no order explains the answers to clients: {:?}", self.tester(|_| true))
         })
+    }
+
+    fn is_answered(&self, client: Client) -> bool {
+        self.events.iter().any(|(own, event)| *own == client && matches!(event, Event::Told(_)))
+    }
+
+    /// Whether a client was answered, or its write was read. Any other may never have taken effect,
+    /// and explains nothing if it did: the verdict is the same without it. The tester would try it
+    /// at every place of every order.
+    fn matters(&self, client: Client) -> bool {
+        let read = Event::Told(Told::Value(client));
+        self.is_answered(client) || self.events.iter().any(|(_, event)| *event == read)
+    }
+
+    /// The history of some clients.
+    fn tester(&self, of: impl Fn(Client) -> bool) -> LinearizabilityTester<Client, Register> {
+        let mut tester = LinearizabilityTester::new(Register::default());
+        for (client, event) in self.events.iter().filter(|(client, _)| of(*client)) {
+            match event.clone() {
+                Event::Asks(asks) => tester.on_invoke(*client, asks),
+                Event::Told(told) => tester.on_return(*client, told),
+            }
+            .expect("a client asks once, and is then told once");
+        }
+        tester
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: leaving clients out changes no verdict. Method: every history of six events.
+    #[test]
+    fn the_verdict_is_that_of_the_whole_history() {
+        let mut verdicts = [0; 2];
+        extend(&Clients::default(), &mut verdicts);
+        assert!(verdicts.iter().all(|count| *count > 100), "{verdicts:?}");
+    }
+
+    fn extend(clients: &Clients, verdicts: &mut [u32; 2]) {
+        if clients.events.len() == 6 {
+            return;
+        }
+        for asks in [Asks::Write, |_| Asks::Read] {
+            let mut next = clients.clone();
+            next.enter(asks);
+            extend(&next, verdicts);
+        }
+        for (client, event) in clients.events.iter().filter(|(it, _)| !clients.is_answered(*it)) {
+            let answers = match event {
+                Event::Asks(Asks::Read) => (0..4).map(Told::Value).collect(),
+                _ => vec![Told::Written],
+            };
+            for told in answers {
+                let mut next = clients.clone();
+                let is_legal = next.told(*client, told).is_ok();
+                assert_eq!(is_legal, next.tester(|_| true).is_consistent(), "{next:?}");
+                verdicts[usize::from(is_legal)] += 1;
+                extend(&next, verdicts);
+            }
+        }
     }
 }

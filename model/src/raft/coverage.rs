@@ -147,5 +147,6 @@ pub fn coverage() -> Vec<CoverageRow> {
 
 fn walk_counting(tally: &Tally, bounds: Bounds, steps: u64) {
     let model = RaftModel::of(bounds, tally.build());
-    walk::walk(&model, &walk::Plan::steps(5, steps), 2, &Unwatched);
+    // One thread: two would take the counts' cache lines from each other at every rule.
+    walk::walk(&model, &walk::Plan::steps(5, steps), 1, &Unwatched);
 }

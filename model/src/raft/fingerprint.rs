@@ -1,9 +1,9 @@
 //! The canonical fingerprint: the same for all states that differ only in how members are named,
 //! found without renaming, cloning or sorting a state.
 //!
-//! 1. *Colours.* Each member gets a hash of itself, of the packets from and to it and of the terms
-//!    that it led, with itself called "I" and everybody else "another". If two members tie, once
-//!    more, with everybody called by its colour.
+//! 1. *Colours.* Each member gets a hash of a few of its numbers, of the kinds of packets from and
+//!    to it and of the terms that it led. That is cheap, and mostly enough. If two members tie,
+//!    once more, with all of the member and the packets, and everybody called by its colour.
 //! 2. *Names.* Members are called by their places in the order of colours. Only those that still
 //!    tie are tried in every order; the least hash counts.
 //! 3. *Hash.* Members in that order, under those names. What has no order (packets, votes, a
@@ -16,19 +16,22 @@
 use super::{
     group::{Group, Live, Member, id_at},
     history::History,
-    names::{IDS_MAX, Names, Naming, mix},
+    names::{IDS_MAX, Names, Naming, hash_of, mix},
+    network::{Body, Packet},
 };
 use roadstead_spec::{
     outbox::Outbox,
     raft::{Leader, NodeSet, Peers, Recovering, Role, State},
 };
-use std::hash::{Hash, Hasher};
+use std::{
+    hash::{Hash, Hasher},
+    mem::discriminant,
+};
 
 /// Most members of a model.
 pub const MEMBERS_MAX: usize = 7;
 
 const SELF: u64 = 0xA11C_E000;
-const OTHER: u64 = 0xB0B0_0000;
 const FROM: u64 = 1;
 const TO: u64 = 2;
 const LED: u64 = 3;
@@ -36,13 +39,17 @@ const LED: u64 = 3;
 /// The canonical fingerprint of a state.
 pub fn fingerprint(group: &Group) -> u64 {
     let count = group.members.len();
-    let mut names = Names::OWN;
-    (0..count).for_each(|at| names.call(id_at(at), OTHER));
-    let mut colours = colours(group, &names);
+    let mut colours = colours(group, |at| outline(&group.members[at]), kind_of);
     let mut order = order_by(&colours, count);
     if has_ties(&colours, &order[..count]) {
+        let mut names = Names::OWN;
         (0..count).for_each(|at| names.call(id_at(at), colours[at]));
-        colours = self::colours(group, &names);
+        let of_member = |at| {
+            let mut own = names;
+            own.call(id_at(at), names.of(id_at(at)) ^ SELF);
+            hash_of_member(&group.members[at], &own)
+        };
+        colours = self::colours(group, of_member, |packet| packet.hash_under(&names));
         order = order_by(&colours, count);
     }
     let mut least = u64::MAX;
@@ -78,15 +85,33 @@ pub fn hash_in_order(group: &Group, order: &[usize]) -> u64 {
     naming.finish()
 }
 
-fn colours(group: &Group, names: &Names) -> [u64; MEMBERS_MAX] {
-    let mut colours = [0; MEMBERS_MAX];
-    for (at, member) in group.members.iter().enumerate() {
-        let mut own = *names;
-        own.call(id_at(at), names.of(id_at(at)) ^ SELF);
-        colours[at] = hash_of_member(member, &own);
+/// A hash of what mostly tells members apart. It names nobody.
+fn outline(member: &Member) -> u64 {
+    let live = member.live.as_deref().map(|Live { state, jobs, .. }| {
+        let State { id, hard, log, commit, role, .. } = state;
+        let (vote, follows) = (hard.vote.map(|vote| vote == *id), state.leader().is_some());
+        (discriminant(role), hard.term, vote, follows, log.last(), *commit, jobs.len())
+    });
+    hash_of(&Names::OWN, &(member.boot, live))
+}
+
+/// A hash of a packet's kind. It names nobody.
+fn kind_of(packet: &Packet) -> u64 {
+    match &packet.body {
+        Body::Message(message) => hash_of(&Names::OWN, &discriminant(message)),
+        Body::Snapshot { .. } => 0,
     }
+}
+
+fn colours(
+    group: &Group,
+    of_member: impl Fn(usize) -> u64,
+    of_packet: impl Fn(&Packet) -> u64,
+) -> [u64; MEMBERS_MAX] {
+    let mut colours = [0; MEMBERS_MAX];
+    (0..group.members.len()).for_each(|at| colours[at] = of_member(at));
     for packet in group.network.iter() {
-        let hash = packet.hash_under(names);
+        let hash = of_packet(packet);
         for (id, role) in [(packet.from, FROM), (packet.to, TO)] {
             if let Some(colour) = colours.get_mut((id.0 as usize).wrapping_sub(1)) {
                 *colour = colour.wrapping_add(mix(hash, role));
@@ -169,9 +194,8 @@ fn hash_state(state: &State, naming: &mut Naming<'_>, names: &Names) {
 
 fn hash_outbox(outbox: &Outbox, naming: &mut Naming<'_>, names: &Names) {
     outbox.hash_without_sends(naming);
-    let sum = outbox
-        .waiting_sends()
-        .fold(0, |sum: u64, send| sum.wrapping_add(super::names::hash_of(names, &send)));
+    let sum =
+        outbox.waiting_sends().fold(0, |sum: u64, send| sum.wrapping_add(hash_of(names, &send)));
     naming.put(sum);
 }
 

@@ -7,7 +7,7 @@ use roadstead_spec::{
     outbox::Outbox,
     raft::{ReadId, State},
 };
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 /// A group of members and everything around them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,10 +49,18 @@ pub const fn place_of(id: NodeId) -> usize {
 pub struct Member {
     /// What survives.
     pub disk: Disk,
-    /// What does not; `None` while it is down.
-    pub live: Option<Box<Live>>,
+    /// What does not; `None` while it is down. States share it until one changes it: a step
+    /// mostly touches one member.
+    pub live: Option<Arc<Live>>,
     /// Which life this is: the boot nonce of its reads.
     pub boot: u64,
+}
+
+impl Member {
+    /// Its live part, to be changed.
+    pub fn live_mut(&mut self) -> Option<&mut Live> {
+        self.live.as_mut().map(Arc::make_mut)
+    }
 }
 
 /// What a crash ends.

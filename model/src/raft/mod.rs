@@ -55,6 +55,7 @@ use roadstead_spec::{
     invariants::Broken,
     raft::{Params, recover},
 };
+use std::sync::Arc;
 
 /// Members of one group on their disks, and everything around them.
 #[derive(Clone, Debug)]
@@ -116,7 +117,7 @@ impl Model for RaftModel {
             let disk = Disk::new(self.bounds.first_term);
             let state = recover(id_at(at), disk.hard, disk.log.clone(), disk.snapshot.index)
                 .expect("an empty disk is fine");
-            Member { live: Some(Box::new(Live::new(state, disk.data))), disk, boot: 1 }
+            Member { live: Some(Arc::new(Live::new(state, disk.data))), disk, boot: 1 }
         });
         let clients = self.bounds.histories.then(Box::default);
         let history = History { clients, ..History::default() };

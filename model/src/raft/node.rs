@@ -15,6 +15,7 @@ use roadstead_spec::{
     outbox::{Action, Write},
     raft::{Event, HardState, Message, ReadId, Refused, TermAt},
 };
+use std::sync::Arc;
 
 impl Turn<'_> {
     /// Carries out what the outbox says, in order; then steps what the core is to hear of it.
@@ -25,7 +26,7 @@ impl Turn<'_> {
             match action {
                 Action::Write { write, .. } => {
                     let environment = self.model.build.environment;
-                    let Some(live) = self.group.members[at].live.as_deref_mut() else {
+                    let Some(live) = self.group.members[at].live_mut() else {
                         return Ok(());
                     };
                     (environment.split)(write, &mut live.jobs);
@@ -39,14 +40,14 @@ impl Turn<'_> {
                 }
                 Action::Persisted { mark } => persisted = Some(mark),
                 Action::Installed { at: last } => {
-                    if let Some(live) = self.group.members[at].live.as_deref_mut() {
+                    if let Some(live) = self.group.members[at].live_mut() {
                         live.machine = live.machine.max(last.index);
                         live.data = live.machine;
                     }
                     self.answer(at)?;
                 }
                 Action::Apply { through } => {
-                    let Some(live) = self.group.members[at].live.as_deref_mut() else {
+                    let Some(live) = self.group.members[at].live_mut() else {
                         return Ok(());
                     };
                     live.applying.push_back(through);
@@ -57,7 +58,7 @@ impl Turn<'_> {
                 Action::Compact { through } => self.cut(at, through)?,
                 Action::ReadReady { id, index } => self.read_ready(at, id, index)?,
                 Action::Refuse { what: Refused::Read(id), .. } => {
-                    if let Some(live) = self.group.members[at].live.as_deref_mut() {
+                    if let Some(live) = self.group.members[at].live_mut() {
                         live.asked.retain(|asked| asked.id != id);
                     }
                 }
@@ -86,7 +87,7 @@ impl Turn<'_> {
     pub(super) fn sync_one(&mut self, at: usize) -> Result<(), Broken> {
         let member = &mut self.group.members[at];
         let Some(Job { reports, change }) =
-            member.live.as_deref_mut().and_then(|live| live.jobs.pop_front())
+            member.live_mut().and_then(|live| live.jobs.pop_front())
         else {
             return Ok(());
         };
@@ -98,7 +99,7 @@ impl Turn<'_> {
 
     /// The outbox hears that its oldest write is durable.
     fn report(&mut self, at: usize) -> Result<(), Broken> {
-        let Some(live) = self.group.members[at].live.as_deref_mut() else { return Ok(()) };
+        let Some(live) = self.group.members[at].live_mut() else { return Ok(()) };
         let mut out = Vec::with_capacity(4);
         let ticket = live.outbox.newest_durable().next();
         (self.model.build.durable)(&mut live.outbox, ticket, &mut out);
@@ -130,7 +131,7 @@ impl Turn<'_> {
     pub(super) fn apply(&mut self, at: usize) -> Result<Option<Index>, Broken> {
         let judges_all = self.judges_all();
         let member = &mut self.group.members[at];
-        let Some(live) = member.live.as_deref_mut() else { return Ok(None) };
+        let Some(live) = member.live.as_mut().map(Arc::make_mut) else { return Ok(None) };
         let Some(through) = live.applying.pop_front() else { return Ok(None) };
         if through <= live.machine {
             Reached::LateApply.note(self.seen);
@@ -160,7 +161,7 @@ impl Turn<'_> {
     /// Answers clients as far as the state machine is.
     fn answer(&mut self, at: usize) -> Result<(), Broken> {
         let answers = self.model.build.environment.answers;
-        let Some(live) = self.group.members[at].live.as_deref_mut() else { return Ok(()) };
+        let Some(live) = self.group.members[at].live_mut() else { return Ok(()) };
         while let Some(entry) =
             live.writes.first().copied().filter(|entry| entry.index <= live.machine)
         {
@@ -205,7 +206,7 @@ impl Turn<'_> {
     /// The core says at which index a read is to be served.
     fn read_ready(&mut self, at: usize, id: ReadId, index: Index) -> Result<(), Broken> {
         let serves_unapplied = self.model.build.environment.serves_unapplied;
-        let Some(live) = self.group.members[at].live.as_deref_mut() else { return Ok(()) };
+        let Some(live) = self.group.members[at].live_mut() else { return Ok(()) };
         // An answer that comes twice, or to a life that ended.
         let Some(place) = live.asked.iter().position(|asked| asked.id == id) else { return Ok(()) };
         let Asked { began, client, .. } = live.asked.remove(place);
@@ -226,7 +227,7 @@ impl Turn<'_> {
         if judges_all {
             properties::cut_is_covered(&member.disk, id_at(at), through)?;
         }
-        if let Some(live) = member.live.as_deref_mut() {
+        if let Some(live) = member.live_mut() {
             live.jobs.push_back(Job { reports: false, change: Change::Compact { through } });
         }
         Ok(())
@@ -261,8 +262,7 @@ impl Turn<'_> {
     pub(super) fn propose(&mut self, at: usize) -> Result<(), Broken> {
         let before = self.group.live(at).map_or(Index(0), |live| live.state.log.last());
         // The entry is known before it can be applied: a group of one commits it within the step.
-        if let Some(live) =
-            self.group.members[at].live.as_deref_mut().filter(|_| self.model.bounds.clients)
+        if let Some(live) = self.group.members[at].live_mut().filter(|_| self.model.bounds.clients)
         {
             let entry = EntryId { term: live.state.hard.term, index: before.next() };
             live.writes.push(entry);
@@ -277,9 +277,10 @@ impl Turn<'_> {
     pub(super) fn read(&mut self, at: usize) -> Result<(), Broken> {
         let began = self.group.history.committed_through();
         let member = &mut self.group.members[at];
-        let Some(live) = member.live.as_deref_mut() else { return Ok(()) };
+        let boot = member.boot;
+        let Some(live) = member.live_mut() else { return Ok(()) };
         live.reads += 1;
-        let id = ReadId { node: id_at(at), boot: member.boot, number: live.reads };
+        let id = ReadId { node: id_at(at), boot, number: live.reads };
         let client = self.group.history.clients.as_mut().map_or(0, |clients| clients.reads());
         live.asked.push(Asked { id, began, client });
         self.happen(at, Event::Read { id })
@@ -307,7 +308,7 @@ impl Turn<'_> {
     pub(super) fn crash(&mut self, at: usize, lost: usize) -> Result<(), Broken> {
         let member = &mut self.group.members[at];
         let Some(live) = member.live.take() else { return Ok(()) };
-        let Live { jobs, .. } = *live;
+        let jobs = &live.jobs;
         let kept = jobs.len().saturating_sub(lost);
         let before = member.disk.hard;
         let mut may_lose = false;
@@ -352,7 +353,7 @@ impl Turn<'_> {
         }
         Reached::Recovered.note_if(self.seen, state.log.last() > Index(0));
         member.boot += 1;
-        member.live = Some(Box::new(Live::new(state, disk.data)));
+        member.live = Some(Arc::new(Live::new(state, disk.data)));
         let (before, may_lose) = (member.disk.hard, member.disk != disk);
         member.disk = disk;
         self.disk_changed(at, before, may_lose)?;

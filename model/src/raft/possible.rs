@@ -2,6 +2,7 @@
 
 use super::{
     Action, Body, Bounds, Group, NOBODY, OUTSIDER, Pace, PreVotes, RaftModel, Strange,
+    fingerprint::MEMBERS_MAX,
     group::{Live, id_at, place_of},
     turn::{Sending, Turn},
 };
@@ -11,6 +12,7 @@ use roadstead_spec::{
     invariants::Broken,
     raft::{Event, Flow, INDEX_MAX, Message, Role, Round},
 };
+use std::{array, sync::LazyLock};
 
 /// Appends every possible action: packets first, then members in their order.
 pub(super) fn actions(bounds: &Bounds, group: &Group, out: &mut Vec<Action>) {
@@ -150,10 +152,13 @@ fn of_strangers(bounds: &Bounds, to: u8, live: &Live, out: &mut Vec<Action>) {
 
 /// Sets of other members that make a quorum with this one, a bit each.
 fn quorums(voters: u8, member: u8) -> impl Iterator<Item = u8> {
-    let others = u32::from(voters) / 2;
-    (0..1_u16 << voters)
-        .map(|with| with as u8)
-        .filter(move |with| with >> member & 1 == 0 && with.count_ones() == others)
+    // By the number of voters. Every step asks, so they are counted once.
+    static HALVES: LazyLock<[Vec<u8>; MEMBERS_MAX + 1]> = LazyLock::new(|| {
+        array::from_fn(|voters| {
+            (0..1_u8 << voters).filter(|with| with.count_ones() as usize == voters / 2).collect()
+        })
+    });
+    HALVES[usize::from(voters)].iter().copied().filter(move |with| with >> member & 1 == 0)
 }
 
 /// Takes an action.

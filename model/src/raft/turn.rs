@@ -70,7 +70,7 @@ impl<'a> Turn<'a> {
 
     pub(super) fn event(&mut self, at: usize, event: Event) -> Result<(), Broken> {
         let judges_all = self.judges_all();
-        let Some(live) = self.group.members[at].live.as_deref_mut() else { return Ok(()) };
+        let Some(live) = self.group.members[at].live_mut() else { return Ok(()) };
         let before = live.state.clone();
         let mut effects = Vec::with_capacity(4);
         (self.model.build.step)(&self.model.params, &mut live.state, event.clone(), &mut effects);
@@ -110,7 +110,7 @@ impl<'a> Turn<'a> {
         if before.as_leader().is_some()
             && self.model.build.environment.answers == Answers::RefusedOnStepDown
         {
-            refuse_waiting(members[at].live.as_deref_mut(), history);
+            refuse_waiting(members[at].live_mut(), history);
         }
         let Some(state) = members[at].live.as_deref().map(|live| &live.state) else {
             return Ok(());

@@ -145,5 +145,10 @@ pub fn register(catalog: &mut Catalog) {
             mutant.breadth(bounds, with(model, put_in), limits);
         }
         mutant.walks("as storage-walks", with(WIDE, put_in), Plan::steps(1, 3_000_000).length(150));
+        mutant.begins_with(&[
+            ("B-C10-duplicate", "as storage-rounds"),
+            ("B-S13", "as storage-states"),
+            ("B-M14-destroys", "as storage-lives"),
+        ]);
     });
 }

@@ -12,7 +12,7 @@ use std::{
     cmp::Ordering,
     collections::BTreeMap,
     fmt::Write,
-    hash::{DefaultHasher, Hash, Hasher},
+    hash::{Hash, Hasher},
 };
 
 pub(super) const INVARIANTS: &[Invariant] = &[
@@ -202,14 +202,14 @@ fn nameless(member: &Member) -> u64 {
         voted,
         acked,
     } = member;
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = crate::model::hasher();
     (life, outbox, path, synced, commit, released, applied).hash(&mut hasher);
     (epoch, durable, staging, compacted, late, voted, acked).hash(&mut hasher);
     hasher.finish()
 }
 
 fn hash(state: &State) -> u64 {
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = crate::model::hasher();
     state.hash(&mut hasher);
     hasher.finish()
 }

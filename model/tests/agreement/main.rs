@@ -31,6 +31,9 @@ use roadstead_spec::raft::{Effect, Event, Message, Params, State, step};
 use std::{collections::BTreeSet, time::Instant};
 use vector::Vector;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Goal: the two agree within small bounds. Method: each configuration both ways.
 #[test]
 fn elections_agree() {

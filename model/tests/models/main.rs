@@ -12,3 +12,6 @@ mod raft_document;
 mod raft_symmetry;
 mod steps;
 mod toy;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

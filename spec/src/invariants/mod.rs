@@ -93,7 +93,7 @@ pub struct Invariant {
 /// # Errors
 /// The first invariant that does not hold.
 pub fn check_state(params: &Params, state: &State) -> Result<(), Broken> {
-    ALL.iter().try_for_each(|invariant| match invariant.check {
+    each(|check| match check {
         Check::State(check) => check(params, state),
         Check::Transition(_) | Check::Pair(_) => Ok(()),
     })
@@ -105,7 +105,7 @@ pub fn check_state(params: &Params, state: &State) -> Result<(), Broken> {
 /// The first invariant that does not hold.
 pub fn check_transition(transition: &Transition<'_>) -> Result<(), Broken> {
     check_state(transition.params, transition.after)?;
-    ALL.iter().try_for_each(|invariant| match invariant.check {
+    each(|check| match check {
         Check::Transition(check) => check(transition),
         Check::State(_) | Check::Pair(_) => Ok(()),
     })
@@ -116,14 +116,28 @@ pub fn check_transition(transition: &Transition<'_>) -> Result<(), Broken> {
 /// # Errors
 /// The first invariant that does not hold.
 pub fn check_pair(one: &State, other: &State) -> Result<(), Broken> {
-    ALL.iter().try_for_each(|invariant| match invariant.check {
+    each(|check| match check {
         Check::Pair(check) => check(one, other).and_then(|()| check(other, one)),
         Check::State(_) | Check::Transition(_) => Ok(()),
     })
 }
 
-/// Every invariant.
-pub const ALL: &[Invariant] = &[
+/// Makes [`ALL`] and its loop from one list.
+macro_rules! all {
+    ($($invariant:expr,)*) => {
+        /// Every invariant.
+        pub const ALL: &[Invariant] = &[$($invariant),*];
+
+        /// A loop over [`ALL`], written out: the compiler then knows what it calls. Most checks
+        /// cost less than a call through a pointer, and a search makes billions of them.
+        fn each(run: impl Fn(Check) -> Result<(), Broken>) -> Result<(), Broken> {
+            $(run($invariant.check)?;)*
+            Ok(())
+        }
+    };
+}
+
+all![
     Invariant {
         id: "I-R1",
         statement: "at any moment at most one member leads a term",

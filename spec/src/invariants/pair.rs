@@ -62,6 +62,10 @@ pub fn match_is_truthful(one: &State, other: &State) -> Result<(), Broken> {
 /// The first index at or below `through` where both logs know the term and differ. Terms change at
 /// few indices: only those are looked at.
 fn first_difference(one: &State, other: &State, through: Index) -> Option<Index> {
+    // Mostly one log only ends later than the other.
+    if one.log.base() == other.log.base() && one.log.runs() == other.log.runs() {
+        return None;
+    }
     let low = one.log.base().index.max(other.log.base().index);
     let starts = one
         .log

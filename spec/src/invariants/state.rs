@@ -3,7 +3,7 @@
 use super::{Broken, holds};
 use crate::{
     Term,
-    raft::{LogShape, Params, Role, State},
+    raft::{Params, Role, State},
 };
 use alloc::format;
 
@@ -16,12 +16,8 @@ pub fn applied_before_committed_before_last(_: &Params, state: &State) -> Result
 /// I-N3, Raft paper §7: a log begins right behind its base, its runs increase and end before its
 /// last index.
 pub fn log_is_well_formed(_: &Params, state: &State) -> Result<(), Broken> {
-    let rebuilt =
-        LogShape::from_runs(state.log.base(), state.log.runs().to_vec(), state.log.last())
-            .map(|log| log.with_configs(state.log.configs().clone()));
-    holds("I-N3", rebuilt.as_ref() == Ok(&state.log), || {
-        format!("{:?} of {:?}", rebuilt, state.log)
-    })
+    let shape = state.log.check();
+    holds("I-N3", shape.is_ok(), || format!("{shape:?} of {:?}", state.log))
 }
 
 /// I-R16, Raft paper §5.3: terms in a log never decrease and never exceed the node's; a candidate

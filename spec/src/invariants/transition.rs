@@ -198,6 +198,17 @@ pub fn gates_are_kept(transition: &Transition<'_>) -> Result<(), Broken> {
 /// I-R19b, Raft paper fig. 2, persistent state: what is written is exactly what changed.
 pub fn disk_follows_state(transition: &Transition<'_>) -> Result<(), Broken> {
     let Transition { before, after, effects, .. } = transition;
+    let writes = |effect: &Effect| {
+        matches!(
+            effect,
+            Effect::Persist { .. } | Effect::InstallSnapshot { .. } | Effect::Compact { .. }
+        )
+    };
+    // Most steps write nothing and change nothing: there is nothing to replay.
+    let is_same = before.hard == after.hard && before.log == after.log;
+    if is_same && !effects.iter().any(writes) && after.log.check().is_ok() {
+        return Ok(());
+    }
     let mut hard = before.hard;
     let mut log = Vec::from(before.log.runs());
     let (mut base, mut last) = (before.log.base(), before.log.last());
@@ -210,14 +221,8 @@ pub fn disk_follows_state(transition: &Transition<'_>) -> Result<(), Broken> {
                     last = from.prev();
                 }
                 if let Some(append) = append {
-                    log.extend(
-                        append
-                            .runs
-                            .iter()
-                            .copied()
-                            .filter(|run| log.last().is_none_or(|newest| newest.term < run.term))
-                            .collect::<Vec<_>>(),
-                    );
+                    let newest = log.last().map(|run| run.term);
+                    log.extend(append.runs.iter().filter(|run| newest < Some(run.term)));
                     last = append.last;
                 }
             }
@@ -429,6 +434,10 @@ pub fn reads_are_confirmed(transition: &Transition<'_>) -> Result<(), Broken> {
 fn is_prefix(before: &State, after: &State, through: Index) -> bool {
     if after.log.last() < through {
         return false;
+    }
+    // Most steps leave the log alone.
+    if before.log == after.log {
+        return true;
     }
     let low = before.log.base().index.max(after.log.base().index);
     let starts = before.log.runs().iter().chain(after.log.runs()).map(|run| run.first);

@@ -170,6 +170,13 @@ impl LogShape {
     /// # Errors
     /// When runs and ends do not make a log: see [`BadShape`].
     pub fn from_runs(base: EntryId, runs: Vec<Run>, last: Index) -> Result<Self, BadShape> {
+        let log = Self { base, runs, last, configs: Configs::NONE };
+        log.check().map(|()| log)
+    }
+
+    /// Whether runs and ends make a log.
+    pub(crate) fn check(&self) -> Result<(), BadShape> {
+        let Self { base, ref runs, last, .. } = *self;
         if last < base.index {
             return Err(BadShape::EndsBeforeBase { base, last });
         }
@@ -178,7 +185,7 @@ impl LogShape {
         }
         let Some(first) = runs.first() else {
             return if last == base.index {
-                Ok(Self::new(base))
+                Ok(())
             } else {
                 Err(BadShape::Gap { after: base.index, first: last })
             };
@@ -198,7 +205,7 @@ impl LogShape {
         if before.first > last {
             return Err(BadShape::EndsBeforeRun { run: before, last });
         }
-        Ok(Self { base, runs, last, configs: Configs::NONE })
+        Ok(())
     }
 
     /// The same log with these configurations.

@@ -3,7 +3,7 @@
 
 use roadstead_spec::invariants::Broken;
 
-use super::visited::{Visited, spread};
+use super::visited::{Shard, Visited, spread};
 use crate::{Model, Moved, Seen, engine::caught};
 
 /// States of the frontier that one thread takes at a time.
@@ -14,8 +14,8 @@ pub(super) struct Expansion<S> {
     /// Spread fingerprints of `successors`, apart because the second half reads all of them and few
     /// of the states.
     pub(super) fingerprints: Vec<u64>,
-    /// States that no earlier round met, in the order of their parents and actions. One state may
-    /// be among them twice.
+    /// States that no earlier round met, in the order of their parents and actions, each once.
+    /// Another block may have the same.
     pub(super) successors: Vec<Successor<S>>,
     /// Actions that led to another state, known or not.
     pub(super) transitions: u64,
@@ -55,6 +55,8 @@ pub(super) fn expand<W: Model>(
         broken: None,
     };
     let mut actions = Vec::new();
+    // Neighbours often lead to the same state. It is cheaper to free while it is in the cache.
+    let mut met = Shard::default();
     // A successor that turned out to be known: the next one is cloned into its memory.
     let mut spare: Option<W::State> = None;
     for (state, parent) in block.iter().zip(first..) {
@@ -84,7 +86,7 @@ pub(super) fn expand<W: Model>(
                 }
             }
             let fingerprint = spread(model.fingerprint(&next));
-            if visited.contains(fingerprint) {
+            if visited.contains(fingerprint) || !met.insert(fingerprint) {
                 spare = Some(next);
             } else {
                 expansion.fingerprints.push(fingerprint);

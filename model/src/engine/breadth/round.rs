@@ -18,7 +18,7 @@ use super::{
 };
 use crate::Model;
 
-/// Blocks of a round. Its successors are in memory at once, those that are met twice in it even
+/// Blocks of a round. Its successors are in memory at once, those that two blocks meet even
 /// twice.
 pub(super) const ROUND: usize = 32;
 

@@ -164,7 +164,8 @@ pub(super) const BUGS: &[Bug] = &[
         source: "dissertation §3.8, read too kindly; the same class as bakwc/PySyncObj#202",
         invariants: &["I-R1", "I-R4"],
         build: core::<AsksBeforeDisk>(),
-        hunts: &[Hunt::Harm(WIDE_3, 1, 20_000), Hunt::Told(script::ASKS_TOO_EARLY)],
+        // Twenty million random steps do not find it.
+        hunts: &[Hunt::Told(script::ASKS_TOO_EARLY)],
     },
     Bug {
         id: "B-E05",
