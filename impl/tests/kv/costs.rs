@@ -131,6 +131,19 @@ fn keys_that_a_command_touches_are_bounded() {
     assert!(member.propose(&Request::DeleteRange(DeleteRangeRequest::prefix("k"))).is_ok());
 }
 
+/// Goal: a query with a small answer and much work holds up no other group. Method: many keys are
+/// counted once, and a few of them many times.
+#[test]
+fn counting_many_keys_takes_long() {
+    let mut member = Member::default();
+    let put = |number| Request::Put(PutRequest::new(format!("k{number:04}"), "")).encode();
+    member.apply((0..10_000).map(put));
+    let count = |prefix| RangeRequest { count_only: true, ..RangeRequest::prefix(prefix) };
+    assert!(!member.takes_long(&Request::Range(count("k0"))));
+    assert!(member.takes_long(&Request::Range(count("k"))));
+    assert!(member.takes_long(&Request::Txn(txn(vec![RequestOp::Range(count("k0")); 10]))));
+}
+
 /// A restart finds the sizes again: what was refused is refused, what was allowed is allowed.
 #[test]
 fn costs_survive_a_restart() {

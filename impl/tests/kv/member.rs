@@ -92,6 +92,11 @@ impl Member {
         self.query_bytes(&request.encode())
     }
 
+    /// Whether a query would leave the thread that applies for all groups.
+    pub(crate) fn takes_long(&self, request: &Request) -> bool {
+        self.machine.takes_long(&request.encode(), &self.store)
+    }
+
     /// Forgets what is in memory and starts again from the store.
     pub(crate) fn reopen(&mut self) {
         self.try_reopen().expect("the store is sound");

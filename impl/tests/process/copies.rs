@@ -51,9 +51,10 @@ fn an_older_copy_catches_up_and_counts_again() {
     restore(node, &backup);
     node.start();
     node.wait_until_up();
-    until("the notice", || node.log().contains("this data folder is an older copy").then_some(()));
     load.acknowledged(50);
     cluster.wait_until_level();
+    let node = cluster.node(follower);
+    until("the notice", || node.log().contains("this data folder is an older copy").then_some(()));
     // Two of three are a quorum again, and the restored one is needed for it.
     let other =
         [1, 2, 3].into_iter().find(|id| *id != follower && *id != cluster.leader(1)).unwrap();

@@ -19,6 +19,8 @@ use std::{
 };
 
 const PATIENCE: Duration = Duration::from_secs(20);
+/// More than nodes, so two have the same leader.
+const GROUPS: [i32; 4] = [1, 2, 3, 4];
 /// Clients that write large values to one group.
 const FLOOD: usize = 24;
 const LARGE: usize = 1 << 20;
@@ -52,7 +54,7 @@ fn epochs(cluster: &Cluster, groups: &[i32]) -> Vec<String> {
 /// peer it fell to a fortieth.
 #[test]
 fn large_values_of_one_group_depose_no_leader_of_another() {
-    flood_one_group(Cluster::new(&[1, 2, 3], ""));
+    flood_one_group(Cluster::new(&GROUPS, ""));
 }
 
 /// Goal: the same where the network is what the others share with the flood.
@@ -60,15 +62,21 @@ fn large_values_of_one_group_depose_no_leader_of_another() {
 fn large_values_over_slow_links_depose_no_leader_of_another() {
     let test = "lanes::large_values_over_slow_links_depose_no_leader_of_another";
     if has(Tool::Networks) && network::is_inside(test, 100) {
-        flood_one_group(network::cluster(&[1, 2, 3], ""));
+        flood_one_group(network::cluster(&GROUPS, ""));
     }
 }
 
-/// Method: the same writers before and during a flood, whose writers have a client each.
+/// Method: the same writers before and during a flood, whose writers have a client each. The two
+/// groups have the same leader, so their frames leave by the same links.
 fn flood_one_group(cluster: Cluster) {
     let mut cluster = cluster.start_steady();
-    let others = [2, 3];
-    let mut load = Load::new(&cluster, &others, 4, PATIENCE);
+    let leaders = GROUPS.map(|group| (cluster.leader(group), group));
+    let pair = |(leader, one): &(u32, i32)| {
+        Some((*one, leaders.iter().find(|it| it.0 == *leader && it.1 != *one)?.1))
+    };
+    let (flooded, beside) = leaders.iter().find_map(pair).unwrap();
+    let others = Vec::from_iter(GROUPS.into_iter().filter(|group| *group != flooded));
+    let mut load = Load::new(&cluster, &[beside], 4, PATIENCE);
     load.start();
     load.acknowledged(50);
     let (epochs_before, before) = (epochs(&cluster, &others), written(&load));
@@ -78,7 +86,7 @@ fn flood_one_group(cluster: Cluster) {
     let flooding: Vec<_> = (0..FLOOD)
         .map(|n| {
             let (flood, over, done) =
-                (kv(&cluster.client(PATIENCE), 1), Arc::clone(&over), Arc::clone(&done));
+                (kv(&cluster.client(PATIENCE), flooded), Arc::clone(&over), Arc::clone(&done));
             troubles.spawn(async move {
                 while !over.load(Relaxed) {
                     done.fetch_add(

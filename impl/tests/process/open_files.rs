@@ -15,12 +15,14 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     io::{Read, Write},
     net::TcpStream,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// A little more than a node needs for itself.
 const OPEN_FILES: &str = "-n 448";
 const CLIENTS_PER_NODE: usize = 500;
+/// How long a client waits to be answered or closed.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A native client that introduces itself and then says nothing; `None` if nobody answers. If there
 /// is no room for it, it is closed then.
@@ -30,8 +32,25 @@ fn client(endpoint: &str) -> Option<TcpStream> {
     let caller = Caller::Client { cluster: ClusterId::ANY, boot: 1, features: FEATURES };
     let _ = Dialer::start(caller, Target { node: None, store: None, start: None }, 1, &mut hello);
     stream.write_all(&hello).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     (stream.read(&mut [0; 512]).ok()? > 0).then_some(stream)
+}
+
+/// The clients that a node answers. One without files cannot even close the others, so they stop
+/// coming when three have waited in vain.
+fn crowd_at(endpoint: &str) -> Vec<TcpStream> {
+    let (mut crowd, mut in_vain) = (Vec::new(), 0);
+    for _ in 0..CLIENTS_PER_NODE {
+        let begun = Instant::now();
+        match client(endpoint) {
+            Some(stream) => crowd.push(stream),
+            None => in_vain += u32::from(begun.elapsed() > PATIENCE / 2),
+        }
+        if in_vain == 3 {
+            break;
+        }
+    }
+    crowd
 }
 
 #[test]
@@ -44,13 +63,7 @@ fn clients_that_take_all_connections_take_no_file_of_the_databases() {
     let load = Load::new(&cluster, &[1], 0, Duration::from_secs(20));
     let writer = kv(&cluster.client(Duration::from_secs(20)), 1);
     load.block_on(writer.put(PutRequest::new("key", "value"))).unwrap(); // it has its connection
-    let crowd: Vec<TcpStream> = cluster
-        .endpoints()
-        .iter()
-        .flat_map(|endpoint| {
-            (0..CLIENTS_PER_NODE).filter_map(|_| client(endpoint)).collect::<Vec<_>>()
-        })
-        .collect();
+    let crowd: Vec<TcpStream> = cluster.endpoints().iter().flat_map(|it| crowd_at(it)).collect();
     assert!(crowd.len() > 16, "{} clients were answered", crowd.len());
 
     // Enough for a memtable, so that tables and journals are made.

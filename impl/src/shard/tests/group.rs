@@ -24,7 +24,7 @@ use roadstead_spec::{
         body::{Consistency, PbftBody, Route},
     },
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The one that the legacy header carries.
 pub(super) const GROUP: GroupId = GroupId::DEFAULT;
@@ -70,6 +70,9 @@ pub(super) struct Group {
     pub(super) told: Vec<Frame>,
     /// By request.
     pub(super) answers: Vec<Option<Response>>,
+    /// How long frames of version 1 are under way, beside their step.
+    pub(super) delay_ms: u64,
+    under_way: VecDeque<(Millis, NodeId, Input)>,
     away: BTreeSet<NodeId>,
     is_lost: Box<dyn FnMut(&Sent) -> bool>,
     change: Option<Change>,
@@ -93,6 +96,8 @@ impl Group {
             sent: Vec::new(),
             told: Vec::new(),
             answers: Vec::new(),
+            delay_ms: 0,
+            under_way: VecDeque::new(),
             away: nodes.iter().copied().collect(),
             is_lost: Box::new(|_| false),
             change: None,
@@ -286,7 +291,11 @@ impl Group {
     fn carry_out(&mut self, peer: NodeId, out: Outputs) {
         for ((to, lane), bytes) in out.peers {
             let frames = self.arriving(peer, to, lane, bytes);
-            self.host(to).inbox.push(Input::PeerFrames { peer, frames });
+            let due = self.now.plus(self.delay_ms);
+            self.under_way.push_back((due, to, Input::PeerFrames { peer, frames }));
+        }
+        while let Some((_, to, input)) = self.under_way.pop_front_if(|(due, ..)| *due <= self.now) {
+            self.host(to).inbox.push(input);
         }
         for asked in out.legacy_requests {
             let frames = self.arriving(peer, asked.peer, Lane::Control, asked.frames);

@@ -231,6 +231,19 @@ fn requests_end_at_their_deadline(kind: Kind) {
     group.rests_with(if kind == Kind::Raft { 1 } else { 2 });
 }
 
+/// Goal: an answer counts although the follower has asked again meanwhile. Method: the two round
+/// trips of a read take longer than one heartbeat, then longer than six.
+#[test]
+fn a_follower_reads_over_slow_links() {
+    for delay_ms in [30, 150] {
+        let mut group = Group::new(Kind::Raft);
+        group.fill(1, 10);
+        group.delay_ms = delay_ms;
+        let read = group.read(group.follower, Linearizable);
+        assert_eq!(group.count(read, 4 * delay_ms + 200), 1);
+    }
+}
+
 fn only_large_frames_go_by_the_bulk_lane(kind: Kind) {
     let mut group = Group::new(kind);
     for bytes in [10, LARGE, 10] {
