@@ -15,7 +15,7 @@ const TURN_BYTES: usize = 1 << 20;
 /// The others get this many times as long. A value is written four times: into journal and table of
 /// log and of state. Only the first is over when its outcome is known, and the rest takes from the
 /// time of the others.
-const RESTS: u64 = 5;
+const RESTS: u64 = 9;
 /// Another group that was busy within this time counts: under load a request takes long.
 const BUSY_MS: u64 = 1_000;
 /// The turn of the others ends early when they have had nothing to do for so long. Clients that
@@ -197,18 +197,18 @@ mod tests {
         large.end(Millis(60), WRITE);
         assert_eq!(let_in(&mut large, 60, FLOOD), 0, "the turn ends when all are done");
         large.end(Millis(80), 3 * WRITE);
-        for now in (80..480).step_by(5) {
+        for now in (80..800).step_by(5) {
             // They stall for a tenth of a second, again and again.
             if now % 100 == 80 {
                 large.note_busy(Millis(now), Local(3));
             }
             assert_eq!(let_in(&mut large, now, FLOOD), 0, "at {now}");
         }
-        assert_eq!(large.due(Millis(475)), Millis(480));
-        assert_eq!(let_in(&mut large, 480, FLOOD), 4);
-        large.end(Millis(600), 4 * WRITE);
-        assert_eq!(large.due(Millis(600)), Millis(600 + RETURN_MS), "nobody uses it");
-        assert_eq!(let_in(&mut large, 600 + RETURN_MS, FLOOD), 4);
+        assert_eq!(large.due(Millis(795)), Millis(800));
+        assert_eq!(let_in(&mut large, 800, FLOOD), 4);
+        large.end(Millis(1000), 4 * WRITE);
+        assert_eq!(large.due(Millis(1000)), Millis(1000 + RETURN_MS), "nobody uses it");
+        assert_eq!(let_in(&mut large, 1000 + RETURN_MS, FLOOD), 4);
     }
 
     #[test]
