@@ -38,6 +38,8 @@ const THINK_MAX_MS: u64 = 20;
 const LARGE_BYTES: usize = 1_000_000;
 const LARGE_THINK_MAX_MS: u64 = 200;
 const LARGE_OPERATIONS_MAX: u64 = 10;
+/// So many large values in one answer do not fit into a frame between nodes.
+const OVERSIZED: usize = 10;
 
 /// A key of a group.
 type Place = (i32, u64);
@@ -230,7 +232,8 @@ impl Client {
         begun: Instant,
         book: Shared,
     ) -> Self {
-        let nodes = nodes.iter().map(connect).map(KvClient::new).collect();
+        let nodes = nodes.iter().map(connect).map(KvClient::new);
+        let nodes = nodes.map(|kv| kv.max_decoding_message_size(usize::MAX)).collect();
         Self {
             rng: StdRng::seed_from_u64(seed),
             nodes,
@@ -375,7 +378,13 @@ impl Client {
         (group, key): Place,
         change: Change,
     ) -> Result<Value, Status> {
-        let asked = encode(key, change, self.value_bytes, self.stale);
+        let mut asked = encode(key, change, self.value_bytes, self.stale);
+        if let (Change::Read, Asked::Range(range)) = (change, &asked)
+            && self.value_bytes > 0
+            && self.rng.random_ratio(1, 4)
+        {
+            asked = Asked::Txn(oversized(range));
+        }
         let kv = &mut self.nodes[node];
         // With the header of an answer that says that something was changed.
         let (changed, item) = match asked {
@@ -487,6 +496,16 @@ fn encode(key: u64, change: Change, value_bytes: usize, stale: bool) -> Asked {
             Asked::Txn(pb::TxnRequest { compare: vec![compare], success, failure })
         }
     }
+}
+
+/// The same read many times over. A deletion of nothing makes it a write, which a follower
+/// forwards: the answer comes from another node.
+fn oversized(range: &pb::RangeRequest) -> pb::TxnRequest {
+    let nothing = pb::DeleteRangeRequest { key: "nothing".into(), ..Default::default() };
+    let mut requests = vec![request_op::Request::RequestDeleteRange(nothing)];
+    requests.resize(1 + OVERSIZED, request_op::Request::RequestRange(range.clone()));
+    let success = requests.into_iter().map(|request| pb::RequestOp { request: Some(request) });
+    pb::TxnRequest { success: success.collect(), ..Default::default() }
 }
 
 /// The hash of a group's data as each node tells it.

@@ -106,6 +106,10 @@ impl Cluster {
             Fault::Silent => self.relay.silence(),
             Fault::Regroup => self.regroup.begin(self.addresses()),
             Fault::Large => self.large.begin(),
+            Fault::SlowLinks(mbit) => {
+                self.relay.limit(Some(*mbit));
+                self.large.begin();
+            }
             Fault::Lead => self.leads.begin(self.addresses(), self.groups.clone()),
             Fault::Members(seed) => {
                 self.members.begin(self.addresses(), self.groups.clone(), *seed)
@@ -127,6 +131,10 @@ impl Cluster {
             Fault::Clock(id, _) => self.node(*id).set_clock(0)?,
             Fault::Regroup => self.regroup.end(),
             Fault::Large => self.large.end(),
+            Fault::SlowLinks(_) => {
+                self.relay.limit(None);
+                self.large.end();
+            }
             Fault::Lead => self.leads.end(),
             Fault::Members(_) => self.members.end(self.addresses(), self.groups.clone()),
             Fault::Stop(id) => {

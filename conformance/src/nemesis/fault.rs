@@ -34,8 +34,11 @@ pub enum Kind {
     OldCopy,
     /// All connections between nodes stay open and carry nothing any more; new ones do.
     Silent,
-    /// Clients of a group write and read large values, beside the usual clients.
+    /// Clients of a group write and read large values, beside the usual clients. Some answers are
+    /// larger than a frame.
     Large,
+    /// The same, while the links between nodes have little bandwidth.
+    SlowLinks,
     /// A node is told to stop, and started again some time later.
     Stop,
     /// Leaders are told to pass their groups on, again and again.
@@ -96,6 +99,8 @@ pub enum Fault {
     Silent,
     /// See [`Kind::Large`].
     Large,
+    /// See [`Kind::SlowLinks`]: Mbit/s of each direction between two nodes.
+    SlowLinks(u32),
     /// See [`Kind::Stop`].
     Stop(u32),
     /// See [`Kind::Lead`].
@@ -138,6 +143,7 @@ impl Fault {
             Kind::OldCopy => Self::OldCopy(node),
             Kind::Silent => Self::Silent,
             Kind::Large => Self::Large,
+            Kind::SlowLinks => Self::SlowLinks(rng.random_range(10..=100)),
             Kind::Stop => Self::Stop(node),
             Kind::Lead => Self::Lead,
             Kind::Members => Self::Members(rng.random()),
@@ -167,6 +173,7 @@ impl Fault {
             Self::OldCopy(_) => Kind::OldCopy,
             Self::Silent => Kind::Silent,
             Self::Large => Kind::Large,
+            Self::SlowLinks(_) => Kind::SlowLinks,
             Self::Stop(_) => Kind::Stop,
             Self::Lead => Kind::Lead,
             Self::Members(_) => Kind::Members,
@@ -191,6 +198,7 @@ impl Fault {
             | Self::Regroup
             | Self::Silent
             | Self::Large
+            | Self::SlowLinks(_)
             | Self::Lead
             | Self::Members(_) => None,
         }
@@ -198,12 +206,14 @@ impl Fault {
 
     /// Whether both may be there at the same time: not two of a kind, not two on one node, of which
     /// one would undo the other, and beside an older copy none that keeps its node from asking the
-    /// others.
+    /// others. Slow links have the clients of [`Kind::Large`] already.
     pub(super) fn goes_with(&self, other: &Self) -> bool {
         let kinds = [self.kind(), other.kind()];
         let can_ask =
             !kinds.contains(&Kind::OldCopy) || kinds.into_iter().all(Kind::leaves_all_connected);
-        kinds[0] != kinds[1] && can_ask && (self.node().is_none() || self.node() != other.node())
+        let is_twice = kinds[0] == kinds[1]
+            || kinds.iter().all(|kind| matches!(kind, Kind::Large | Kind::SlowLinks));
+        !is_twice && can_ask && (self.node().is_none() || self.node() != other.node())
     }
 
     /// The ways between `nodes` nodes that it cuts.
@@ -262,6 +272,7 @@ impl fmt::Display for Fault {
                 write!(f, "all connections between nodes stay open and carry nothing any more")
             }
             Self::Large => write!(f, "clients write and read values of 1 MB"),
+            Self::SlowLinks(mbit) => write!(f, "values of 1 MB go over links of {mbit} Mbit/s"),
             Self::Stop(node) => write!(f, "node {node} is told to stop"),
             Self::Lead => write!(f, "leaders pass their groups on"),
             Self::Members(_) => write!(f, "the members change"),

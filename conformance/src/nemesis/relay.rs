@@ -1,5 +1,5 @@
 //! The wires between nodes: whatever a node says to another passes a relay, which can hold it back,
-//! deliver it later, or break the connection.
+//! deliver it later or more slowly, or break the connection.
 //!
 //! Node `from` finds node `to` under an address of its own, the *face* that `to` shows to `from`;
 //! there the relay listens, and from the face that `from` shows to `to` it goes on. So each way can
@@ -14,7 +14,7 @@ use std::{
     io,
     net::SocketAddr,
     pin::pin,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 use tokio::{
@@ -37,10 +37,28 @@ const PIECE_BYTES: usize = 16 << 10;
 struct Wires {
     held: BTreeSet<Way>,
     delay: Duration,
+    bandwidth: Option<Arc<Bandwidth>>,
     /// Counts the breaks of all connections.
     breaks: u64,
     /// Counts how often all connections fell silent.
     silences: u64,
+}
+
+/// What each way carries at most. Its connections share it.
+#[derive(Debug)]
+struct Bandwidth {
+    mbit: u32,
+    busy_until: Mutex<BTreeMap<Way, Instant>>,
+}
+
+impl Bandwidth {
+    /// When a piece has passed that begins to wait now.
+    fn passed(&self, now: Instant, way: Way, bytes: usize) -> Instant {
+        let mut ways = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = ways.entry(way).or_insert(now);
+        *until = now.max(*until) + Duration::from_micros(8 * bytes as u64) / self.mbit;
+        *until
+    }
 }
 
 /// All wires between the nodes.
@@ -84,6 +102,12 @@ impl Relay {
     /// Everything that comes in from now on takes this long.
     pub(super) fn delay(&self, delay: Duration) {
         self.wires.send_modify(|wires| wires.delay = delay);
+    }
+
+    /// Each way carries so many Mbit/s from now on, or as much as the machine does.
+    pub(super) fn limit(&self, mbit: Option<u32>) {
+        let bandwidth = mbit.map(|mbit| Arc::new(Bandwidth { mbit, busy_until: Mutex::default() }));
+        self.wires.send_modify(|wires| wires.bandwidth = bandwidth);
     }
 
     /// Breaks all connections.
@@ -197,6 +221,10 @@ async fn write(
 ) {
     while let Some((due, piece)) = take.recv().await {
         sleep_until(due).await;
+        let bandwidth = wires.borrow().bandwidth.clone();
+        if let Some(bandwidth) = bandwidth {
+            sleep_until(bandwidth.passed(Instant::now(), way, piece.len())).await;
+        }
         let Ok(is_silent) = wires
             .wait_for(|wires| !wires.held.contains(&way))
             .await
@@ -207,5 +235,18 @@ async fn write(
         if !is_silent && to.write_all(&piece).await.is_err() {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_connections_of_a_way_share_its_bandwidth() {
+        let (links, now) = (Bandwidth { mbit: 10, busy_until: Mutex::default() }, Instant::now());
+        let takes = |now, way| (links.passed(now, way, 12_500) - now).as_millis();
+        assert_eq!([takes(now, (1, 2)), takes(now, (1, 2)), takes(now, (2, 1))], [10, 20, 10]);
+        assert_eq!(takes(now + Duration::from_secs(1), (1, 2)), 10, "idle time is not saved up");
     }
 }
