@@ -38,7 +38,7 @@ const THINK_MAX_MS: u64 = 20;
 const LARGE_BYTES: usize = 1_000_000;
 const LARGE_THINK_MAX_MS: u64 = 200;
 const LARGE_OPERATIONS_MAX: u64 = 10;
-/// So many large values in one answer do not fit into a frame between nodes.
+/// So many large values in one answer are more than `max_entry_bytes`.
 const OVERSIZED: usize = 10;
 
 /// A key of a group.

@@ -35,7 +35,7 @@ pub enum Kind {
     /// All connections between nodes stay open and carry nothing any more; new ones do.
     Silent,
     /// Clients of a group write and read large values, beside the usual clients. Some answers are
-    /// larger than a frame.
+    /// larger than the largest entry.
     Large,
     /// The same, while the links between nodes have little bandwidth.
     SlowLinks,
