@@ -1,4 +1,5 @@
-//! The one loop of a node: gather, turn, carry out.
+//! The one loop of a node: gather [inputs](super::inputs), turn, carry out the
+//! [outputs](super::outputs).
 
 use super::{
     control::Waiting,
@@ -7,29 +8,23 @@ use super::{
     options::{NodeOptions, StartError},
     outdated::Outdated,
     threads::{Errands, LogReads},
-    workers::{Applying, Durability, Ended},
+    workers::{Applying, Durability},
 };
 use crate::{
     applier::{Done, Job},
-    budget::{Budget, Counted},
+    budget::Budget,
     launcher::Fatal,
-    port::{CloseReason, ConnId, Port, PortEvent, Via},
-    shard::{Answers, Input, LegacyFrames, Lifecycle, LogRead, Millis, Outputs, Response, Shard},
+    port::{Port, PortEvent},
+    shard::{Input, LogRead, Millis, Response, Shard},
     state_machine::StateMachine,
     store::{
-        Backlog, Change, Completion, Entry, Local, LogReader, Met, OpenedGroup, Reclaimer,
-        Registry, Submission, Write,
+        Backlog, Completion, Entry, LogReader, OpenedGroup, Reclaimer, Registry,
         format::FolderLock,
         space::{Room, SpaceWatch},
     },
     trace::{Dumps, TraceFile},
 };
-use bytes::Bytes;
-use roadstead_spec::{
-    GroupId, Incarnation, Index, NodeId,
-    trace::Linked,
-    wire::{Lane, Version},
-};
+use roadstead_spec::{GroupId, Index, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -60,9 +55,6 @@ const TURN_BULK_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of answers that may wait for native clients, over all of them.
 const CLIENT_ANSWERS_BYTES_MAX: usize = 512 << 20;
-
-/// Registry changes are numbered apart from the tickets of groups' outboxes.
-pub(super) const REGISTRY_TICKETS: u64 = 1 << 63;
 
 /// Everything that a loop is made of.
 pub(crate) struct Parts {
@@ -111,30 +103,30 @@ pub(crate) struct EventLoop {
     inboxes: Option<Inboxes>,
     pub(super) inbox: Vec<Input>,
     /// What was done at once, without another thread; it belongs to the same turn.
-    at_once: Vec<Internal>,
+    pub(super) at_once: Vec<Internal>,
     /// Jobs for the applier. What it has no room for stays, and goes before any other.
-    jobs: Vec<Job>,
+    pub(super) jobs: Vec<Job>,
     pub(super) waiting: Waiting,
     /// Peers whose folder, or whose start, is not durable yet: nothing of theirs counts.
     pub(super) unsettled: BTreeSet<NodeId>,
     /// Peers that came with another folder last. What they have sent may still be in the inboxes.
     pub(super) refused: BTreeSet<NodeId>,
     /// Peers that wait in `unsettled` with a connection that can be sent to.
-    held_up: BTreeSet<NodeId>,
+    pub(super) held_up: BTreeSet<NodeId>,
     /// Groups of the data folder whose service this node does not know: `add_group` brings their
     /// state machine.
     pub(super) unclaimed: BTreeMap<GroupId, OpenedGroup>,
     /// Requests of callers in this process.
     pub(super) local: BTreeMap<u64, oneshot::Sender<Response>>,
     /// Bytes of answers that native clients have not taken yet.
-    client_answers: Budget,
+    pub(super) client_answers: Budget,
     /// Who wants to know what groups have applied.
     pub(super) followed: BTreeMap<GroupId, watch::Sender<Index>>,
     pub(super) next_number: u64,
     pub(super) ending: Option<Ending>,
     pub(super) fatal: Option<String>,
     /// Whether `fatal` is what a failed thread has said itself.
-    has_cause: bool,
+    pub(super) has_cause: bool,
     /// Since when the disk runs full.
     pub(super) short_since: Option<Instant>,
     /// Peers that took this node's folder for an older copy.
@@ -212,35 +204,6 @@ impl EventLoop {
                 "the group could not be registered; this is a defect of Roadstead, please report it"
             );
             self.waiting.opening.remove(&id);
-        }
-    }
-
-    /// Gives changes of the registry to the storage thread.
-    pub(super) fn submit_changes(&mut self, changes: Vec<Change>) {
-        for change in changes {
-            self.submit_change(change);
-        }
-    }
-
-    /// Gives one change to the storage thread; the number comes back when it is durable.
-    pub(super) fn submit_change(&mut self, change: Change) -> u64 {
-        self.submit(change.local(), Incarnation::default(), Write::Registry(change))
-    }
-
-    /// The same for any write that no outbox waits for.
-    pub(super) fn submit(&mut self, local: Local, incarnation: Incarnation, write: Write) -> u64 {
-        self.next_number += 1;
-        let ticket = REGISTRY_TICKETS | self.next_number;
-        let mut submissions = vec![Submission { local, incarnation, ticket, write }];
-        self.make_durable(&mut submissions);
-        ticket
-    }
-
-    fn make_durable(&mut self, submissions: &mut Vec<Submission>) {
-        match self.parts.durability.submit(submissions) {
-            Ok(completions) if completions.is_empty() => {}
-            Ok(completions) => self.at_once.push(Internal::Durable(Ok(completions))),
-            Err(Ended(reason)) => drop(self.fatal.get_or_insert(reason)),
         }
     }
 
@@ -371,113 +334,6 @@ impl EventLoop {
             || self.ending.as_ref().is_some_and(|ending| ending.deadline <= self.now() || drained())
     }
 
-    fn take_internal(&mut self, message: Internal) {
-        match message {
-            Internal::Durable(Ok(completions)) => {
-                let (registry, groups): (Vec<_>, Vec<_>) = completions
-                    .into_iter()
-                    .partition(|completion| completion.ticket & REGISTRY_TICKETS != 0);
-                registry.into_iter().for_each(|completion| self.change_durable(completion.ticket));
-                self.inbox.push(Input::Durable(groups));
-            }
-            Internal::Done(done) => {
-                // Taken with this very turn: their frames are made, and go or wait within the bound
-                // of their connection.
-                self.parts.applying.taken(done.iter().map(Done::answer_bytes).sum());
-                self.inbox.push(Input::Done(done));
-            }
-            Internal::Room(room) => self.room_changed(room),
-            Internal::LogRead { read, entries } => {
-                self.inbox.push(Input::LogRead { read, entries })
-            }
-            Internal::Durable(Err(reason)) | Internal::Fatal(reason) => {
-                if !std::mem::replace(&mut self.has_cause, true) {
-                    self.fatal = Some(reason);
-                }
-            }
-        }
-    }
-
-    fn take_port(&mut self, event: PortEvent) {
-        match event {
-            PortEvent::PeerUp { peer, lane, via, conn, identity, version } => {
-                let dialled = via == Via::Dialled;
-                self.inbox.push(Input::Linked(Linked {
-                    peer,
-                    boot: identity.map(|identity| identity.start.boot),
-                    dialled,
-                    version,
-                }));
-                if lane == Lane::Bulk {
-                    return; // the port sends on it from now on
-                }
-                if let Some(identity) = identity {
-                    if !self.remember(peer, Met { store: identity.store.0, start: identity.start })
-                    {
-                        return self.parts.port.close(conn, CloseReason::Replaced);
-                    }
-                    self.inbox.push(Input::Introduced { peer, features: identity.features });
-                }
-                if via == Via::Dialled && version == Version::Extended {
-                    self.held_up.insert(peer);
-                    if !self.unsettled.contains(&peer) {
-                        self.peer_known(peer);
-                    }
-                } else if via == Via::Dialled {
-                    tracing::warn!(
-                        %peer,
-                        "the peer speaks the legacy header only; groups other than 0 cannot reach \
-                         it"
-                    );
-                    self.inbox.push(Input::LegacyUp { peer, conn });
-                }
-            }
-            PortEvent::PeerDown { peer, lane: Lane::Bulk, via: Via::Dialled, reason, .. } => {
-                tracing::info!(%peer, %reason, "connection to the peer for bulk data lost");
-                self.inbox.push(Input::BulkDown(peer));
-            }
-            PortEvent::PeerDown { peer, via: Via::Dialled, conn, version, reason, .. } => {
-                tracing::info!(%peer, %reason, "connection to the peer lost");
-                self.held_up.remove(&peer);
-                self.inbox.push(match version {
-                    Version::Extended => Input::PeerDown(peer),
-                    Version::Legacy => Input::LegacyDown { peer, conn },
-                });
-            }
-            // Answers to forwarded writes come on both lanes, by their size.
-            PortEvent::PeerDown {
-                peer, via: Via::Accepted(_), version: Version::Extended, ..
-            } => self.inbox.push(Input::AnswersLost(peer)),
-            PortEvent::PeerDown { via: Via::Accepted(conn), .. }
-            | PortEvent::ClientGone { conn } => self.inbox.push(Input::Gone(conn)),
-            PortEvent::Outdated { peer, met, boot } => self.outdated(peer, met, boot),
-            // Version 0 knows no store ids, and what it asks must be answered.
-            PortEvent::PeerFrames { peer, via, conn, version: Version::Legacy, frames, .. } => {
-                self.inbox.push(match via {
-                    Via::Dialled => Input::LegacyAnswers { peer, conn, frames },
-                    Via::Accepted(_) => Input::LegacyRequests { peer, conn, frames },
-                })
-            }
-            // As if the network had lost them; they are repeated.
-            PortEvent::PeerFrames { peer, .. }
-                if self.unsettled.contains(&peer) || self.refused.contains(&peer) => {}
-            PortEvent::PeerFrames { peer, frames, .. } => {
-                self.inbox.push(Input::PeerFrames { peer, frames })
-            }
-            PortEvent::ClientFrames { conn, frames } => {
-                self.inbox.push(Input::ClientFrames { conn, frames })
-            }
-        }
-    }
-
-    /// What the peer introduced itself as is durable.
-    pub(super) fn peer_known(&mut self, peer: NodeId) {
-        self.unsettled.remove(&peer);
-        if self.held_up.remove(&peer) {
-            self.inbox.push(Input::PeerUp(peer));
-        }
-    }
-
     fn turn(&mut self) {
         loop {
             let (now, backlog) = (self.now(), self.parts.durability.backlog());
@@ -492,116 +348,6 @@ impl EventLoop {
             std::mem::take(&mut self.at_once)
                 .into_iter()
                 .for_each(|message| self.take_internal(message));
-        }
-    }
-
-    /// The disk first: nothing is applied before it is durable here, and on a disk that members
-    /// share the first to ask is the first to be served. Before all of it the record of it: a
-    /// process that is killed has done nothing that its trace does not tell.
-    fn carry_out(&mut self, mut outputs: Outputs) {
-        if !self.write_trace(&outputs.trace) {
-            return;
-        }
-        if !outputs.submissions.is_empty() {
-            self.make_durable(&mut outputs.submissions);
-        }
-        for ((peer, lane), frames) in outputs.peers {
-            // A frame that is not sent is a frame that the network lost.
-            let _ = self.parts.port.send_peer(peer, lane, Bytes::from(frames));
-        }
-        for (conn, answers) in outputs.clients {
-            self.answer_client(conn, answers);
-        }
-        self.carry_out_legacy(outputs.legacy_requests, outputs.legacy_answers);
-        for (conn, reason) in outputs.closes {
-            self.parts.port.close(conn, reason);
-        }
-        self.send_jobs(outputs.jobs);
-        if let Err(Ended(reason)) = self.parts.log_reads.take(outputs.log_reads) {
-            self.fatal.get_or_insert(reason);
-        }
-        for (token, response) in outputs.local {
-            if let Some(reply) = self.local.remove(&token) {
-                let _ = reply.send(response);
-            }
-        }
-        for (group, index) in outputs.applied {
-            if let Some(followed) = self.followed.get(&group)
-                && followed.send(index).is_err()
-            {
-                self.followed.remove(&group); // nobody is left
-            }
-        }
-        for lifecycle in outputs.lifecycle {
-            self.lifecycle(lifecycle);
-        }
-        outputs.dump.into_iter().for_each(|dump| self.keep(dump));
-    }
-
-    /// What waits for all native clients together is bounded; who reads least goes.
-    fn answer_client(&self, conn: ConnId, answers: Answers) {
-        let mut taken = self.client_answers.taken();
-        let fits = taken.add(answers.frames.len()).is_ok();
-        let frames = Bytes::from_owner(Counted::new(answers.frames, Arc::new(taken)));
-        let _ = self.parts.port.send_client(conn, frames, answers.count);
-        if !fits {
-            self.parts.port.close_slowest_client();
-        }
-    }
-
-    /// A trace with a gap would be worse than none, so a trace that cannot be written ends the
-    /// node; false then.
-    pub(super) fn write_trace(&mut self, records: &[u8]) -> bool {
-        if records.is_empty() {
-            return true;
-        }
-        let written = self.parts.trace.as_mut().map_or(Ok(()), |trace| trace.append(records));
-        if let Err(error) = &written {
-            self.fatal.get_or_insert(format!("the trace cannot be written: {error}"));
-        }
-        written.is_ok()
-    }
-
-    /// Frames that do not fit end their connection: the port sees to that.
-    fn carry_out_legacy(&self, requests: Vec<LegacyFrames>, answers: Vec<LegacyFrames>) {
-        for LegacyFrames { peer, conn, frames } in requests {
-            let _ = self.parts.port.ask_legacy(peer, conn, Bytes::from(frames));
-        }
-        for LegacyFrames { peer, conn, frames } in answers {
-            let _ = self.parts.port.answer_legacy(peer, conn, Bytes::from(frames));
-        }
-    }
-
-    fn send_jobs(&mut self, jobs: Vec<Job>) {
-        if self.jobs.is_empty() {
-            self.jobs = jobs;
-        } else {
-            self.jobs.extend(jobs);
-        }
-        // What stays is sent again with the next turn, which the applier's next answer brings; it
-        // is bounded by `apply_queue_bytes`.
-        match self.parts.applying.take(&mut self.jobs) {
-            Ok(done) if done.is_empty() => {}
-            Ok(done) => self.at_once.push(Internal::Done(done)),
-            Err(Ended(reason)) => drop(self.fatal.get_or_insert(reason)),
-        }
-    }
-
-    fn lifecycle(&mut self, lifecycle: Lifecycle) {
-        match lifecycle {
-            Lifecycle::Opened(group) => self.opened(group, None),
-            Lifecycle::Failed(group, reason) => {
-                self.followed.remove(&group);
-                self.opened(group, Some(reason));
-            }
-            Lifecycle::SnapshotTaken(group, through) => self.snapshot_over(group, &Ok(through)),
-            Lifecycle::Invited(group, life, invitation) => self.invited(group, life, invitation),
-            Lifecycle::Removed(group) => drop(self.followed.remove(&group)),
-            Lifecycle::Left(group, hard) => self.left(group, hard),
-            Lifecycle::Addresses(addresses) => drop(self.learn_addresses(addresses)),
-            Lifecycle::Destroyed(key) => {
-                tracing::info!(local = %key.local, "the data of a removed group is deleted")
-            }
         }
     }
 

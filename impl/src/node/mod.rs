@@ -10,11 +10,13 @@ mod dumps;
 mod event_loop;
 mod files;
 mod handle;
+mod inputs;
 mod inspect;
 mod members;
 mod open;
 mod options;
 mod outdated;
+mod outputs;
 mod threads;
 mod workers;
 
