@@ -1,6 +1,6 @@
 //! etcd's v3 gRPC interface as Rust types, and gRPC's own health check: generated from the .proto
-//! files beside this crate, never edited (`tests/generated.rs` compares the two, and writes the
-//! code anew).
+//! files beside this crate, never edited (`proto/generate` writes the code, and compares the
+//! two).
 //!
 //! Byte strings are [`bytes::Bytes`]: a key of a decoded message is a part of the buffer that the
 //! message came in. The feature `server` adds the traits that a server implements; what it leaves
