@@ -216,7 +216,7 @@ pub(super) fn tell(before: &State, action: Action, after: &State) -> String {
             if (was.raft.hard, role(was)) != (is.raft.hard, role(is))
                 || was.raft.commit != is.raft.commit
             {
-                debug_assert_eq!(name, node);
+                assert_eq!(name, node);
                 let _ = write!(
                     told,
                     "; node {} is {} of group {group} in term {}, committed {}",

@@ -128,7 +128,7 @@ impl Model for Composed {
             let mut registry = Registry::new();
             for group in 0..self.groups {
                 let registered = registry.register(group_id(group), incarnation(group), group, 0);
-                debug_assert!(registered.is_ok(), "an empty registry takes every group");
+                assert!(registered.is_ok(), "an empty registry takes every group");
             }
             Node { registry, members: (0..groups).map(|_| Member::new(node)).collect() }
         });

@@ -44,7 +44,7 @@ pub(super) fn request(version: Version, nodes: (u8, u8), group: u8, number: u8, 
         Version::Legacy => legacy_request(nodes, TERMS + u64::from(number), 0)
             .encode(out, |_| Ok::<(), WireError>(())),
     };
-    debug_assert_eq!(written, Ok(()));
+    assert_eq!(written, Ok(()));
 }
 
 /// Appends the answer of version 0 to the request of this number.
@@ -61,7 +61,7 @@ pub(super) fn reply(nodes: (u8, u8), number: u8, out: &mut Vec<u8>) {
         flags: 0,
     };
     let written = header.encode(out, |_| Ok::<(), WireError>(()));
-    debug_assert_eq!(written, Ok(()));
+    assert_eq!(written, Ok(()));
 }
 
 /// What NuRaft answers to a ping.
@@ -77,7 +77,7 @@ pub(super) fn pong(nodes: (u8, u8), out: &mut Vec<u8>) {
         flags: 0,
     };
     let written = header.encode(out, |_| Ok::<(), WireError>(()));
-    debug_assert_eq!(written, Ok(()));
+    assert_eq!(written, Ok(()));
 }
 
 /// Appends a header that announces a gigabyte.
@@ -98,7 +98,7 @@ pub(super) fn boast(version: Version, nodes: (u8, u8), out: &mut Vec<u8>) {
                 ..legacy_request(nodes, 0, flags::OFFER | flags::CRC_ON_ENTIRE_MESSAGE)
             };
             let written = header.encode(out, |_| Ok::<(), LegacyError>(()));
-            debug_assert_eq!(written, Ok(()));
+            assert_eq!(written, Ok(()));
             out[begin + 42..begin + 46].copy_from_slice(&(1i32 << 30).to_le_bytes());
         }
     }
