@@ -240,6 +240,7 @@ fn as_json(options: &Options, outcome: &Outcome) -> serde_json::Value {
         "unknown": outcome.unknown,
         "checked": outcome.checked,
         "events": outcome.events,
+        "held_queries": outcome.held_queries,
         "counted": outcome.counted.done,
         "accused": outcome.accused,
         "leads": outcome.leads(),

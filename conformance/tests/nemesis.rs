@@ -1,5 +1,6 @@
 //! Real nodes under faults: a run in which nothing is violated, and one in which something is.
 
+use roadstead_tools::{Tool, has};
 use serde_json::Value;
 use std::process::{Command, Output};
 use tempfile::TempDir;
@@ -68,6 +69,38 @@ fn a_node_on_an_older_copy_comes_back() {
         3 + 2 * copies,
         "one on the data that it forgot, one on the copy: {outcome:#}"
     );
+}
+
+/// The outcome of a run in namespaces with one kind of fault, in which nothing is violated.
+#[track_caller]
+fn with_only(fault: &str) -> Option<Value> {
+    if !has(Tool::Root) || !has(Tool::Networks) {
+        return None;
+    }
+    let (output, outcome) =
+        nemesis(&["--ground", "namespaces", "--minutes", "0.16", "--faults", fault]);
+    assert!(output.status.success(), "{}\n{outcome:#}", String::from_utf8_lossy(&output.stderr));
+    Some(outcome)
+}
+
+/// Goal: nodes dial where their peers were before, and serve, while the name server hangs.
+#[test]
+fn a_name_server_that_hangs_stops_no_group() {
+    let Some(outcome) = with_only("names") else { return };
+    let seconds = |value: &Value| value.as_f64().unwrap();
+    let first = &outcome["faults"][0];
+    let hung = seconds(&first["to_seconds"]) - seconds(&first["from_seconds"]);
+    assert!(hung > 6.0 && outcome["held_queries"] != 0, "nothing was tried: {outcome:#}");
+    assert!(seconds(&outcome["longest_gap_seconds"]) < hung - 1.0, "{outcome:#}");
+}
+
+/// Goal: nodes refuse writes before their own logs have filled their disks. One that does not
+/// ends, which is a violation.
+#[test]
+fn logs_that_grow_fill_no_disk() {
+    let Some(outcome) = with_only("log-growth") else { return };
+    let errors = outcome["errors"].as_object().unwrap();
+    assert!(errors.keys().any(|error| error.contains("space")), "nothing was tried: {outcome:#}");
 }
 
 /// Goal: stale reads are noticed, while a node is cut off that does not know it. Method: clients

@@ -4,6 +4,8 @@
 //! workspace says which, why, and how to run them. With the variable `CI` set a missing one is a
 //! failure: there everything runs.
 
+pub mod dns;
+
 use std::{
     collections::BTreeMap,
     env, fmt, fs, io,

@@ -7,7 +7,8 @@ use super::{
     large::Large,
     leads::Leads,
     members::Members,
-    process::{self, Common, Node},
+    names::NameServer,
+    process::{self, Common, Node, RESERVE_BYTES},
     regroup::Regroup,
     relay::Relay,
 };
@@ -18,10 +19,14 @@ use std::{
     time::Duration,
 };
 
+/// What logs may grow by before they reach the reserve: two large values, in log and state.
+const LAST_ROOM_BYTES: u64 = 4 << 20;
+
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
     ground: Ground,
     relay: Relay,
+    pub(super) names: NameServer,
     cut: BTreeSet<Way>,
     regroup: Regroup,
     leads: Leads,
@@ -45,6 +50,7 @@ impl Cluster {
             groups: &options.groups,
             protocol: options.protocol,
             liar: options.liar(),
+            by_name: options.faults.contains(&super::Kind::Names),
             // Its look at a file for every reading of the clock costs time, so only those have it
             // who need it.
             fake_time: options
@@ -68,11 +74,16 @@ impl Cluster {
         let relay = Relay::start(&faces, &addresses, liar)
             .await
             .map_err(Failed::io("the relay between the nodes"))?;
+        let names = NameServer::default();
+        if common.by_name {
+            names.start(&options.folder).await?;
+        }
         nodes.iter_mut().try_for_each(Node::start)?;
         Ok(Self {
             nodes,
             ground: options.ground,
             relay,
+            names,
             cut: BTreeSet::new(),
             regroup: Regroup::default(),
             leads: Leads::default(),
@@ -99,7 +110,17 @@ impl Cluster {
             Fault::SlowDisk(id, longer) => self.node(*id).slow_disk(*longer)?,
             Fault::FullDisk { node, entirely } => {
                 self.ran_full.insert(*node);
-                self.node(*node).fill_disk(*entirely)?;
+                self.node(*node).fill_disk(if *entirely { 0 } else { RESERVE_BYTES / 4 })?;
+            }
+            Fault::LogGrowth => {
+                self.nodes
+                    .iter()
+                    .try_for_each(|node| node.fill_disk(RESERVE_BYTES + LAST_ROOM_BYTES))?;
+                self.large.begin();
+            }
+            Fault::Names => {
+                self.names.hang(true);
+                self.relay.reset();
             }
             Fault::Clock(id, ahead) => self.node(*id).set_clock(*ahead)?,
             Fault::Reset => self.relay.reset(),
@@ -128,6 +149,11 @@ impl Cluster {
             Fault::Pause(id) => self.node(*id).signal(Signal::CONT),
             Fault::SlowDisk(id, _) => self.node(*id).slow_disk(Duration::ZERO)?,
             Fault::FullDisk { node, .. } => self.node(*node).make_room(),
+            Fault::LogGrowth => {
+                self.large.end();
+                self.nodes.iter().for_each(Node::make_room);
+            }
+            Fault::Names => self.names.hang(false),
             Fault::Clock(id, _) => self.node(*id).set_clock(0)?,
             Fault::Regroup => self.regroup.end(),
             Fault::Large => self.large.end(),

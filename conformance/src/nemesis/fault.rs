@@ -26,6 +26,10 @@ pub enum Kind {
     SlowDisk,
     /// A disk has no room any more.
     FullDisk,
+    /// All disks are nearly full, and the nodes fill them with large values.
+    LogGrowth,
+    /// The name server hangs, and all connections between nodes break.
+    Names,
     /// A wall clock is wrong.
     Clock,
     /// A group beside those of the clients is removed and added anew, node after node.
@@ -89,6 +93,10 @@ pub enum Fault {
         /// Nothing at all is left; otherwise a part of the reserve is.
         entirely: bool,
     },
+    /// See [`Kind::LogGrowth`].
+    LogGrowth,
+    /// See [`Kind::Names`].
+    Names,
     /// See [`Kind::Clock`]: seconds that it is ahead.
     Clock(u32, i64),
     /// See [`Kind::Regroup`].
@@ -139,6 +147,8 @@ impl Fault {
             Kind::SlowDisk => Self::SlowDisk(node, ms(rng, 20, 800)),
             Kind::FullDisk => Self::FullDisk { node, entirely: rng.random_bool(0.5) },
             Kind::Clock => Self::Clock(node, rng.random_range(-400_000_000..400_000_000)),
+            Kind::LogGrowth => Self::LogGrowth,
+            Kind::Names => Self::Names,
             Kind::Regroup => Self::Regroup,
             Kind::OldCopy => Self::OldCopy(node),
             Kind::Silent => Self::Silent,
@@ -151,6 +161,8 @@ impl Fault {
         let lasts = match kind {
             Kind::Reset | Kind::Silent => Duration::ZERO,
             Kind::Kill | Kind::Pause | Kind::Stop => ms(rng, 200, 5_000),
+            // Longer than anybody waits for a connection or an answer.
+            Kind::Names => ms(rng, 7_000, 8_000),
             _ => ms(rng, 1_000, 8_000),
         };
         (fault, lasts)
@@ -168,6 +180,8 @@ impl Fault {
             Self::Reset => Kind::Reset,
             Self::SlowDisk(..) => Kind::SlowDisk,
             Self::FullDisk { .. } => Kind::FullDisk,
+            Self::LogGrowth => Kind::LogGrowth,
+            Self::Names => Kind::Names,
             Self::Clock(..) => Kind::Clock,
             Self::Regroup => Kind::Regroup,
             Self::OldCopy(_) => Kind::OldCopy,
@@ -195,6 +209,8 @@ impl Fault {
             | Self::Ring
             | Self::Delay(_)
             | Self::Reset
+            | Self::LogGrowth
+            | Self::Names
             | Self::Regroup
             | Self::Silent
             | Self::Large
@@ -206,13 +222,16 @@ impl Fault {
 
     /// Whether both may be there at the same time: not two of a kind, not two on one node, of which
     /// one would undo the other, and beside an older copy none that keeps its node from asking the
-    /// others. Slow links have the clients of [`Kind::Large`] already.
+    /// others. Several kinds have the same clients with large values, and two take a disk's room.
     pub(super) fn goes_with(&self, other: &Self) -> bool {
         let kinds = [self.kind(), other.kind()];
         let can_ask =
             !kinds.contains(&Kind::OldCopy) || kinds.into_iter().all(Kind::leaves_all_connected);
         let is_twice = kinds[0] == kinds[1]
-            || kinds.iter().all(|kind| matches!(kind, Kind::Large | Kind::SlowLinks));
+            || kinds
+                .iter()
+                .all(|kind| matches!(kind, Kind::Large | Kind::SlowLinks | Kind::LogGrowth))
+            || kinds.iter().all(|kind| matches!(kind, Kind::FullDisk | Kind::LogGrowth));
         !is_twice && can_ask && (self.node().is_none() || self.node() != other.node())
     }
 
@@ -262,6 +281,8 @@ impl fmt::Display for Fault {
             Self::FullDisk { node, entirely: false } => {
                 write!(f, "node {node} has little room on its disk")
             }
+            Self::LogGrowth => write!(f, "values of 1 MB fill the last room on all disks"),
+            Self::Names => write!(f, "the name server hangs, and all nodes dial again"),
             Self::Clock(node, ahead) => write!(f, "the clock of node {node} is {ahead} s ahead"),
             Self::Regroup => write!(f, "a group is removed and added anew, node after node"),
             Self::OldCopy(node) => write!(

@@ -12,7 +12,9 @@ use std::{
 
 const PORT: u16 = 7400;
 /// Room on a node's own disk.
-const DISK_MIB: u32 = 512;
+const DISK_MIB: u32 = 640;
+/// Where nodes in namespaces reach this process.
+pub(super) const HUB: Ipv4Addr = Ipv4Addr::new(10, 77, 255, 254);
 
 /// What the nodes are given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -72,10 +74,10 @@ impl Ground {
         if self == Self::Loopback {
             return Ok(());
         }
-        let mut script = String::from(
+        let mut script = format!(
             "set -e\nmkdir -p /run/netns\nmount -t tmpfs netns /run/netns\nip link set lo up\n\
              ip link add hub type bridge\nip link set hub up\n\
-             ip address add 10.77.255.254/16 dev hub\n",
+             ip address add {HUB}/16 dev hub\n",
         );
         for (node, folder) in data {
             script += &format!(
@@ -119,8 +121,17 @@ impl Ground {
     }
 }
 
+/// Lets a file stand in for another, for the processes on the ground [`Ground::Namespaces`].
+pub(super) fn bind(file: &Path, over: &str) -> Result<(), Failed> {
+    run(Command::new("mount").arg("--bind").arg(file).arg(over))
+}
+
 fn shell(script: &str) -> Result<(), Failed> {
-    let output = Command::new("sh").args(["-c", script]).output().map_err(Failed::io("sh"))?;
+    run(Command::new("sh").args(["-c", script]))
+}
+
+fn run(command: &mut Command) -> Result<(), Failed> {
+    let output = command.output().map_err(Failed::io(command.get_program()))?;
     if output.status.success() {
         return Ok(());
     }

@@ -25,6 +25,7 @@ mod large;
 mod leads;
 mod lies;
 mod members;
+mod names;
 mod older_copy;
 mod page;
 mod process;
@@ -127,6 +128,8 @@ pub struct Outcome {
     pub checked: usize,
     /// Events of watches that were checked.
     pub events: u64,
+    /// Queries that came while the name server hung.
+    pub held_queries: u64,
     /// What a native client has counted.
     pub counted: Counted,
     /// Nodes that are proved to lie.
@@ -263,6 +266,7 @@ pub async fn run(
         answered: book.answered.len(),
         unknown: book.unknown,
         checked,
+        held_queries: cluster.names.held(),
         counted,
         accused,
         latencies: book.latencies(),
@@ -293,9 +297,13 @@ pub fn needs(kind: Kind, nodes: u32, ground: Ground, protocol: Protocol) -> Opti
             Some("--protocol raft")
         }
         Kind::Ring if nodes < 5 => Some("five nodes (--nodes 5)"),
-        Kind::FullDisk if ground == Ground::Loopback => {
+        Kind::FullDisk | Kind::LogGrowth if ground == Ground::Loopback => {
             Some("small disks (--ground namespaces, as root)")
         }
+        Kind::Names if ground == Ground::Loopback => {
+            Some("a network of its own (--ground namespaces, as root)")
+        }
+        Kind::Names if !Path::new(names::RESOLV_CONF).exists() => Some("the file /etc/resolv.conf"),
         Kind::Clock if process::fake_time().is_none() => {
             Some("libfaketime (the package `faketime`)")
         }

@@ -1,23 +1,27 @@
 //! One node: its process, its files, and what can be done to them.
 
-use super::{Failed, admin::TOKEN, ground::Ground};
+use super::{Failed, admin::TOKEN, ground::Ground, names};
 use crate::{files, liar::Liar};
 use roadstead::{
     config::{NodeConfig, Protocol},
     keys::SecretKey,
 };
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::{
+    fs::{FallocateFlags, fallocate, statvfs},
+    process::{Pid, Signal, kill_process},
+};
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
     time::Duration,
 };
 use tokio::task::spawn_blocking;
 
-/// Kept free on a node's disk for what was accepted when it runs full.
-const RESERVE_BYTES: u64 = 64 << 20;
+/// Kept free on a node's disk for what was accepted when it runs full: the memtables of both
+/// databases, twice, and a compaction.
+pub(super) const RESERVE_BYTES: u64 = 192 << 20;
 
 /// A node of the cluster.
 pub(super) struct Node {
@@ -43,6 +47,8 @@ pub(super) struct Common<'a> {
     pub(super) groups: &'a [i32],
     pub(super) protocol: Protocol,
     pub(super) liar: Option<u32>,
+    /// Peers are known by name.
+    pub(super) by_name: bool,
     pub(super) fake_time: Option<String>,
 }
 
@@ -198,13 +204,18 @@ impl Node {
         self.write("clock", &format!("{ahead:+}"))
     }
 
-    /// Takes the room on its disk, up to a quarter of the reserve or all of it.
-    pub(super) fn fill_disk(&self, entirely: bool) -> Result<(), Failed> {
-        let (path, zeros) = (self.filler(), vec![0; 64 << 10]);
-        let mut file = File::create(&path).map_err(Failed::io(&path))?;
-        let free =
-            || rustix::fs::statvfs(self.data()).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
-        while (entirely || free() > RESERVE_BYTES / 4) && file.write_all(&zeros).is_ok() {}
+    /// Takes the room on its disk, but for so many bytes.
+    pub(super) fn fill_disk(&self, left: u64) -> Result<(), Failed> {
+        let path = self.filler();
+        let file = File::create(&path).map_err(Failed::io(&path))?;
+        let free = || statvfs(self.data()).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
+        let mut taken = 0;
+        // In pieces, since the node takes room and gives it back meanwhile.
+        while let bytes @ 1.. = free().saturating_sub(left).min(1 << 20)
+            && fallocate(&file, FallocateFlags::empty(), taken, bytes).is_ok()
+        {
+            taken += bytes;
+        }
         Ok(())
     }
 
@@ -279,8 +290,9 @@ fn config(id: u32, common: &Common<'_>) -> String {
         common.ground.node(id)
     );
     for peer in members.iter().filter(|peer| **peer != id) {
-        text +=
-            &format!("\n[[peer]]\nid = {peer}\naddr = \"{}\"\n", common.ground.face((id, *peer)));
+        let face = common.ground.face((id, *peer));
+        let address = if common.by_name { names::name_of(face) } else { face.to_string() };
+        text += &format!("\n[[peer]]\nid = {peer}\naddr = \"{address}\"\n");
         text += &format!("key = \"{}\"\n", secret(*peer).public());
     }
     for group in common.groups {

@@ -7,7 +7,7 @@ use crate::{
     writers::{Load, kv},
 };
 use roadstead::service::kv::PutRequest;
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, dns, has};
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
@@ -48,7 +48,7 @@ impl NameServer {
             let mut query = [0; 512];
             while !ends.load(SeqCst) {
                 if let Ok((length, from)) = socket.recv_from(&mut query)
-                    && let Some(answer) = answer(&query[..length])
+                    && let Some(answer) = dns::answer(&query[..length], address_of)
                 {
                     let socket = socket.try_clone().unwrap();
                     thread::spawn(move || late(&socket, &answer, from));
@@ -78,21 +78,8 @@ fn late(socket: &UdpSocket, answer: &[u8], to: SocketAddr) {
     let _ = socket.send_to(answer, to); // whoever asked may be gone
 }
 
-/// The answer to a query (RFC 1035 §4.1): 127.0.0.1 for an address of version 4, nothing else
-/// known.
-fn answer(query: &[u8]) -> Option<Vec<u8>> {
-    let name_length = query.get(12..)?.iter().position(|byte| *byte == 0)?;
-    let (name, question) = (&query[12..12 + name_length], query.get(12..12 + name_length + 5)?);
-    if name.ends_with(b"silent") {
-        return None;
-    }
-    let is_v4 = question[name_length + 1..name_length + 3] == [0, 1];
-    let mut answer =
-        [&query[..2], &[0x81, 0x80, 0, 1, 0, u8::from(is_v4), 0, 0, 0, 0], question].concat();
-    if is_v4 {
-        answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 127, 0, 0, 1]);
-    }
-    Some(answer)
+fn address_of(name: &str) -> Option<Ipv4Addr> {
+    (!name.ends_with("silent")).then_some(Ipv4Addr::LOCALHOST)
 }
 
 fn port(address: &str) -> &str {
