@@ -224,7 +224,7 @@ fn the_dump_of_a_real_node_is_executed_again() {
         let launcher = Launcher::bind(listen, options).await.unwrap();
         let group = launcher.group(id).await.unwrap();
         while matches!(group.write("a command").await, Response::Committed { .. }) {}
-        // This waits for what the node has begun to write.
+        // This waits for the dump.
         launcher.shutdown(Duration::from_secs(1)).await.unwrap();
     });
     let path = fs::read_dir(place).unwrap().next().expect("a dump").unwrap().path();

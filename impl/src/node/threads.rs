@@ -20,8 +20,8 @@ const LOG_READS_MAX: usize = 256;
 /// Errands that wait for their thread; further ones are refused.
 const ERRANDS_MAX: usize = 16;
 
-/// A thread that works off a bounded queue in order. Dropping it forgets what is queued and waits
-/// for what is under way.
+/// A thread that works off a bounded queue in order. Dropping it waits for what is under way,
+/// and forgets what is queued, except for what `outlasts` the node.
 struct Worker<T> {
     inbox: Option<SyncSender<T>>,
     ending: Arc<AtomicBool>,
@@ -32,17 +32,14 @@ impl<T: Send + 'static> Worker<T> {
     fn spawn(
         name: &str,
         queue_max: usize,
-        mut work: impl FnMut(T) + Send + 'static,
+        outlasts: fn(&T) -> bool,
+        work: impl FnMut(T) + Send + 'static,
     ) -> io::Result<Self> {
         let (inbox, tasks) = sync_channel(queue_max);
         let ending = Arc::new(AtomicBool::new(false));
         let ends = Arc::clone(&ending);
         let work_off = move || {
-            while let Ok(task) = tasks.recv()
-                && !ends.load(Relaxed)
-            {
-                work(task);
-            }
+            tasks.into_iter().filter(|task| outlasts(task) || !ends.load(Relaxed)).for_each(work);
         };
         let thread = Builder::new().name(name.to_owned()).spawn(work_off)?;
         Ok(Self { inbox: Some(inbox), ending, thread: Some(thread) })
@@ -84,7 +81,8 @@ impl LogReads {
                 entries: entries.map_err(|error| error.to_string()),
             });
         };
-        Ok(Self { worker: Worker::spawn("log-reads", LOG_READS_MAX, read)?, held: VecDeque::new() })
+        let worker = Worker::spawn("log-reads", LOG_READS_MAX, |_| false, read)?;
+        Ok(Self { worker, held: VecDeque::new() })
     }
 
     /// Hands reads over. Those that there is no room for go with the next call: to be made at each
@@ -111,16 +109,25 @@ impl LogReads {
 /// people, the size of the data folder, last records.
 pub(crate) struct Errands(Worker<Errand>);
 
-type Errand = Box<dyn FnOnce() + Send>;
+struct Errand {
+    work: Box<dyn FnOnce() + Send>,
+    /// What it leaves is of use when the node has ended.
+    outlasts: bool,
+}
 
 impl Errands {
     pub(crate) fn start(name: &str) -> io::Result<Self> {
-        Worker::spawn(name, ERRANDS_MAX, |errand: Errand| errand()).map(Self)
+        Worker::spawn(name, ERRANDS_MAX, |it: &Errand| it.outlasts, |it| (it.work)()).map(Self)
     }
 
     /// Does it soon; false if too many wait already: then it is dropped.
-    pub(crate) fn run(&self, errand: impl FnOnce() + Send + 'static) -> bool {
-        self.0.try_send(Box::new(errand)).is_ok()
+    pub(crate) fn run(&self, work: impl FnOnce() + Send + 'static) -> bool {
+        self.0.try_send(Errand { work: Box::new(work), outlasts: false }).is_ok()
+    }
+
+    /// The same, and a node that ends waits for it.
+    pub(crate) fn run_before_the_end(&self, work: impl FnOnce() + Send + 'static) -> bool {
+        self.0.try_send(Errand { work: Box::new(work), outlasts: true }).is_ok()
     }
 }
 
@@ -154,5 +161,17 @@ mod tests {
         errands.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
         drop((disk, errands, done));
         assert!(never.recv().is_err(), "what was queued is forgotten");
+    }
+
+    /// Goal: the last records of a failed group are written though the node is stopped at once.
+    #[test]
+    fn the_end_waits_for_what_outlasts_the_node() {
+        let errands = Errands::start("errands").unwrap();
+        let ((disk, hangs), (done, written)) = (channel::<()>(), channel());
+        assert!(errands.run(move || hangs.recv().unwrap_or_default()));
+        assert!(errands.run(|| ()) && errands.run_before_the_end(move || done.send(()).unwrap()));
+        errands.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
+        drop((disk, errands));
+        assert_eq!(written.try_recv(), Ok(()));
     }
 }
