@@ -94,13 +94,12 @@ fn a_name_server_that_hangs_stops_no_group() {
     assert!(seconds(&outcome["longest_gap_seconds"]) < hung - 1.0, "{outcome:#}");
 }
 
-/// Goal: nodes refuse writes before their own logs have filled their disks. One that does not
-/// ends, which is a violation.
+/// Goal: nodes refuse writes before their own logs have filled their disks, and none ends.
 #[test]
 fn logs_that_grow_fill_no_disk() {
     let Some(outcome) = with_only("log-growth") else { return };
     let errors = outcome["errors"].as_object().unwrap();
-    assert!(errors.keys().any(|error| error.contains("space")), "nothing was tried: {outcome:#}");
+    assert!(errors.keys().any(|error| error.contains("space")), "none refused: {outcome:#}");
 }
 
 /// Goal: stale reads are noticed, while a node is cut off that does not know it. Method: clients

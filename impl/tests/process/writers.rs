@@ -196,6 +196,8 @@ impl Load {
     /// Ends the phase: every write under way gets its outcome.
     pub(crate) fn stop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
+        // Whoever watches for gaps must see the end, and no further write may come to wake it.
+        self.acknowledged.send_modify(|_| ());
         for task in std::mem::take(&mut self.running) {
             let (history, reads, longest) = self.runtime.block_on(task).unwrap();
             self.histories.push(history);
