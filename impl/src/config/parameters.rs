@@ -288,6 +288,11 @@ impl Limits {
         Ok(limits)
     }
 
+    /// Bytes of bulk data with which one group has its part of the queue to a peer: four fill it.
+    pub(crate) const fn group_share_of_peer_queue(&self) -> usize {
+        self.peer_queue_bytes / 4
+    }
+
     /// Checks ranges and what the limits owe each other; for configurations that were made in code.
     pub fn check(&self) -> Result<(), Invalid> {
         self.check_ranges()?;

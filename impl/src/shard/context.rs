@@ -2,6 +2,7 @@
 
 use super::{
     campaigns::{Campaigns, Pace},
+    forwards::Forwards,
     handover::Heirs,
     io::{Outputs, ReplyTo},
     large::LargeWrites,
@@ -23,7 +24,7 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        Lane, StoreId, WireError,
+        StoreId, WireError,
         body::{ForwardResponse, Route},
     },
 };
@@ -94,17 +95,6 @@ pub struct Latencies {
     pub applies: Histogram,
 }
 
-/// Where a forwarded request's answer goes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Forwarded {
-    pub(crate) to: NodeId,
-    /// What the request went by.
-    pub(crate) lane: Lane,
-    pub(crate) reply: ReplyTo,
-    pub(crate) group: GroupId,
-    pub(crate) deadline: Millis,
-}
-
 /// Shared by the groups of a shard; lent to the group that is being stepped.
 pub(crate) struct Context {
     pub(crate) options: ShardOptions,
@@ -128,7 +118,7 @@ pub(crate) struct Context {
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
     /// Requests that wait for another member's answer.
-    pub(crate) forwarded: BTreeMap<u64, Forwarded>,
+    pub(crate) forwarded: Forwards,
     /// Queries that the applier runs, with the moment at which each was taken in.
     pub(crate) queries: BTreeMap<QueryId, (ReplyTo, Millis)>,
     /// Bytes of entries that the applier has not finished.
@@ -169,7 +159,7 @@ impl Context {
             may_lie: BTreeSet::new(),
             stores: BTreeMap::new(),
             legacy: Links::default(),
-            forwarded: BTreeMap::new(),
+            forwarded: Forwards::default(),
             queries: BTreeMap::new(),
             applying_bytes: 0,
             tail_bytes: 0,
@@ -210,7 +200,13 @@ impl Context {
 
     /// Whether bulk data may go to `peer` now, or would only wait in memory.
     pub(crate) fn has_bulk_room(&self, peer: NodeId) -> bool {
-        self.bulk_room.get(&peer).is_none_or(|room| self.out.bulk_bytes(peer) < *room)
+        self.bulk_room_left(peer) > 0
+    }
+
+    /// Bytes of bulk data that may still go to `peer` with this turn.
+    pub(crate) fn bulk_room_left(&self, peer: NodeId) -> usize {
+        let room = self.bulk_room.get(&peer);
+        room.map_or(usize::MAX, |room| room.saturating_sub(self.out.bulk_bytes(peer)))
     }
 
     /// A read id that was never used before.
@@ -239,7 +235,7 @@ impl Context {
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
                 let outcome = response.as_wire(&self.options.addresses);
-                let lane = Lane::of_bytes(response.answer_bytes());
+                let lane = self.forwarded.answer(group, response.answer_bytes());
                 encoded(
                     ForwardResponse { origin_boot: boot, request, outcome }
                         .encode(&route, self.out.peer(node, lane)),

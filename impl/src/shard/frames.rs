@@ -168,7 +168,7 @@ impl Shard {
     ) -> Result<(), WireError> {
         let (_, response) = ForwardResponse::decode(header, &frame.body)?;
         if response.origin_boot == self.ctx.options.boot
-            && let Some(forwarded) = self.ctx.forwarded.remove(&response.request)
+            && let Some(forwarded) = self.ctx.forwarded.remove(response.request)
         {
             self.ctx.reply(
                 forwarded.group,

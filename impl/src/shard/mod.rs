@@ -11,6 +11,7 @@
 mod campaigns;
 mod context;
 mod ending;
+mod forwards;
 mod frames;
 mod handover;
 mod io;
@@ -54,8 +55,9 @@ use crate::{
     store::{Backlog, entry::Entry, prefix::Local, space::Room, submission::Completion},
     trace::Dump,
 };
-use context::{Context, Forwarded};
+use context::Context;
 use ending::{Clients, Ending};
+use forwards::Forwarded;
 use member::Member;
 use rand::{SeedableRng, rngs::StdRng};
 use roadstead_spec::{
@@ -452,19 +454,13 @@ impl Shard {
 
     /// These forwarded writes, or their answers, may be lost on a connection that broke.
     fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
-        let lost: Vec<u64> = self
-            .ctx
-            .forwarded
-            .iter()
-            .filter(|(_, write)| is_lost(write))
-            .map(|(number, _)| *number)
-            .collect();
+        let lost = self.ctx.forwarded.find(is_lost);
         self.settle_forwarded(&lost, "the connection to the leader broke");
     }
 
     fn settle_forwarded(&mut self, numbers: &[u64], why: &str) {
         for number in numbers {
-            if let Some(forwarded) = self.ctx.forwarded.remove(number) {
+            if let Some(forwarded) = self.ctx.forwarded.remove(*number) {
                 self.ctx.reply(
                     forwarded.group,
                     forwarded.reply,
@@ -572,13 +568,8 @@ impl Shard {
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;
         let now = self.ctx.now;
-        let late: Vec<u64> = self
-            .ctx
-            .forwarded
-            .iter()
-            .filter(|(_, forwarded)| forwarded.deadline <= now)
-            .map(|(number, _)| *number)
-            .collect();
+        self.ctx.forwarded.tick();
+        let late = self.ctx.forwarded.find(|write| write.deadline <= now);
         self.settle_forwarded(&late, "the leader did not answer before the deadline");
         self.legacy_tick();
     }

@@ -2,7 +2,8 @@
 //! any more.
 
 use super::{
-    context::{Context, Forwarded, encoded},
+    context::{Context, encoded},
+    forwards::Forwarded,
     io::{Operation, ReplyTo, Request},
     judge::Judge,
     large::{LargeWrites, let_in},
@@ -17,8 +18,8 @@ use roadstead_spec::{
     GroupId, Index, NodeId,
     raft::Event,
     wire::{
-        ENTRY_BYTES_MAX, FEATURE_NUMBERS, Lane,
-        body::{Consistency, Forward, Route},
+        ENTRY_BYTES_MAX, FEATURE_NUMBERS,
+        body::{Consistency, Forward},
     },
 };
 
@@ -234,53 +235,43 @@ impl Replica {
                 Response::Rejected(Rejection::NotLeader { leader }),
             );
         };
-        if ctx.forwarded.len() >= ctx.options.limits.group_writes {
+        if let Err(why) = self.send_to_leader(ctx, leader_id, &request) {
             ctx.counters.busy += 1;
-            return ctx.reply(
-                self.group,
-                request.reply,
-                Response::Rejected(Rejection::Busy("too many forwarded writes wait")),
-            );
+            ctx.reply(self.group, request.reply, Response::Rejected(Rejection::Busy(why)));
         }
-        let command = request.operation.payload();
-        let (number, lane) = (ctx.number(), Lane::of_bytes(command.len()));
-        if ctx.legacy.carries(self.group, leader_id) {
-            if !ctx.legacy.ask_write(ctx.now, (ctx.options.node, leader_id), number, command) {
-                ctx.counters.busy += 1;
-                let why = "too many requests wait on the connection to the leader, which speaks \
-                           the legacy header";
-                return ctx.reply(
-                    self.group,
-                    request.reply,
-                    Response::Rejected(Rejection::Busy(why)),
-                );
-            }
-        } else {
-            let route = Route {
-                from: ctx.options.node,
-                to: leader_id,
-                group: self.group,
-                incarnation: self.key.incarnation,
-            };
-            let timeout_ms = request.deadline.since(ctx.now).try_into().unwrap_or(u32::MAX);
-            let numbered = matches!(request.operation, Operation::Numbered(_));
+    }
+
+    /// Puts a forwarded write on its way, or says why there is no room for it.
+    fn send_to_leader(
+        &self,
+        ctx: &mut Context,
+        to: NodeId,
+        request: &Request,
+    ) -> Result<(), &'static str> {
+        let (group, command) = (self.group, request.operation.payload());
+        let (number, bytes) = (ctx.number(), command.len());
+        let is_legacy = ctx.legacy.carries(group, to);
+        // A connection of version 0 has a bound of its own.
+        let room = if is_legacy { usize::MAX } else { ctx.bulk_room_left(to) };
+        let lane = ctx.forwarded.lane_for(&ctx.options.limits, group, bytes, room)?;
+        if !is_legacy {
             let forward = Forward {
                 origin_boot: ctx.options.boot,
                 request: number,
-                timeout_ms,
+                timeout_ms: request.deadline.since(ctx.now).try_into().unwrap_or(u32::MAX),
                 command,
-                numbered,
+                numbered: matches!(request.operation, Operation::Numbered(_)),
             };
-            encoded(forward.encode(&route, ctx.out.peer(leader_id, lane)));
+            encoded(forward.encode(&self.route(ctx, to), ctx.out.peer(to, lane)));
+        } else if !ctx.legacy.ask_write(ctx.now, (ctx.options.node, to), number, command) {
+            return Err(
+                "too many requests wait on the connection to the leader, which speaks the \
+                        legacy header",
+            );
         }
-        let forwarded = Forwarded {
-            to: leader_id,
-            lane,
-            reply: request.reply,
-            group: self.group,
-            deadline: request.deadline,
-        };
-        ctx.forwarded.insert(number, forwarded);
+        let Request { reply, deadline, .. } = *request;
+        ctx.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
+        Ok(())
     }
 
     /// Answers what nobody waits for any more, and asks again for reads whose confirmation may have

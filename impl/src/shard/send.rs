@@ -25,8 +25,6 @@ use std::collections::VecDeque;
 /// Appends that wait for one peer; beyond it they are dropped, as a network may, and the core sends
 /// again.
 const WAITING_MAX: usize = 256;
-/// So many groups fill the queue of a peer with bulk data.
-const GROUPS_PER_QUEUE: usize = 4;
 
 /// An AppendEntries whose bytes are not in memory, or for which there is no room on its way.
 #[derive(Debug)]
@@ -202,7 +200,7 @@ impl Replica {
     /// Sends what waits for `to`, as far as its bytes are in memory and there is room on its way.
     /// Goes on with an answer, a tick, or the log reader's entries.
     pub(crate) fn pump_appends(&mut self, ctx: &mut Context, to: NodeId) {
-        let window = ctx.options.limits.peer_queue_bytes / GROUPS_PER_QUEUE;
+        let window = ctx.options.limits.group_share_of_peer_queue();
         let mut appends = std::mem::take(self.sends.to(to));
         if let Some(progress) = self.state.as_leader().and_then(|leader| leader.peers.get(to)) {
             appends.way.acknowledged(progress.matched);

@@ -221,7 +221,7 @@ impl Shard {
             }
             Heard::Write { request, outcome } => {
                 let response = response(&outcome, frame);
-                if let Some(forwarded) = self.ctx.forwarded.remove(&request) {
+                if let Some(forwarded) = self.ctx.forwarded.remove(request) {
                     self.ctx.reply(forwarded.group, forwarded.reply, response);
                 }
             }

@@ -7,9 +7,10 @@ use super::{
 use crate::{
     config::Limits,
     port::ConnId,
-    shard::{Input, Rejection, Response},
+    shard::{Input, Rejection, ReplyTo, Response, forwards::Forwarded},
     store::Backlog,
 };
+use roadstead_spec::GroupId;
 use roadstead_spec::wire::{
     Header, Lane, SMALL_BYTES_MAX, Version,
     body::{
@@ -30,6 +31,7 @@ on! {
     requests_end_at_their_deadline: Raft Pbft;
     only_large_frames_go_by_the_bulk_lane: Raft Pbft;
     forwarded_writes_are_bounded: Raft Legacy;
+    forwarded_bytes_are_bounded: Raft Legacy;
     a_machine_proposes_when_its_time_has_come: Raft Pbft;
     clients_may_not_ask_what_is_for_nodes: Raft Pbft;
 }
@@ -282,6 +284,83 @@ fn forwarded_writes_are_bounded(kind: Kind) {
     );
     group.connect(follower);
     group.rests_with(3);
+}
+
+fn forwarded_bytes_are_bounded(kind: Kind) {
+    let limits = Limits { group_write_bytes: 10, max_entry_bytes: 10, ..Limits::default() };
+    let mut group = Group::with(kind, limits);
+    for _ in 0..2 {
+        let writes = [6, 5, 4].map(|bytes| group.write(group.follower, vec![0; bytes]));
+        assert_eq!(writes.map(|write| is_busy(group.answer(write, 60))), [false, true, false]);
+    }
+    assert_eq!(group.hosts[&group.follower].shard.counters().busy, 2);
+    group.rests_with(4);
+}
+
+#[test]
+fn what_other_groups_have_forwarded_refuses_no_write() {
+    let mut group = Group::with(Kind::Raft, Limits { group_writes: 1, ..Limits::default() });
+    let other = Forwarded {
+        to: group.leader,
+        lane: Lane::Control,
+        bytes: Limits::default().group_write_bytes,
+        reply: ReplyTo::Nobody,
+        group: GroupId::new(7).unwrap(),
+        deadline: group.now.plus(DEADLINE_MS),
+    };
+    group.host(group.follower).shard.ctx.forwarded.insert(u64::MAX, other);
+    let write = group.write(group.follower, "a");
+    assert_eq!(group.count(write, 60), 1);
+    assert_eq!(group.sent("Forward")[0].lane, Lane::Control);
+    group.rests_with(1);
+}
+
+#[test]
+fn many_small_forwarded_writes_are_bulk() {
+    use Lane::{Bulk, Control};
+    let mut group = Group::new(Kind::Raft);
+    for _ in 0..2 {
+        group.sent.clear();
+        let writes = [(); 3].map(|()| group.write(group.follower, vec![0; SMALL_BYTES_MAX / 2]));
+        writes.into_iter().for_each(|write| _ = group.count(write, 60));
+        let lanes: Vec<_> = group.sent("Forward").iter().map(|sent| sent.lane).collect();
+        assert_eq!(lanes, [Control, Control, Bulk]);
+    }
+    group.rests_with(6);
+}
+
+#[test]
+fn many_small_answers_to_forwarded_writes_are_bulk() {
+    use Lane::{Bulk, Control};
+    let mut group = Group::new(Kind::Raft);
+    for _ in 0..2 {
+        group.sent.clear();
+        let writes = [(); 3].map(|()| group.write(group.follower, "talk"));
+        writes.into_iter().for_each(|write| _ = group.answer(write, 60));
+        let lanes: Vec<_> = group.sent("ForwardResponse").iter().map(|sent| sent.lane).collect();
+        assert_eq!(lanes, [Control, Control, Bulk]);
+        group.pass(100);
+    }
+    group.rests_with(6);
+}
+
+/// Goal: a write that the port would drop is refused, and a group that has its share under way
+/// leaves one to the others.
+#[test]
+fn no_group_fills_the_queue_to_its_leader() {
+    let mut group =
+        Group::with(Kind::Raft, Limits { peer_queue_bytes: 4 * LARGE, ..Limits::default() });
+    let (leader, follower) = (group.leader, group.follower);
+    for (room, refused) in [
+        (0, [true, true, false]),
+        (2 * LARGE, [false, true, false]),
+        (3 * LARGE, [false, false, false]),
+    ] {
+        group.host(follower).shard.set_bulk_room(leader, room);
+        let writes = [LARGE, LARGE, 1].map(|bytes| group.write(follower, vec![0; bytes]));
+        assert_eq!(writes.map(|write| is_busy(group.answer(write, 100))), refused, "{room}");
+    }
+    group.rests_with(6);
 }
 
 fn a_machine_proposes_when_its_time_has_come(kind: Kind) {
