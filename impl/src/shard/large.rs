@@ -16,6 +16,9 @@ const TURN_BYTES: usize = 1 << 20;
 /// log and of state. Only the first is over when its outcome is known, and the rest takes from the
 /// time of the others.
 const RESTS: u64 = 9;
+/// A turn and the rest behind it last so long at most, well within the timeout of a request. A
+/// write of a group without a quorum has no outcome, and a group that was alone had no turns.
+const ROUND_MAX_MS: u64 = 3_000;
 /// Another group that was busy within this time counts: under load a request takes long.
 const BUSY_MS: u64 = 1_000;
 /// The turn of the others ends early when they have had nothing to do for so long. Clients that
@@ -29,7 +32,7 @@ const RETURN_MS: u64 = 20;
 pub(crate) struct LargeWrites {
     /// Groups whose large writes wait, in the order in which they are let in.
     waiting: VecDeque<Local>,
-    /// Bytes that were let in and whose outcome is open.
+    /// Bytes that were let in during this turn and whose outcome is open.
     under_way: usize,
     /// Bytes that were let in during this turn, and when it began.
     let_in: usize,
@@ -72,6 +75,9 @@ impl LargeWrites {
     /// [`Self::goes_on`].
     pub(crate) fn next(&mut self, now: Millis) -> Option<Local> {
         let first = *self.waiting.front()?;
+        if self.round_ends() <= now {
+            (self.under_way, self.rests_until) = (0, now);
+        }
         let goes = match self.others_were_busy(now, first) {
             None => true,
             Some(last) if self.under_way == 0 => self.rest_ends(last) <= now,
@@ -96,7 +102,7 @@ impl LargeWrites {
 
     /// The outcome of a write of so many bytes is known, or nobody waits for it any more.
     pub(crate) fn end(&mut self, now: Millis, bytes: usize) {
-        if Self::is_large(bytes) {
+        if Self::is_large(bytes) && self.under_way > 0 {
             self.under_way = self.under_way.saturating_sub(bytes);
             if self.under_way == 0 {
                 (self.ended, self.rests_until) = (now, now.plus(RESTS * now.since(self.begun)));
@@ -110,7 +116,8 @@ impl LargeWrites {
             Some(first) if self.under_way == 0 => {
                 self.others_were_busy(now, *first).map_or(now, |last| self.rest_ends(last))
             }
-            _ => Millis::NEVER,
+            Some(_) => self.round_ends(),
+            None => Millis::NEVER,
         }
     }
 
@@ -120,7 +127,12 @@ impl LargeWrites {
 
     /// The end of the others' turn, if they were busy last at this moment.
     fn rest_ends(&self, last: Millis) -> Millis {
-        self.rests_until.min(last.plus(QUIET_MS).max(self.ended.plus(RETURN_MS)))
+        let unused = last.plus(QUIET_MS).max(self.ended.plus(RETURN_MS));
+        self.rests_until.min(unused).min(self.round_ends())
+    }
+
+    fn round_ends(&self) -> Millis {
+        self.begun.plus(ROUND_MAX_MS)
     }
 
     /// When another group than this one was busy last, if that is not long ago.
@@ -209,6 +221,25 @@ mod tests {
         large.end(Millis(1000), 4 * WRITE);
         assert_eq!(large.due(Millis(1000)), Millis(1000 + RETURN_MS), "nobody uses it");
         assert_eq!(let_in(&mut large, 1000 + RETURN_MS, FLOOD), 4);
+    }
+
+    /// Method: the first turn ends late, or never, and another group is busy all the time.
+    #[test]
+    fn a_long_turn_holds_up_no_large_write_until_its_timeout() {
+        for ends in [1_000, 10_000] {
+            let mut large = LargeWrites::default();
+            large.note_busy(Millis(0), Local(2));
+            assert_eq!(let_in(&mut large, 0, FLOOD), 4);
+            for now in (100..ROUND_MAX_MS).step_by(100) {
+                if now == ends {
+                    large.end(Millis(now), 4 * WRITE);
+                }
+                large.note_busy(Millis(now), Local(2));
+                assert_eq!(let_in(&mut large, now, FLOOD), 0, "at {now}");
+            }
+            assert_eq!(large.due(Millis(ROUND_MAX_MS - 1)), Millis(ROUND_MAX_MS));
+            assert_eq!(let_in(&mut large, ROUND_MAX_MS, FLOOD), 4);
+        }
     }
 
     #[test]
