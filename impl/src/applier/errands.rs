@@ -33,7 +33,7 @@ const QUERIES_MAX: usize = 16;
 pub(super) const SLICE: Duration = Duration::from_millis(10);
 /// Queries that wait in a slow group, and again among its held jobs; further ones are refused.
 const WAITING_QUERIES_MAX: usize = 1024;
-/// A query that has waited so long for a slow group is refused: its client has probably gone.
+/// A query that has waited so long for a thread is refused: its client has probably gone.
 const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -170,7 +170,8 @@ impl Applier {
         held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
     }
 
-    fn is_expired(&self, since: Duration) -> bool {
+    /// Whether a query has waited for too long.
+    pub(super) fn is_expired(&self, since: Duration) -> bool {
         self.now >= since + QUERY_AGE_MAX
     }
 

@@ -214,7 +214,7 @@ pub enum Outcome {
         /// Applied at least this far when it was asked.
         applied: EntryId,
     },
-    /// The query's `min_applied` is not reached; nothing was asked.
+    /// The query's `min_applied` is not reached, or it has waited for too long; nothing was asked.
     Behind {
         /// Which query.
         id: QueryId,

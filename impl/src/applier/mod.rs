@@ -40,6 +40,7 @@ mod sync;
 pub mod testing;
 mod thread;
 mod transaction;
+mod turns;
 
 use std::time::Duration;
 

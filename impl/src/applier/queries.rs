@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use roadstead_spec::Index;
-use std::{collections::VecDeque, time::Duration};
+use std::{mem::take, time::Duration};
 
 use super::{
     group::Group,
     host::Applier,
     job::{Done, GroupKey, JobName, Outcome, QueryId},
+    turns::Turns,
 };
 use crate::store::{engine::Read, prefix::Local};
 
@@ -28,36 +29,29 @@ pub(super) struct Query {
     pub(super) since: Duration,
 }
 
-/// All queries without an answer.
+/// All queries without an answer. The shard bounds those of each group.
 pub(super) struct Queries {
-    waiting: VecDeque<Query>,
+    waiting: Turns<Query>,
     /// Those that take long; one after the other.
-    long: VecDeque<Query>,
+    long: Turns<Query>,
     /// Bytes of answers that may still be given; an answer may go beyond it.
     pub(super) answer_room: usize,
 }
 
 impl Default for Queries {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), long: VecDeque::new(), answer_room: usize::MAX }
+        Self { waiting: Turns::default(), long: Turns::default(), answer_room: usize::MAX }
     }
 }
 
 impl Queries {
     pub(super) fn push(&mut self, query: Query) {
-        self.waiting.push_back(query);
+        self.waiting.push(query.group.local, query);
     }
 
     /// Takes out a group's queries.
     pub(super) fn take_of(&mut self, local: Local) -> Vec<Query> {
-        let mut taken = Vec::new();
-        for queue in [&mut self.waiting, &mut self.long] {
-            let (of_group, others): (Vec<_>, _) =
-                queue.drain(..).partition(|query| query.group.local == local);
-            taken.extend(of_group);
-            queue.extend::<Vec<_>>(others);
-        }
-        taken
+        self.waiting.take_of(local).into_iter().chain(self.long.take_of(local)).collect()
     }
 }
 
@@ -71,22 +65,20 @@ impl Applier {
 
     /// Asks the queries whose entries are applied, as far as there is room for answers.
     pub(super) fn ask_in_turn(&mut self) {
-        let mut not_yet = VecDeque::new();
+        let mut waiting = take(&mut self.queries.waiting);
         for _ in 0..TURN_QUERIES_MAX {
             if self.queries.answer_room == 0 {
                 break;
             }
-            let Some(query) = self.queries.waiting.pop_front() else { break };
-            if !self.is_ready(&query) {
-                not_yet.push_back(query);
-            } else if self.errands.has_threads && self.takes_long(&query) {
-                self.queries.long.push_back(query);
+            let Some(query) = waiting.next(|query| self.is_ready(query)) else { break };
+            if self.errands.has_threads && self.takes_long(&query) {
+                self.queries.long.push(query.group.local, query);
             } else {
                 self.ask(&query);
             }
         }
-        // Behind the others: so nobody waits for a group that is busy.
-        self.queries.waiting.append(&mut not_yet);
+        waiting.resume();
+        self.queries.waiting = waiting;
         self.lend_reader();
         self.lend_slow();
     }
@@ -110,14 +102,23 @@ impl Applier {
             return;
         }
         // Entries go first, and so do the chunks of a snapshot.
-        let stays = |query: &Query| {
-            self.groups
-                .get(&query.group.local)
-                .is_some_and(|group| group.is_busy() || group.staging.is_some())
+        let may_go = |applier: &Self, query: &Query| {
+            let group = applier.groups.get(&query.group.local);
+            group.is_none_or(|group| !group.is_busy() && group.staging.is_none())
         };
-        let Some(at) = self.queries.long.iter().position(|query| !stays(query)) else { return };
-        let Some(query) = self.queries.long.remove(at) else { return };
-        self.lend(query.group.local, Some(query));
+        let mut long = take(&mut self.queries.long);
+        while let Some(query) = long.next(|query| may_go(self, query)) {
+            let Query { group: key, id, since, .. } = query;
+            match self.groups.get(&key.local).filter(|_| self.is_expired(since)) {
+                Some(&Group { applied, .. }) => self.answer(key, Outcome::Behind { id, applied }),
+                None => {
+                    self.lend(key.local, Some(query));
+                    break;
+                }
+            }
+        }
+        long.resume();
+        self.queries.long = long;
     }
 
     /// Answers a query here and now.

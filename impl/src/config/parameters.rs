@@ -181,10 +181,10 @@ parameters! {
         /// Writes of a group that were accepted and have no outcome yet; the next one is answered
         /// "busy".
         group_writes: usize = "group_writes", 16_384, fast 16_384, 1 => 1_048_576;
-        /// Bytes of those writes.
+        /// Bytes of those writes. The group's queries that wait may have as many.
         group_write_bytes: usize = "group_write_bytes",
             64 * MIB, fast 64 * MIB, 64 * KIB => 4 * GIB;
-        /// Linearizable reads of a group that wait for their confirmation; the next one is answered
+        /// Reads of a group that were accepted and have no answer yet; the next one is answered
         /// "busy".
         group_reads: usize = "group_reads", 16_384, fast 16_384, 1 => 1_048_576;
         /// Bytes of bulk data that wait to be written to one peer; more stay in the log. Heartbeats

@@ -7,12 +7,12 @@ use super::{
     io::{Outputs, ReplyTo},
     large::LargeWrites,
     legacy::Links,
+    queries::Queries,
     response::Response,
     space::Space,
     timers::{Millis, Timers},
 };
 use crate::{
-    applier::QueryId,
     config,
     keys::Keyring,
     store::{Backlog, stats::Histogram},
@@ -119,8 +119,8 @@ pub(crate) struct Context {
     pub(crate) legacy: Links,
     /// Requests that wait for another member's answer.
     pub(crate) forwarded: Forwards,
-    /// Queries that the applier runs, with the moment at which each was taken in.
-    pub(crate) queries: BTreeMap<QueryId, (ReplyTo, Millis)>,
+    /// Queries that the applier runs.
+    pub(crate) queries: Queries,
     /// Bytes of entries that the applier has not finished.
     pub(crate) applying_bytes: usize,
     /// Bytes of recent entries that groups hold.
@@ -160,7 +160,7 @@ impl Context {
             stores: BTreeMap::new(),
             legacy: Links::default(),
             forwarded: Forwards::default(),
-            queries: BTreeMap::new(),
+            queries: Queries::default(),
             applying_bytes: 0,
             tail_bytes: 0,
             backlog: Backlog::default(),

@@ -25,6 +25,7 @@ mod note;
 pub mod pbft;
 mod pending;
 mod progress;
+mod queries;
 mod replica;
 mod requests;
 mod response;
@@ -59,6 +60,7 @@ use context::Context;
 use ending::{Clients, Ending};
 use forwards::Forwarded;
 use member::Member;
+use queries::Asked;
 use rand::{SeedableRng, rngs::StdRng};
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, NodeId,
@@ -609,7 +611,7 @@ impl Shard {
     }
 
     fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
-        let Some((reply, since)) = self.ctx.queries.remove(&id) else { return };
+        let Some(Asked { reply, since, .. }) = self.ctx.queries.remove(id) else { return };
         let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
         let group = slot.map_or(GroupId::DEFAULT, |slot| slot.record.group);
         self.ctx.counters.queries += 1;

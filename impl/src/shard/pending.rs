@@ -111,6 +111,8 @@ pub(crate) struct PendingReads {
     repeat: Repeat,
     /// Confirmed: may run once this index is applied.
     confirmed: VecDeque<(Index, Vec<PendingQuery>)>,
+    /// Of all of them.
+    bytes: usize,
 }
 
 /// When to ask again.
@@ -132,7 +134,19 @@ const REPEAT_WAITS_MAX: u64 = 32;
 
 impl PendingReads {
     pub(crate) fn arrive(&mut self, query: PendingQuery) {
+        self.bytes += query.bytes.len();
         self.arrived.push(query);
+    }
+
+    /// These wait here no more.
+    fn leave(&mut self, queries: Vec<PendingQuery>) -> Vec<PendingQuery> {
+        self.bytes -= queries.iter().map(|query| query.bytes.len()).sum::<usize>();
+        queries
+    }
+
+    /// Bytes of the queries that wait.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(crate) fn has_arrived(&self) -> bool {
@@ -175,7 +189,9 @@ impl PendingReads {
 
     /// The core refused `id`: the queries that nobody was asked about since.
     pub(crate) fn refuse(&mut self, id: ReadId) -> Vec<PendingQuery> {
-        if self.repeat.newest == Some(id) { self.take_through(id) } else { Vec::new() }
+        let refused =
+            if self.repeat.newest == Some(id) { self.take_through(id) } else { Vec::new() };
+        self.leave(refused)
     }
 
     /// The queries that had arrived when `id` was asked for; none if that was in an earlier boot.
@@ -226,7 +242,7 @@ impl PendingReads {
             }
             !runs
         });
-        ready
+        self.leave(ready)
     }
 
     /// Takes out what nobody waits for any more.
@@ -244,7 +260,7 @@ impl PendingReads {
         split(&mut self.arrived);
         self.asked.retain_mut(|(_, queries)| split(queries));
         self.confirmed.retain_mut(|(_, queries)| split(queries));
-        expired
+        self.leave(expired)
     }
 
     /// Takes out everything.
@@ -252,7 +268,7 @@ impl PendingReads {
         let mut all = std::mem::take(&mut self.arrived);
         all.extend(self.asked.drain(..).flat_map(|(_, queries)| queries));
         all.extend(self.confirmed.drain(..).flat_map(|(_, queries)| queries));
-        all
+        self.leave(all)
     }
 }
 

@@ -12,10 +12,9 @@ use super::{
     replica::{Payloads, Replica},
     response::{Rejection, Response},
 };
-use crate::applier::{QueryId, Work};
 use bytes::Bytes;
 use roadstead_spec::{
-    GroupId, Index, NodeId,
+    GroupId, NodeId,
     raft::Event,
     wire::{
         ENTRY_BYTES_MAX, FEATURE_NUMBERS,
@@ -35,7 +34,7 @@ pub(crate) fn overloaded(
     let limits = &ctx.options.limits;
     let why = if waiting.0 >= limits.group_writes || waiting.1 + bytes > limits.group_write_bytes {
         "too many writes of this group wait"
-    } else if !ctx.backlog.takes(bytes) || is_congested {
+    } else if !ctx.backlog.takes_write(bytes, waiting.1) || is_congested {
         "the disk is behind"
     } else if apply.is_behind(ctx) {
         "the state machine is behind"
@@ -89,8 +88,9 @@ impl Replica {
             Operation::Query { .. } if is_stale && self.apply.applied < self.state.hard.held => {
                 Some(Rejection::Busy("this member has joined or lost data, and has not caught up"))
             }
-            Operation::Query { .. } => (self.reads.len() >= ctx.options.limits.group_reads)
-                .then_some(Rejection::Busy("too many reads wait")),
+            Operation::Query { bytes, .. } => {
+                ctx.too_many_reads(self.local, &self.reads, bytes.len())
+            }
             _ if !self.leads() => return self.forward(ctx, request),
             write => self
                 .lacks_space_for(ctx, write.for_machine())
@@ -119,7 +119,7 @@ impl Replica {
                 let query = PendingQuery { bytes, reply, since: ctx.now, deadline };
                 match consistency {
                     Consistency::Linearizable => self.reads.arrive(query),
-                    Consistency::Stale => self.run_query(ctx, query, Index(0)),
+                    Consistency::Stale => ctx.run_query(self.key, query),
                 }
             }
         }
@@ -207,18 +207,11 @@ impl Replica {
         self.step(ctx, Event::Read { id }, Payloads::None);
     }
 
-    /// Runs the reads whose index is given to the applier: it runs a query behind the applies that
-    /// came before it.
+    /// Runs the reads whose index is given to the applier.
     pub(crate) fn run_reads(&mut self, ctx: &mut Context) {
         for query in self.reads.take_ready(self.apply.given) {
-            self.run_query(ctx, query, Index(0));
+            ctx.run_query(self.key, query);
         }
-    }
-
-    fn run_query(&self, ctx: &mut Context, query: PendingQuery, min_applied: Index) {
-        let id = QueryId(ctx.number());
-        ctx.queries.insert(id, (query.reply, query.since));
-        ctx.out.job(self.key, Work::Query { id, min_applied, query: query.bytes });
     }
 
     /// Sends a write of one of our clients to the leader. What was forwarded once is not forwarded

@@ -37,6 +37,9 @@ pub enum Backlog {
     Full,
 }
 
+/// What one group may have of the half that [`Backlog::Heavy`] keeps.
+const HEAVY_GROUP_BYTES: usize = 1 << 20;
+
 impl Backlog {
     /// What so many waiting bytes are.
     pub const fn of(bytes: usize) -> Self {
@@ -54,6 +57,12 @@ impl Backlog {
             Self::Heavy => matches!(Lane::of_bytes(bytes), Lane::Control),
             Self::Full => false,
         }
+    }
+
+    /// Whether a client's write may be accepted, by a group that has `waiting` bytes of writes
+    /// without an outcome. Many small ones fill the queue as large ones do.
+    pub const fn takes_write(self, bytes: usize, waiting: usize) -> bool {
+        self.takes(bytes) && (matches!(self, Self::Light) || waiting < HEAVY_GROUP_BYTES)
     }
 }
 

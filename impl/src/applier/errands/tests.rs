@@ -48,6 +48,28 @@ impl StateMachine for Text {
     }
 }
 
+/// Each query takes long, and is answered with itself.
+struct Echo;
+
+impl StateMachine for Echo {
+    fn apply(
+        &mut self,
+        _: &[Command],
+        _: &mut dyn StateWrite,
+        _: &mut Vec<Bytes>,
+    ) -> Result<(), StateMachineError> {
+        Ok(())
+    }
+
+    fn query(&self, query: &[u8], _: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        Ok(Bytes::copy_from_slice(query))
+    }
+
+    fn takes_long(&self, _: &[u8], _: &dyn StateRead) -> bool {
+        true
+    }
+}
+
 const TRANSFER: TransferId = TransferId { sender: NodeId(1), number: 1 };
 const VIEW: Work = Work::SnapshotOpen { transfer: TRANSFER, chunk_bytes: 1_000 };
 const READ: Work = Work::SnapshotRead { transfer: TRANSFER, sequence: 0 };
@@ -169,6 +191,19 @@ fn queries_are_bounded_in_number_and_age() {
     assert_eq!(node.slices(1), vec!["Behind"; 2 * WAITING_QUERIES_MAX]);
     node.ask(0, [query()]);
     assert_eq!(node.slices(3), ["Applied 4", "SnapshotOpened", "=abcd"]);
+}
+
+#[test]
+fn long_queries_of_groups_take_turns_and_are_bounded_in_age() {
+    let mut node = Node::new();
+    for (local, word) in [(0, "a"), (1, "b")] {
+        let open = Work::Open { machine: Box::new(Echo), epoch: StateEpoch(1), log_base: Index(0) };
+        let query = |_| Work::Query { id: QueryId(0), min_applied: Index(0), query: word.into() };
+        node.ask(local, [open].into_iter().chain((0..4).map(query)));
+    }
+    assert_eq!(node.slices(4), ["=a", "=a", "=b", "=a"]);
+    node.0.now = QUERY_AGE_MAX;
+    assert_eq!(node.slices(2), ["=b", "Behind", "Behind", "Behind"]);
 }
 
 #[test]

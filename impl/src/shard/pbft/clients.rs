@@ -7,7 +7,6 @@ use super::{
     requests::{Answered, Own, Waiting},
 };
 use crate::{
-    applier::{QueryId, Work},
     shard::{
         context::Context,
         io::{Operation, ReplyTo, Request},
@@ -53,7 +52,7 @@ impl Replica {
                 let query = PendingQuery { bytes, reply, since: ctx.now, deadline };
                 match consistency {
                     Consistency::Linearizable => self.reads.arrive(query),
-                    Consistency::Stale => self.ask(ctx, query),
+                    Consistency::Stale => ctx.run_query(self.key, query),
                 }
             }
         }
@@ -81,8 +80,9 @@ impl Replica {
                     overloaded(ctx, &self.apply, waiting, command.len(), self.outbox.is_congested())
                 })
             }
-            Operation::Query { .. } => (self.reads.len() >= ctx.options.limits.group_reads)
-                .then_some(Rejection::Busy("too many reads wait")),
+            Operation::Query { bytes, .. } => {
+                ctx.too_many_reads(self.key.local, &self.reads, bytes.len())
+            }
         }
     }
 
@@ -196,14 +196,8 @@ impl Replica {
 
     pub(super) fn run_reads(&mut self, ctx: &mut Context) {
         for query in self.reads.take_ready(self.apply.given) {
-            self.ask(ctx, query);
+            ctx.run_query(self.key, query);
         }
-    }
-
-    fn ask(&self, ctx: &mut Context, query: PendingQuery) {
-        let id = QueryId(ctx.number());
-        ctx.queries.insert(id, (query.reply, query.since));
-        ctx.out.job(self.key, Work::Query { id, min_applied: Index(0), query: query.bytes });
     }
 
     /// A write has an outcome, or nobody waits for it any more.

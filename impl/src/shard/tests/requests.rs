@@ -7,7 +7,7 @@ use super::{
 use crate::{
     config::Limits,
     port::ConnId,
-    shard::{Input, Rejection, ReplyTo, Response, forwards::Forwarded},
+    shard::{Input, Operation, Rejection, ReplyTo, Response, forwards::Forwarded},
     store::Backlog,
 };
 use roadstead_spec::GroupId;
@@ -25,6 +25,8 @@ on! {
     writes_take_a_fixed_number_of_steps: Raft Pbft;
     what_waits_is_bounded: Raft Pbft;
     a_disk_that_is_behind_refuses_large_writes_first: Raft Pbft;
+    many_small_writes_do_not_fill_the_queue_of_the_disk: Raft Pbft;
+    queries_count_until_they_are_answered: Raft Pbft;
     an_applier_that_is_behind_refuses_writes: Raft Pbft;
     what_other_groups_have_to_apply_refuses_no_write: Raft Pbft;
     a_small_command_that_takes_long_refuses_writes: Raft Pbft;
@@ -167,6 +169,42 @@ fn a_disk_that_is_behind_refuses_large_writes_first(kind: Kind) {
     }
     group.host(follower).backlog = Backlog::Light;
     group.rests_with(3);
+}
+
+fn many_small_writes_do_not_fill_the_queue_of_the_disk(kind: Kind) {
+    let mut group = Group::new(kind);
+    let leader = group.leader;
+    for (backlog, taken) in [(Backlog::Heavy, 16), (Backlog::Light, 20)] {
+        group.host(leader).backlog = backlog;
+        let writes = [(); 20].map(|()| group.write(leader, vec![0; SMALL_BYTES_MAX]));
+        let refused = writes.map(|write| is_busy(group.answer(write, 200)));
+        assert_eq!(refused.iter().filter(|refused| !**refused).count(), taken, "{backlog:?}");
+    }
+    group.rests_with(36);
+}
+
+/// Method: the applier stalls, so each read is with it when the next one comes.
+fn queries_count_until_they_are_answered(kind: Kind) {
+    let limits = Limits { group_reads: 3, group_write_bytes: 10, ..Limits::default() };
+    let mut group = Group::with(kind, limits);
+    let leader = group.leader;
+    let ask = |group: &mut Group, bytes: usize, consistency| {
+        group.ask(leader, Operation::Query { bytes: vec![0; bytes].into(), consistency })
+    };
+    for consistency in [Stale, Linearizable] {
+        group.host(leader).applier_stalls = true;
+        let reads = [6, 5, 4, 0, 0].map(|bytes| {
+            let read = ask(&mut group, bytes, consistency);
+            group.pass(100);
+            read
+        });
+        group.host(leader).applier_stalls = false;
+        let refused = reads.map(|read| is_busy(group.answer(read, 200)));
+        assert_eq!(refused, [false, true, false, false, true], "{consistency:?}");
+    }
+    let reads = [11, 1].map(|bytes| ask(&mut group, bytes, Linearizable));
+    assert_eq!(reads.map(|read| is_busy(group.answer(read, 200))), [false, true]);
+    group.rests_with(0);
 }
 
 fn an_applier_that_is_behind_refuses_writes(kind: Kind) {
@@ -422,7 +460,7 @@ fn a_numbered_command_is_checked_as_any_other() {
         let stamp = Stamp { client: Client::Drawn(1), slot: 0, number: 1, floor: Index(0) };
         let numbered =
             body::Numbered { stamp, signature: None, command: &vec![7; bytes] }.to_bytes();
-        let write = group.ask(group.follower, crate::shard::Operation::Numbered(numbered.into()));
+        let write = group.ask(group.follower, Operation::Numbered(numbered.into()));
         group.answer(write, 80)
     };
     assert_eq!(
