@@ -41,7 +41,7 @@ pub use roadstead_spec::wire::body::Consistency;
 pub use service::{CallFailure, ServiceClient};
 pub use verifying::{BadMembers, Members, VerifyingClient};
 
-use nodes::{Nodes, OfGroup};
+use nodes::{GROUP_REQUESTS_MAX, Nodes, OfGroup};
 use request::{Attempts, End};
 use roadstead_spec::GroupId;
 use roadstead_spec::wire::{Lane, body::Operation};
@@ -163,14 +163,17 @@ impl GroupClient {
         }
     }
 
-    /// Waits until the request fits among those under way; one that is larger than the bound has
-    /// them all wait.
-    async fn room(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        let units = u32::try_from(bytes / INFLIGHT_UNIT_BYTES + 1)
-            .unwrap_or(u32::MAX)
-            .min(self.shared.inflight_max);
-        // The semaphore is never closed.
-        self.shared.inflight.acquire_many(units).await.ok()
+    /// Waits until the request fits among those under way, of its group and of all; one that is
+    /// larger than a bound has them all wait.
+    async fn room(&self, bytes: usize) -> Option<[SemaphorePermit<'_>; 2]> {
+        let max = self.shared.inflight_max;
+        let units = u32::try_from(bytes / INFLIGHT_UNIT_BYTES + 1).unwrap_or(u32::MAX).min(max);
+        // Bytes count as requests, so that a group has at most half of them.
+        let places = (2 * u64::from(GROUP_REQUESTS_MAX) * u64::from(units)).div_ceil(max.into());
+        let places = places.min(GROUP_REQUESTS_MAX.into()) as u32;
+        // The semaphores are never closed.
+        let of_group = self.of_group.inflight.acquire_many(places).await.ok()?;
+        Some([of_group, self.shared.inflight.acquire_many(units).await.ok()?])
     }
 
     fn timed_out(&self, last: String) -> Rejected {

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 /// Addresses that are learned from answers, beside the configured ones; further ones are not
@@ -52,12 +53,18 @@ pub(super) struct Nodes {
     rng: Mutex<StdRng>,
 }
 
+/// Requests for one group that are under way at most. A node reads no more from a connection that
+/// has four times as many open: a group that does not answer must not take them all.
+pub(super) const GROUP_REQUESTS_MAX: u32 = 1024;
+
 /// What all handles of a group share.
 #[derive(Debug)]
 pub(super) struct OfGroup {
     /// Who leads.
     pub(super) target: Target,
     pub(super) large: Large,
+    /// Its share of the client's requests under way.
+    pub(super) inflight: Semaphore,
     pub(super) sessions: Sessions,
 }
 
@@ -91,6 +98,7 @@ impl Nodes {
             Arc::new(OfGroup {
                 target: Target::new(),
                 large: Large::new(),
+                inflight: Semaphore::new(GROUP_REQUESTS_MAX as usize),
                 sessions: Sessions::default(),
             })
         }))

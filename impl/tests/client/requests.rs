@@ -546,34 +546,34 @@ async fn nuraft() -> SocketAddr {
 }
 
 /// Requests under way are bounded: further ones wait in the client, within their own time, and are
-/// certain not to have happened.
+/// certain not to have happened. A group that does not answer leaves room for another.
 #[test]
 fn requests_under_way_are_bounded() {
     run(async {
-        let node = scripted(1, |_| Act::Silence);
-        let options = ClientOptions {
-            inflight_bytes_max: 3 << 10,
-            ..ClientOptions::of([node.address.to_string()])
-        };
-        let group = Client::new(options).group(GroupId::DEFAULT);
-        let waiting: Vec<_> = (0..3)
-            .map(|_| {
-                tokio::spawn({
-                    let group = group.clone();
-                    async move { group.write("w").await }
-                })
-            })
-            .collect();
-        while node.heard.borrow().len() < 3 {
-            tokio::task::yield_now().await;
+        for (inflight_bytes_max, taken) in [(8 << 10, [4, 4, 0]), (64 << 20, [1_024; 3])] {
+            let node = scripted(1, |_| Act::Silence);
+            let client = Client::new(ClientOptions {
+                inflight_bytes_max,
+                ..ClientOptions::of([node.address.to_string()])
+            });
+            let mut waiting = tokio::task::JoinSet::new();
+            for (id, taken) in (1..).zip(taken) {
+                let group = client.group(GroupId::new(id).unwrap());
+                for group in std::iter::repeat_n(group.clone(), taken) {
+                    waiting.spawn(async move { group.write("w").await });
+                }
+                while node.heard.borrow().len() < waiting.len() {
+                    assert!(waiting.try_join_next().is_none(), "group {id} had no room");
+                    tokio::task::yield_now().await;
+                }
+                let outcome = group.with_timeout(Duration::from_millis(20)).write("w").await;
+                assert!(
+                    matches!(outcome, Outcome::Rejected { reason: Rejected::TimedOut { .. } }),
+                    "{outcome:?}"
+                );
+                assert_eq!(node.heard.borrow().len(), waiting.len());
+            }
         }
-        let outcome = group.with_timeout(Duration::from_millis(20)).write("w").await;
-        assert!(
-            matches!(outcome, Outcome::Rejected { reason: Rejected::TimedOut { .. } }),
-            "{outcome:?}"
-        );
-        assert_eq!(node.heard.borrow().len(), 3);
-        waiting.iter().for_each(tokio::task::JoinHandle::abort);
     });
 }
 
