@@ -48,8 +48,9 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
+        let by = self.0.hashing_for(&request);
         let pb::AuthenticateRequest { name, password } = request.into_inner();
-        let (header, token) = self.login(name, password).await?;
+        let (header, token) = self.login(&by, name, password).await?;
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
 
@@ -57,11 +58,12 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserAddRequest>,
     ) -> Answer<pb::AuthUserAddResponse> {
+        let by = self.0.hashing_for(&request);
         let (metadata, _, request) = request.into_parts();
         let pb::AuthUserAddRequest { name, password, options, .. } = request;
         let password = match options {
             Some(authpb::UserAddOptions { no_password: true }) => None,
-            _ => Some(self.0.passwords.hash(password).await?),
+            _ => Some(self.0.passwords.hash(&by, password).await?),
         };
         let add = AuthRequest::AddUser { name, password };
         let (header, _) = self.users(&metadata, add).await?;
@@ -98,8 +100,9 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserChangePasswordRequest>,
     ) -> Answer<pb::AuthUserChangePasswordResponse> {
+        let by = self.0.hashing_for(&request);
         let (metadata, _, request) = request.into_parts();
-        let password = self.0.passwords.hash(request.password).await?;
+        let password = self.0.passwords.hash(&by, request.password).await?;
         let set = AuthRequest::SetPassword { name: request.name, password };
         let (header, _) = self.users(&metadata, set).await?;
         Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))

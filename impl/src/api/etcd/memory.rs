@@ -44,6 +44,7 @@ pub(super) fn watches() -> Budget {
 pub(in crate::api) struct Share {
     pub(super) calls: Taker,
     pub(super) watches: Taker,
+    pub(super) passwords: Taker,
     /// Whether this request may do what the admin API's may.
     pub(in crate::api) is_admin: bool,
 }

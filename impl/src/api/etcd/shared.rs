@@ -10,7 +10,7 @@ use super::{
     watch::Feeds,
 };
 use crate::{
-    budget::Budget,
+    budget::{Budget, Taker},
     launcher::Group,
     node::Handle,
     service::kv::{self, Answer, COMMAND_BYTES_MAX, RangeRequest, Request},
@@ -75,7 +75,18 @@ impl Answered {
 impl Shared {
     /// For a new connection.
     pub(super) fn share(&self) -> Share {
-        Share { calls: self.calls.taker(), watches: self.watches.taker(), is_admin: false }
+        Share {
+            calls: self.calls.taker(),
+            watches: self.watches.taker(),
+            passwords: self.passwords.taker(),
+            is_admin: false,
+        }
+    }
+
+    /// As whom a request waits for the hashing of its password.
+    pub(super) fn hashing_for<T>(&self, request: &tonic::Request<T>) -> Taker {
+        let share = request.extensions().get::<Share>();
+        share.map_or_else(|| self.passwords.taker(), |share| share.passwords.clone())
     }
 
     /// The group of a request without keys.

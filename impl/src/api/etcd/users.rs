@@ -5,7 +5,10 @@
 //! not routed to before. A copy only ever replaces an older one.
 
 use super::{Etcd, asked::Asked, error, shared::Answered};
-use crate::service::kv::{self, AuthError, AuthRequest, AuthResponse, Request, Users};
+use crate::{
+    budget::Taker,
+    service::kv::{self, AuthError, AuthRequest, AuthResponse, Request, Users},
+};
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
@@ -69,6 +72,7 @@ impl Etcd {
     /// A token for a password.
     pub(super) async fn login(
         &self,
+        by: &Taker,
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
@@ -77,7 +81,7 @@ impl Etcd {
         let asked = &Asked::by_this_node();
         let (header, answer) = answer(&self.0.query(asked, first, &request, false).await?)?;
         let login = answer.login.ok_or_else(|| error::foreign_answer(first))?;
-        if !self.0.passwords.is_right(password, login.password).await? {
+        if !self.0.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
         let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };
