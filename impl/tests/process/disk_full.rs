@@ -14,10 +14,6 @@ use roadstead::{
 use roadstead_tools::{Tool, has};
 use std::{
     process::Command,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
     time::{Duration, Instant},
 };
 
@@ -210,11 +206,10 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
             Err(KvFailure::Rejected(Rejected::NoSpace { node, .. })) => Some(node.0),
             _ => None,
         });
-    let why = cluster.nodes[second as usize - 1].group(1).unwrap()["unavailable"].clone();
-    assert!(
-        why.as_str().is_some_and(|why| why.contains("no space: node ")),
-        "the group's status says why: {why}"
-    );
+    until("the group's status to say why", || {
+        let group = cluster.nodes[second as usize - 1].group(1)?;
+        group["unavailable"].as_str()?.contains("no space: node ").then_some(())
+    });
     assert!(
         refusal != second && alarms(cluster.endpoint(second)).is_empty(),
         "node {second} has room; node {refusal} was named"
@@ -246,16 +241,15 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     load.acknowledged(50);
     let follower = cluster.follower(1);
     let data = cluster.nodes[follower as usize - 1].data();
-    let large = Arc::new(AtomicBool::new(true));
-    let heavy = [0, 1, 2, 3].map(|writer| {
-        let (client, large) = (kv(&cluster.client(PATIENCE), 1), Arc::clone(&large));
-        load.spawn(async move {
-            while large.load(Ordering::Relaxed) {
-                let put = PutRequest::new(format!("fill/{writer}"), vec![b'x'; VALUE_BYTES]);
-                // Unknown, if the node that passed it on is the one that ends.
-                let _ = client.put(put).await;
-            }
-        })
+    // Each write needs a new page, and all of them do not fill the disks of the others.
+    let client = kv(&cluster.client(PATIENCE), 1);
+    let pages = load.spawn(async move {
+        let mut pace = tokio::time::interval(Duration::from_millis(10));
+        loop {
+            pace.tick().await;
+            // Unknown, if the node that passed it on is the one that ends.
+            let _ = client.put(PutRequest::new("fill", vec![b'x'; 4 << 10])).await;
+        }
     });
     // Somebody takes the whole disk faster than the node looks. If it looked in time all the same,
     // then once more.
@@ -274,8 +268,7 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
         }
         ended.then_some(())
     });
-    large.store(false, Ordering::Relaxed);
-    heavy.into_iter().for_each(|writer| load.block_on(writer).unwrap());
+    pages.abort();
     let status = cluster.node(follower).wait();
     let log = cluster.nodes[follower as usize - 1].log();
     assert_eq!(status.code(), Some(1), "{log}");

@@ -181,6 +181,7 @@ fn a_follower_with_a_slow_disk_slows_nobody_down() {
     assert_eq!(cluster.leader(), leader);
 }
 
+/// Method: all ask one node that leads neither group, so they share what it forwards, too.
 #[test]
 fn a_flooded_group_harms_no_other() {
     let small = "[limits]\ngroup_writes = 64\n";
@@ -188,9 +189,13 @@ fn a_flooded_group_harms_no_other() {
     let mut load = Load::new(&cluster, &[2], 2, PATIENCE);
     load.start();
     load.acknowledged(20);
-    let probe = kv(&cluster.client(PATIENCE), 2);
+    let leaders = [cluster.leader(1), cluster.leader(2)];
+    let asked = [1, 2, 3].into_iter().find(|id| !leaders.contains(id)).unwrap();
+    let options =
+        ClientOptions { timeout: PATIENCE, ..ClientOptions::of([cluster.endpoint(asked)]) };
+    let [flood, probe] = [1, 2].map(|group| kv(&Client::new(options.clone()), group));
     let (before, epochs_before) = (latency(&load, &probe, PROBES), epochs(&cluster));
-    let (flood, troubles) = (kv(&cluster.client(PATIENCE), 1), Background::start());
+    let troubles = Background::start();
     let over = Arc::new(AtomicBool::new(false));
     let flooding: Vec<_> = (0..FLOOD)
         .map(|n| {

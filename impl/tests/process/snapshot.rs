@@ -19,11 +19,12 @@ const HUGE_BYTES: usize = 1_500_000;
 /// A cluster of which one member, the returned one, has missed more than the logs of the others
 /// reach back. Its transfer takes over a thousand chunks.
 fn with_a_member_far_behind(load: &mut Load, cluster: &mut Cluster) -> u32 {
-    load.start();
-    load.acknowledged(20);
+    let kv = kv(&cluster.client(Duration::from_secs(20)), 1);
+    load.block_on(kv.put(PutRequest::new("first", "value"))).unwrap();
     let away = cluster.follower(1);
     cluster.node(away).kill();
-    let kv = kv(&cluster.client(Duration::from_secs(20)), 1);
+    // Only now: or it might have got far before it is killed.
+    load.start();
     for n in 0..VALUES {
         load.block_on(kv.put(PutRequest::new(format!("large/{n}"), vec![n as u8; VALUE_BYTES])))
             .unwrap();
