@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
 /// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may
-/// not. `differ` is not deterministic. `talk` has an answer of 32 KiB.
+/// not. `differ` is not deterministic.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,
@@ -39,7 +39,7 @@ impl StateMachine for Diary {
             let count = Bytes::copy_from_slice(&count.to_be_bytes());
             state.put("count".into(), count.clone());
             state.put(count.clone(), command.payload.clone());
-            answers.push(if command.payload == "talk" { vec![0; 32 << 10].into() } else { count });
+            answers.push(count);
         }
         Ok(())
     }

@@ -279,20 +279,21 @@ impl State {
         self.recent.range(first..).take_while(fits).cloned().collect()
     }
 
-    /// Adds a batch, and gives up old ones beyond so many bytes.
+    /// Adds a batch, and gives up the oldest beyond so many bytes: the new one, too, or each idle
+    /// group would keep its last change, however large.
     fn push(&mut self, batch: Batch, bytes_max: usize) {
         for mark in batch.events.marks() {
             self.places.changed(&Wanted::one(mark.key.clone()), mark.revision);
         }
         self.window.through = batch.through;
         self.recent_bytes += batch.bytes();
+        self.recent.push_back(Arc::new(batch));
         while self.recent_bytes > bytes_max
             && let Some(oldest) = self.recent.pop_front()
         {
             self.recent_bytes -= oldest.bytes();
             self.window.since = oldest.through;
         }
-        self.recent.push_back(Arc::new(batch));
     }
 
     /// What comes next was compacted, or a snapshot has replaced the data. Each watch learns from
@@ -341,4 +342,31 @@ pub(super) async fn changes(
         compact_revision,
         events: Events::new(events, prev_kv),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_beyond_the_share_is_left_to_the_store() {
+        let mut state = State {
+            places: Places::default(),
+            window: Window::after(1),
+            recent: VecDeque::new(),
+            recent_bytes: 0,
+            from: Answerer { cluster_id: 1, member_id: 1, raft_term: 1 },
+            want_previous: 0,
+            ended: None,
+        };
+        let batch = |through| Batch { through, events: Events::new([].into_iter(), false) };
+        let bytes = batch(0).bytes();
+        state.push(batch(2), bytes);
+        assert_eq!((state.recent.len(), state.window.since), (1, 1));
+        state.push(batch(3), bytes - 1);
+        assert_eq!(
+            (state.recent.len(), state.recent_bytes, state.window),
+            (0, 0, Window::after(3))
+        );
+    }
 }
