@@ -20,7 +20,8 @@ pub struct ClientOptions {
     /// take longer: what it finds serves a later request.
     pub connect_timeout: Duration,
     /// Bytes of requests that have no outcome yet, each counted in whole KiB: further ones wait,
-    /// within their own timeout. One group gets half of them, and 1,024 requests, at most.
+    /// within their own timeout. One group gets half of them or one larger request, and 1,024
+    /// requests at most.
     pub inflight_bytes_max: usize,
     /// Sizes of frames.
     pub frames: Limits,

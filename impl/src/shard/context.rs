@@ -24,7 +24,7 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        StoreId, WireError,
+        Lane, StoreId, WireError,
         body::{ForwardResponse, Route},
     },
 };
@@ -235,7 +235,7 @@ impl Context {
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
                 let outcome = response.as_wire(&self.options.addresses);
-                let lane = self.forwarded.answer(group, response.answer_bytes());
+                let lane = Lane::of_bytes(response.answer_bytes());
                 encoded(
                     ForwardResponse { origin_boot: boot, request, outcome }
                         .encode(&route, self.out.peer(node, lane)),

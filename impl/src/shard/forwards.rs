@@ -1,4 +1,4 @@
-//! Writes that a follower passes on to the leader, and their answers: how many, and by which lane.
+//! Writes that a follower passes on to the leader: how many, and by which lane.
 //!
 //! All groups share the connections to a peer, so everything here is counted per group. The rules
 //! are those of [appends](super::way): many small frames are bulk data, and no group fills a queue.
@@ -35,8 +35,6 @@ pub(crate) struct Forwards {
     by_number: BTreeMap<u64, Forwarded>,
     /// Of groups that have any.
     loads: BTreeMap<GroupId, Load>,
-    /// Bytes of answers that groups have sent by the control lane since the last tick.
-    answered: BTreeMap<GroupId, usize>,
 }
 
 impl Forwards {
@@ -92,22 +90,6 @@ impl Forwards {
     pub(crate) fn find(&self, is_such: impl Fn(&Forwarded) -> bool) -> Vec<u64> {
         let found = self.by_number.iter().filter(|(_, write)| is_such(write));
         found.map(|(number, _)| *number).collect()
-    }
-
-    /// An answer of so many bytes leaves now: on this lane. Nobody acknowledges answers, so they
-    /// are counted by time.
-    pub(crate) fn answer(&mut self, group: GroupId, bytes: usize) -> Lane {
-        let answered = self.answered.entry(group).or_default();
-        let lane = Lane::of_bytes(*answered + bytes);
-        if lane == Lane::Control {
-            *answered += bytes;
-        }
-        lane
-    }
-
-    /// A heartbeat interval has passed.
-    pub(crate) fn tick(&mut self) {
-        self.answered.clear();
     }
 }
 

@@ -570,7 +570,6 @@ impl Shard {
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;
         let now = self.ctx.now;
-        self.ctx.forwarded.tick();
         let late = self.ctx.forwarded.find(|write| write.deadline <= now);
         self.settle_forwarded(&late, "the leader did not answer before the deadline");
         self.legacy_tick();

@@ -156,8 +156,10 @@ impl Replica {
 
     /// The primary may be deaf to this node: all others are asked to pass its commands on.
     pub(super) fn send_to_all(&self, ctx: &mut Context) {
-        let others = self.others();
-        self.requests.unplaced().for_each(|own| self.send_requests(ctx, &others, &own.entries));
+        for own in self.requests.unplaced() {
+            let bytes = own.entries.iter().map(|entry| entry.payload.len()).sum();
+            self.send_requests(ctx, &self.who_gets_again(ctx, bytes), &own.entries);
+        }
     }
 
     /// The state machine has applied through an entry.

@@ -148,9 +148,18 @@ impl Replica {
                 Message::ViewChange { .. } if self.state.phase == Phase::Changing => Bytes::new(),
                 _ => continue,
             };
-            for to in self.others() {
+            for to in self.who_gets_again(ctx, packed.len()) {
                 self.send_signed(ctx, to, &signed, &packed);
             }
         }
+    }
+
+    /// The members to which so many bytes are sent once more. Over a slow link the first copy may
+    /// still wait, and further ones would fill the queue that all groups share.
+    pub(super) fn who_gets_again(&self, ctx: &Context, bytes: usize) -> Vec<NodeId> {
+        let (mut others, kept) = (self.others(), ctx.options.limits.group_share_of_peer_queue());
+        others
+            .retain(|to| Lane::of_bytes(bytes) == Lane::Control || ctx.bulk_room_left(*to) > kept);
+        others
     }
 }

@@ -367,21 +367,6 @@ fn many_small_forwarded_writes_are_bulk() {
     group.rests_with(6);
 }
 
-#[test]
-fn many_small_answers_to_forwarded_writes_are_bulk() {
-    use Lane::{Bulk, Control};
-    let mut group = Group::new(Kind::Raft);
-    for _ in 0..2 {
-        group.sent.clear();
-        let writes = [(); 3].map(|()| group.write(group.follower, "talk"));
-        writes.into_iter().for_each(|write| _ = group.answer(write, 60));
-        let lanes: Vec<_> = group.sent("ForwardResponse").iter().map(|sent| sent.lane).collect();
-        assert_eq!(lanes, [Control, Control, Bulk]);
-        group.pass(100);
-    }
-    group.rests_with(6);
-}
-
 /// Goal: a write that the port would drop is refused, and a group that has its share under way
 /// leaves one to the others.
 #[test]
@@ -399,6 +384,24 @@ fn no_group_fills_the_queue_to_its_leader() {
         assert_eq!(writes.map(|write| is_busy(group.answer(write, 100))), refused, "{room}");
     }
     group.rests_with(6);
+}
+
+/// Method: all that is large is lost. The queue to one member has no more than a share left.
+#[test]
+fn pbft_does_not_fill_a_queue_with_what_it_repeats() {
+    for name in ["PrePrepare", "Requests"] {
+        let mut group = Group::new(Kind::Pbft);
+        let asked = if name == "Requests" { group.follower } else { group.leader };
+        let (slow, share) = (group.third, Limits::default().group_share_of_peer_queue());
+        group.host(asked).shard.set_bulk_room(slow, share);
+        group.lose(|sent| sent.lane == Lane::Bulk);
+        group.write(asked, vec![0; LARGE]);
+        group.pass(30);
+        group.sent.clear();
+        group.within(5_000, |group| !group.sent(name).is_empty());
+        let got: Vec<_> = group.sent(name).iter().map(|sent| sent.to).collect();
+        assert!(got.len() == 2 && !got.contains(&slow), "{name} to {got:?}");
+    }
 }
 
 fn a_machine_proposes_when_its_time_has_come(kind: Kind) {
