@@ -1,4 +1,5 @@
 //! What a program can check in the documents, and the examples.
 
+mod bugs;
 mod examples;
 mod pages;
