@@ -321,11 +321,11 @@ fn queries_wait_for_room_and_nothing_waits_for_them() {
     node.applier.set_answer_room(8);
     let ask = |local: u32| Job::Group(group(local), query("get a", 0));
     let bytes = |done: &[Done]| done.iter().map(Done::answer_bytes).sum::<usize>();
-    let done = node.turn(vec![ask(1), ask(1), ask(1), ask(2)]);
+    let done = node.turn(vec![ask(1), ask(1), ask(1)]);
     assert_eq!((done.len(), bytes(&done)), (2, 10), "the room, and one answer beyond it");
     assert!(node.applier.background_due().is_some(), "the others are not forgotten");
 
-    let done = node.turn(vec![Job::Group(group(2), apply(1, &["put b 1"]))]);
+    let done = node.turn(vec![Job::Group(group(2), apply(1, &["put b 1"])), ask(2)]);
     assert!(matches!(done[..], [Done::Group(_, Outcome::Applied { .. })]), "{done:?}");
     let done = node.turn(vec![Job::Group(group(1), Work::Close)]);
     assert!(
