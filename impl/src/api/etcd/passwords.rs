@@ -8,7 +8,7 @@ use tonic::Status;
 
 /// How slow: twice as slow with each step. Source: etcd's default, `--bcrypt-cost`.
 const COST: u32 = 10;
-/// Passwords that wait at most; whoever comes then is told to come again. One connection gets
+/// Passwords that wait at most; further ones are refused. One connection gets
 /// half of the places at most.
 const WAITING_MAX: usize = 64;
 
