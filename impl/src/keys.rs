@@ -190,6 +190,29 @@ pub struct Keyring {
     pub own: SecretKey,
     /// By node, its own included.
     pub nodes: BTreeMap<NodeId, PublicKey>,
+    verify: Verify,
+}
+
+/// [`PublicKey::has_signed`], or a function with the same results.
+pub type Verify = fn(&PublicKey, &[u8], &Signature) -> bool;
+
+impl Keyring {
+    /// The keys of a node of this cluster.
+    pub fn new(cluster: u128, own: SecretKey, nodes: BTreeMap<NodeId, PublicKey>) -> Self {
+        Self { cluster, own, nodes, verify: PublicKey::has_signed }
+    }
+
+    /// Checks signatures with this function. It is for a simulation, whose nodes all check the same
+    /// ones and can share the results.
+    #[must_use]
+    pub fn verifying_with(self, verify: Verify) -> Self {
+        Self { verify, ..self }
+    }
+
+    /// Whether this node is known, and signed these bytes.
+    pub(crate) fn has_signed(&self, by: NodeId, bytes: &[u8], signature: &Signature) -> bool {
+        self.nodes.get(&by).is_some_and(|key| (self.verify)(key, bytes, signature))
+    }
 }
 
 /// Why there is no key.

@@ -7,6 +7,7 @@ use super::{
     disk::Disk,
     network::ConnNumber,
     plan::{MILLI, Micros, Plan},
+    signatures,
 };
 use roadstead::{
     applier::{Applier, Job, StateEpoch, SyncTicket},
@@ -302,7 +303,7 @@ fn options(plan: &Plan, node: NodeId, boot: u64) -> ShardOptions {
 pub(super) fn keys(plan: &Plan, node: NodeId) -> Arc<Keyring> {
     let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
     let nodes = plan.members().into_iter().map(|node| (node, key(node).public())).collect();
-    Arc::new(Keyring { cluster: CLUSTER, own: key(node), nodes })
+    Arc::new(Keyring::new(CLUSTER, key(node), nodes).verifying_with(signatures::verify_once))
 }
 
 pub(super) fn new_group(group: GroupId, plan: &Plan) -> NewGroup {

@@ -29,6 +29,7 @@ mod members;
 mod network;
 mod places;
 pub mod plan;
+mod signatures;
 mod spoil;
 mod turns;
 mod twins;

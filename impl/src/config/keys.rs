@@ -52,7 +52,7 @@ pub(super) fn read(
         );
         return Err(top.refuse("key", Problem::Key { why }));
     }
-    Ok(Some(Arc::new(Keyring { cluster: cluster.0, own, nodes })))
+    Ok(Some(Arc::new(Keyring::new(cluster.0, own, nodes))))
 }
 
 /// Why members of a pbft group could not sign; `None` if they can, or need not.

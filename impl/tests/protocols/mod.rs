@@ -43,5 +43,5 @@ pub(crate) fn group(protocol: Protocol, id: i32, service: &str, nodes: &[NodeId]
 pub(crate) fn keys(cluster: u128, nodes: &[NodeId], own: NodeId) -> Arc<Keyring> {
     let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
     let public = nodes.iter().map(|node| (*node, key(*node).public())).collect();
-    Arc::new(Keyring { cluster, own: key(own), nodes: public })
+    Arc::new(Keyring::new(cluster, key(own), public))
 }

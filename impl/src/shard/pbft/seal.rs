@@ -170,8 +170,8 @@ impl Seal {
 
     /// Whether `by` is a member, and signed this.
     pub fn has_signed(&self, by: NodeId, statement: &Statement, signature: &Signature) -> bool {
-        let key = self.keys.nodes.get(&by).filter(|_| self.members.contains(&by));
-        key.is_some_and(|key| key.has_signed(&self.bytes(by, statement), signature))
+        self.members.contains(&by)
+            && self.keys.has_signed(by, &self.bytes(by, statement), signature)
     }
 
     /// How many different members signed this. Bad signatures beside good ones change nothing.

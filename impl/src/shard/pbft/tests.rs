@@ -33,7 +33,7 @@ fn seal(node: u32, cluster: u128) -> Seal {
 
 fn seal_in(node: u32, cluster: u128, (group, generation): (i32, u64)) -> Seal {
     let nodes = (1..=5).map(|id| (NodeId(id), secret(id).public())).collect();
-    let keys = Arc::new(Keyring { cluster, own: secret(node), nodes });
+    let keys = Arc::new(Keyring::new(cluster, secret(node), nodes));
     let record = GroupRecord {
         local: Local(1),
         group: GroupId::new(group).unwrap(),

@@ -46,7 +46,7 @@ impl Host {
     pub(super) fn new(kind: Kind, node: NodeId, members: &[NodeId], limits: Limits) -> Self {
         let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
         let nodes = members.iter().map(|node| (*node, key(*node).public())).collect();
-        let keys = Arc::new(Keyring { cluster: 1, own: key(node), nodes });
+        let keys = Arc::new(Keyring::new(1, key(node), nodes));
         let protocol = if kind == Kind::Pbft { Protocol::Pbft } else { Protocol::Raft };
         let record =
             GroupRecord { group: GROUP, members: members.to_vec(), protocol, ..opening(1).record };
