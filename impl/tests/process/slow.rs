@@ -146,6 +146,8 @@ fn a_follower_that_stalls_costs_no_memory() {
         })
     });
     unharmed(before, latency(&load, &probe, PROBES));
+    // Beside a busy group large writes get a tenth of the time.
+    load.stop();
     writers.into_iter().for_each(|writer| troubles.block_on(writer).unwrap());
     eprintln!(
         "{} MiB were written in {:?}",
@@ -153,7 +155,6 @@ fn a_follower_that_stalls_costs_no_memory() {
         begun.elapsed()
     );
     cluster.node(still).process().signal(Signal::CONT);
-    load.stop();
     cluster.wait_until_level();
     load.check_all();
     assert_eq!([cluster.leader(1), cluster.leader(2)], leaders);
