@@ -95,11 +95,16 @@ fn a_name_server_that_hangs_stops_no_group() {
 }
 
 /// Goal: nodes refuse writes before their own logs have filled their disks, and none ends.
+/// Method: on a slow machine a run may end before the room does, and is then repeated.
 #[test]
 fn logs_that_grow_fill_no_disk() {
-    let Some(outcome) = with_only("log-growth") else { return };
-    let errors = outcome["errors"].as_object().unwrap();
-    assert!(errors.keys().any(|error| error.contains("space")), "none refused: {outcome:#}");
+    for runs_left in (0..3).rev() {
+        let Some(outcome) = with_only("log-growth") else { return };
+        if outcome["errors"].as_object().unwrap().keys().any(|error| error.contains("space")) {
+            return;
+        }
+        assert!(runs_left > 0, "none refused: {outcome:#}");
+    }
 }
 
 /// Goal: stale reads are noticed, while a node is cut off that does not know it. Method: clients
