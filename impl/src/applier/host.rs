@@ -171,8 +171,8 @@ impl Applier {
                 let behind = self.groups.get(&key.local).map_or(Index(0), Group::queued_through);
                 self.queue_query(Query { group: key, id, min_applied, behind, query, since });
             }
-            Work::SnapshotOpen { transfer, chunk_bytes } => {
-                self.snapshot_open(key, transfer, chunk_bytes)?
+            Work::SnapshotOpen { transfer, to, chunk_bytes } => {
+                self.snapshot_open(key, transfer, to, chunk_bytes)?
             }
             Work::SnapshotRead { transfer, sequence } => {
                 self.snapshot_read(key, transfer, sequence)

@@ -102,6 +102,8 @@ pub enum Work {
     SnapshotOpen {
         /// New name of the view.
         transfer: TransferId,
+        /// Who reads it: another node, or this one for a checkpoint.
+        to: NodeId,
         /// Size of a chunk, at most [`super::CHUNK_BYTES_MAX`]; a larger single item makes a chunk
         /// of its own.
         chunk_bytes: usize,
@@ -314,7 +316,7 @@ pub enum Gone {
     /// Never opened here, or the node has restarted since.
     #[error("no such transfer; open a new one")]
     Unknown,
-    /// At most [`super::VIEWS_MAX`] views at a time: each keeps old data from being reclaimed.
+    /// There are [`super::VIEWS_MAX`] views, and this receiver has one.
     #[error("too many snapshot transfers at once; try again when one has ended")]
     TooMany,
     /// Not read for [`super::VIEW_IDLE_MAX`], or older than [`super::VIEW_AGE_MAX`].

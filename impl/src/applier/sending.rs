@@ -2,6 +2,7 @@
 //! number, age and idle time are bounded.
 
 use bytes::Bytes;
+use roadstead_spec::NodeId;
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::ControlFlow,
@@ -29,6 +30,7 @@ pub(super) struct Views {
 pub(super) type Name = (Local, TransferId);
 
 struct View {
+    to: NodeId,
     read: Box<dyn Read + Send + Sync>,
     keys: Keys,
     /// What the first chunk begins with.
@@ -55,15 +57,17 @@ impl Views {
     pub(super) fn open(
         &mut self,
         now: Duration,
-        name: Name,
+        (name, to): (Name, NodeId),
         (head, keys): (Vec<u8>, Keys),
         chunk_bytes: usize,
         engine: &dyn Engine,
     ) -> Result<(), Gone> {
-        if self.views.len() >= VIEWS_MAX && !self.views.contains_key(&name) {
+        let has_one = self.views.values().any(|view| view.to == to);
+        if has_one && self.views.len() >= VIEWS_MAX && !self.views.contains_key(&name) {
             return Err(Gone::TooMany);
         }
         let view = View {
+            to,
             read: engine.snapshot(),
             chunk_bytes: chunk_bytes.clamp(1, CHUNK_BYTES_MAX),
             starts: VecDeque::from([Bytes::copy_from_slice(keys.prefix())]),

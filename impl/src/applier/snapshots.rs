@@ -1,6 +1,6 @@
 //! The applier's snapshot jobs: sending a view, receiving beside the data in use, switching over.
 
-use roadstead_spec::EntryId;
+use roadstead_spec::{EntryId, NodeId};
 
 use super::{
     SWEEPS_PER_GROUP_MAX,
@@ -20,6 +20,7 @@ impl Applier {
         &mut self,
         key: GroupKey,
         transfer: TransferId,
+        to: NodeId,
         chunk_bytes: usize,
     ) -> Result<(), EngineError> {
         // A view shows what is committed: so everything that was asked to be applied before is
@@ -34,7 +35,7 @@ impl Applier {
         };
         let outcome = match self.views.open(
             self.now,
-            (key.local, transfer),
+            ((key.local, transfer), to),
             (executed.as_deref().map(encode_executed).unwrap_or_default(), keys),
             chunk_bytes,
             &*self.engine,

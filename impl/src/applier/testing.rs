@@ -191,7 +191,8 @@ impl StateMachineHarness {
         self.transfers += 1;
         let transfer = TransferId { sender: NodeId(1), number: self.transfers };
         let mut copy = Self::begin(self.make.clone())?;
-        let at = match self.run(Work::SnapshotOpen { transfer, chunk_bytes: CHUNK_BYTES })? {
+        let open = Work::SnapshotOpen { transfer, to: NodeId(2), chunk_bytes: CHUNK_BYTES };
+        let at = match self.run(open)? {
             Outcome::SnapshotOpened { at, .. } => at,
             other => return Err(unexpected(&other)),
         };

@@ -124,7 +124,7 @@ impl Replica {
         });
         tracing::info!(group = %self.group, %to, "sending a snapshot");
         let chunk_bytes = ctx.options.limits.snapshot_chunk_bytes;
-        ctx.out.job(self.key, Work::SnapshotOpen { transfer, chunk_bytes });
+        ctx.out.job(self.key, Work::SnapshotOpen { transfer, to, chunk_bytes });
     }
 
     pub(crate) fn snapshot_opened(&mut self, ctx: &mut Context, transfer: TransferId, at: EntryId) {

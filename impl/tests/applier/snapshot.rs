@@ -9,7 +9,7 @@ use roadstead::{
     },
     store::memory::Survivors,
 };
-use roadstead_spec::EntryId;
+use roadstead_spec::{EntryId, NodeId};
 use std::time::Duration;
 
 const CHUNK_BYTES: usize = 100;
@@ -32,7 +32,9 @@ fn receiver() -> Node {
 }
 
 fn open_view(node: &mut Node, transfer: TransferId) -> EntryId {
-    match node.one(group(1), Work::SnapshotOpen { transfer, chunk_bytes: CHUNK_BYTES }) {
+    match node
+        .one(group(1), Work::SnapshotOpen { transfer, to: RECEIVER, chunk_bytes: CHUNK_BYTES })
+    {
         Outcome::SnapshotOpened { at, .. } => at,
         other => panic!("{other:?}"),
     }
@@ -98,7 +100,7 @@ fn a_view_is_the_state_at_its_applied_entry_while_writes_go_on() {
         Job::Group(group(1), apply(41, &["put zz last"])),
         Job::Group(
             group(1),
-            Work::SnapshotOpen { transfer: transfer(1), chunk_bytes: CHUNK_BYTES },
+            Work::SnapshotOpen { transfer: transfer(1), to: RECEIVER, chunk_bytes: CHUNK_BYTES },
         ),
         Job::Group(group(1), apply(42, &["put zzz not", "del key0003"])),
     ];
@@ -242,13 +244,27 @@ fn a_chunk_can_be_read_again_within_the_window_and_not_beyond() {
 }
 
 #[test]
+fn one_receiver_keeps_no_other_from_its_snapshot() {
+    let mut from = sender(10);
+    (0..VIEWS_MAX as u64).for_each(|number| _ = open_view(&mut from, transfer(number)));
+    let opened = [(100, 3), (101, 3), (102, 4)].map(|(number, to)| {
+        let (transfer, to) = (transfer(number), NodeId(to));
+        let open = Work::SnapshotOpen { transfer, to, chunk_bytes: CHUNK_BYTES };
+        matches!(from.one(group(1), open), Outcome::SnapshotOpened { .. })
+    });
+    assert_eq!(opened, [true, false, true]);
+}
+
+#[test]
 fn views_are_bounded_in_number_and_time() {
     let mut from = sender(1000);
     for number in 0..VIEWS_MAX as u64 {
         open_view(&mut from, transfer(number));
     }
-    let outcome =
-        from.one(group(1), Work::SnapshotOpen { transfer: transfer(99), chunk_bytes: CHUNK_BYTES });
+    let outcome = from.one(
+        group(1),
+        Work::SnapshotOpen { transfer: transfer(99), to: RECEIVER, chunk_bytes: CHUNK_BYTES },
+    );
     assert!(matches!(outcome, Outcome::SnapshotGone { why: Gone::TooMany, .. }), "{outcome:?}");
     from.one(group(1), Work::SnapshotClose { transfer: transfer(0) });
     assert_eq!(read_chunk(&mut from, transfer(0), 0), Err(Gone::Unknown));

@@ -22,6 +22,9 @@ pub(crate) fn group(local: u32) -> GroupKey {
     GroupKey { local: Local(local), incarnation: Incarnation(u64::from(local) * 1000) }
 }
 
+/// Who gets snapshots.
+pub(crate) const RECEIVER: NodeId = NodeId(2);
+
 pub(crate) fn transfer(number: u64) -> TransferId {
     TransferId { sender: NodeId(1), number }
 }
@@ -149,7 +152,8 @@ impl Node {
     /// A new node that has got group 1 by a snapshot.
     pub(crate) fn copy(&mut self) -> Self {
         let (mut to, transfer) = (Self::with_groups(&[1]), transfer(1));
-        let opened = self.one(group(1), Work::SnapshotOpen { transfer, chunk_bytes: 1_000 });
+        let opened =
+            self.one(group(1), Work::SnapshotOpen { transfer, to: RECEIVER, chunk_bytes: 1_000 });
         let Outcome::SnapshotOpened { at, .. } = opened else { panic!("{opened:?}") };
         let mut staged = to.one(group(1), Work::StageBegin { transfer, at });
         while let Outcome::StageWants { sequence, .. } = staged {

@@ -115,7 +115,7 @@ fn a_snapshot_over_fjall_is_the_state_at_its_applied_entry() {
     let commands: Vec<String> = (0..200).map(|number| format!("put key{number} before")).collect();
     run(&mut from, apply(1, &commands.iter().map(String::as_str).collect::<Vec<_>>()));
     let (transfer, mut next) = (transfer(1), 201);
-    run(&mut from, Work::SnapshotOpen { transfer, chunk_bytes: 500 });
+    run(&mut from, Work::SnapshotOpen { transfer, to: RECEIVER, chunk_bytes: 500 });
     let mut outcome = run(&mut to, Work::StageBegin { transfer, at: id(1, 200) });
     let epoch = loop {
         match outcome {

@@ -71,7 +71,7 @@ impl StateMachine for Echo {
 }
 
 const TRANSFER: TransferId = TransferId { sender: NodeId(1), number: 1 };
-const VIEW: Work = Work::SnapshotOpen { transfer: TRANSFER, chunk_bytes: 1_000 };
+const VIEW: Work = Work::SnapshotOpen { transfer: TRANSFER, to: NodeId(2), chunk_bytes: 1_000 };
 const READ: Work = Work::SnapshotRead { transfer: TRANSFER, sequence: 0 };
 const CLOSE_VIEW: Work = Work::SnapshotClose { transfer: TRANSFER };
 

@@ -155,7 +155,7 @@ impl Replica {
         if let Some(before) = self.checkpoints.taking.take() {
             self.close_view(ctx, before.number);
         }
-        let number = self.open_view(ctx);
+        let number = self.open_view(ctx, self.state.id);
         self.checkpoints.taking = Some(Taking { number, of, hash: Sha256::new(), bytes: 0 });
         self.take_to_send(ctx, of);
     }
@@ -164,10 +164,10 @@ impl Replica {
         TransferId { sender: self.state.id, number }
     }
 
-    pub(super) fn open_view(&self, ctx: &mut Context) -> u64 {
+    pub(super) fn open_view(&self, ctx: &mut Context, to: NodeId) -> u64 {
         let number = ctx.options.boot << 32 | ctx.number() & u64::from(u32::MAX);
         let transfer = self.transfer(number);
-        ctx.out.job(self.key, Work::SnapshotOpen { transfer, chunk_bytes: PIECE_BYTES });
+        ctx.out.job(self.key, Work::SnapshotOpen { transfer, to, chunk_bytes: PIECE_BYTES });
         number
     }
 

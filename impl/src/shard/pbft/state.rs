@@ -191,7 +191,7 @@ impl Replica {
         self.close_sent(ctx, |sending| sending.offered.is_none());
         let mut all = std::mem::take(&mut self.states.sending);
         for sending in all.iter_mut().filter(|sending| sending.view.is_none()) {
-            (sending.view, sending.taken) = (Some((self.open_view(ctx), of)), ctx.now);
+            (sending.view, sending.taken) = (Some((self.open_view(ctx, sending.to), of)), ctx.now);
         }
         self.states.sending = all;
     }
