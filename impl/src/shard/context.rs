@@ -1,6 +1,7 @@
 //! What all groups of a shard share during a turn.
 
 use super::{
+    answers::Answers,
     campaigns::{Campaigns, Pace},
     forwards::Forwards,
     handover::Heirs,
@@ -24,7 +25,7 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        Lane, StoreId, WireError,
+        StoreId, WireError,
         body::{ForwardResponse, Route},
     },
 };
@@ -119,6 +120,8 @@ pub(crate) struct Context {
     pub(crate) legacy: Links,
     /// Requests that wait for another member's answer.
     pub(crate) forwarded: Forwards,
+    /// Answers to what other members have forwarded.
+    answers: Answers,
     /// Queries that the applier runs.
     pub(crate) queries: Queries,
     /// Bytes of entries that the applier has not finished.
@@ -160,6 +163,7 @@ impl Context {
             stores: BTreeMap::new(),
             legacy: Links::default(),
             forwarded: Forwards::default(),
+            answers: Answers::default(),
             queries: Queries::default(),
             applying_bytes: 0,
             tail_bytes: 0,
@@ -234,8 +238,12 @@ impl Context {
             }
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
+                // Without this turn's frames: many answers at once are no sign of a slow link.
+                let kept = self.options.limits.group_share_of_peer_queue();
+                let is_behind = self.bulk_room.get(&node).is_some_and(|room| *room <= kept);
+                let (response, lane) =
+                    self.answers.send(self.now, (node, group), response, is_behind);
                 let outcome = response.as_wire(&self.options.addresses);
-                let lane = Lane::of_bytes(response.answer_bytes());
                 encoded(
                     ForwardResponse { origin_boot: boot, request, outcome }
                         .encode(&route, self.out.peer(node, lane)),

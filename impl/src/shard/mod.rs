@@ -8,6 +8,7 @@
 //! **Architecture Invariant:** a shard reads no clock, no socket and no database, and blocks on
 //! nothing. With the same inputs, moments and seed it gives the same outputs.
 
+mod answers;
 mod campaigns;
 mod context;
 mod ending;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
 /// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may
-/// not. `differ` is not deterministic.
+/// not. `differ` is not deterministic. `echo` and what follows it is its own answer.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,
@@ -39,7 +39,8 @@ impl StateMachine for Diary {
             let count = Bytes::copy_from_slice(&count.to_be_bytes());
             state.put("count".into(), count.clone());
             state.put(count.clone(), command.payload.clone());
-            answers.push(count);
+            let echoes = command.payload.starts_with(b"echo");
+            answers.push(if echoes { command.payload.clone() } else { count });
         }
         Ok(())
     }

@@ -386,6 +386,44 @@ fn no_group_fills_the_queue_to_its_leader() {
     group.rests_with(6);
 }
 
+/// Forwards writes with answers of these sizes at once; the lanes of the answers, sorted, and
+/// whether all have arrived.
+fn echoes(group: &mut Group, sizes: &[usize]) -> (Vec<Lane>, bool) {
+    group.sent.clear();
+    let echo = |bytes: &usize| [&b"echo"[..], &vec![0; bytes - 4]].concat();
+    let writes: Vec<_> = sizes.iter().map(|it| group.write(group.follower, echo(it))).collect();
+    let arrived = writes.iter().all(|it| group.answer(*it, 100).answer().is_ok());
+    let mut lanes: Vec<_> = group.sent("ForwardResponse").iter().map(|sent| sent.lane).collect();
+    lanes.sort();
+    (lanes, arrived)
+}
+
+#[test]
+fn many_small_answers_to_forwarded_writes_are_bulk() {
+    let mut group = Group::new(Kind::Raft);
+    for _ in 0..2 {
+        // The short one comes when the group has sent all that it may.
+        let sizes = [SMALL_BYTES_MAX / 4; 5].into_iter().chain([100]);
+        let lanes = [[Lane::Control; 5].as_slice(), &[Lane::Bulk]].concat();
+        assert_eq!(echoes(&mut group, &Vec::from_iter(sizes)), (lanes, true));
+        group.pass(100);
+    }
+    group.rests_with(12);
+}
+
+/// Goal: an answer costs its request, and not the entries of other groups their room.
+#[test]
+fn answers_to_forwarded_writes_do_not_fill_the_queue() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, follower) = (group.leader, group.follower);
+    let share = Limits::default().group_share_of_peer_queue();
+    for (room, lane, arrived) in [(share + 1, Lane::Bulk, true), (share, Lane::Control, false)] {
+        group.host(leader).shard.set_bulk_room(follower, room);
+        assert_eq!(echoes(&mut group, &[LARGE]), (vec![lane], arrived));
+    }
+    group.rests_with(2);
+}
+
 /// Method: all that is large is lost. The queue to one member has no more than a share left.
 #[test]
 fn pbft_does_not_fill_a_queue_with_what_it_repeats() {
