@@ -62,8 +62,11 @@ impl Views {
         chunk_bytes: usize,
         engine: &dyn Engine,
     ) -> Result<(), Gone> {
+        // Checkpoints have places of their own.
+        let is_own = |to| to == name.1.sender;
+        let alike = self.views.values().filter(|view| is_own(view.to) == is_own(to)).count();
         let has_one = self.views.values().any(|view| view.to == to);
-        if has_one && self.views.len() >= VIEWS_MAX && !self.views.contains_key(&name) {
+        if has_one && alike >= VIEWS_MAX && !self.views.contains_key(&name) {
             return Err(Gone::TooMany);
         }
         let view = View {

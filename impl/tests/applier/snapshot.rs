@@ -247,12 +247,12 @@ fn a_chunk_can_be_read_again_within_the_window_and_not_beyond() {
 fn one_receiver_keeps_no_other_from_its_snapshot() {
     let mut from = sender(10);
     (0..VIEWS_MAX as u64).for_each(|number| _ = open_view(&mut from, transfer(number)));
-    let opened = [(100, 3), (101, 3), (102, 4)].map(|(number, to)| {
+    let opened = [(100, 3), (101, 3), (102, 4), (103, 1), (104, 1)].map(|(number, to)| {
         let (transfer, to) = (transfer(number), NodeId(to));
         let open = Work::SnapshotOpen { transfer, to, chunk_bytes: CHUNK_BYTES };
         matches!(from.one(group(1), open), Outcome::SnapshotOpened { .. })
     });
-    assert_eq!(opened, [true, false, true]);
+    assert_eq!(opened, [true, false, true, true, true], "node 1 is the sender");
 }
 
 #[test]
