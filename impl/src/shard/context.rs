@@ -1,7 +1,7 @@
 //! What all groups of a shard share during a turn.
 
 use super::{
-    answers::Answers,
+    answers::{self, Answers},
     campaigns::{Campaigns, Pace},
     forwards::Forwards,
     handover::Heirs,
@@ -25,7 +25,7 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        StoreId, WireError,
+        Lane, StoreId, WireError,
         body::{ForwardResponse, Route},
     },
 };
@@ -239,10 +239,13 @@ impl Context {
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
                 // Without this turn's frames: many answers at once are no sign of a slow link.
-                let kept = self.options.limits.group_share_of_peer_queue();
-                let is_behind = self.bulk_room.get(&node).is_some_and(|room| *room <= kept);
+                let room = self.bulk_room.get(&node).copied().unwrap_or(usize::MAX);
+                let (limits, bytes) = (&self.options.limits, response.answer_bytes());
                 let (response, lane) =
-                    self.answers.send(self.now, (node, group), response, is_behind);
+                    match self.answers.lane_for(self.now, limits, (node, group), bytes, room) {
+                        Some(lane) => (response, lane),
+                        None => (answers::left_out(bytes), Lane::Control),
+                    };
                 let outcome = response.as_wire(&self.options.addresses);
                 encoded(
                     ForwardResponse { origin_boot: boot, request, outcome }

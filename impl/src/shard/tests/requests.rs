@@ -7,7 +7,9 @@ use super::{
 use crate::{
     config::Limits,
     port::ConnId,
-    shard::{Input, Operation, Rejection, ReplyTo, Response, forwards::Forwarded},
+    shard::{
+        Input, Operation, Rejection, ReplyTo, Response, answers::PERIOD_BYTES, forwards::Forwarded,
+    },
     store::Backlog,
 };
 use roadstead_spec::GroupId;
@@ -392,36 +394,45 @@ fn echoes(group: &mut Group, sizes: &[usize]) -> (Vec<Lane>, bool) {
     group.sent.clear();
     let echo = |bytes: &usize| [&b"echo"[..], &vec![0; bytes - 4]].concat();
     let writes: Vec<_> = sizes.iter().map(|it| group.write(group.follower, echo(it))).collect();
-    let arrived = writes.iter().all(|it| group.answer(*it, 100).answer().is_ok());
+    let lost = writes.iter().filter(|it| group.answer(**it, 100).answer().is_err()).count();
     let mut lanes: Vec<_> = group.sent("ForwardResponse").iter().map(|sent| sent.lane).collect();
     lanes.sort();
-    (lanes, arrived)
+    (lanes, lost == 0)
 }
 
 #[test]
 fn many_small_answers_to_forwarded_writes_are_bulk() {
+    const FITTING: usize = PERIOD_BYTES / SMALL_BYTES_MAX;
     let mut group = Group::new(Kind::Raft);
     for _ in 0..2 {
-        // The short one comes when the group has sent all that it may.
-        let sizes = [SMALL_BYTES_MAX / 4; 5].into_iter().chain([100]);
-        let lanes = [[Lane::Control; 5].as_slice(), &[Lane::Bulk]].concat();
-        assert_eq!(echoes(&mut group, &Vec::from_iter(sizes)), (lanes, true));
-        group.pass(100);
+        let lanes = [[Lane::Control; FITTING].as_slice(), &[Lane::Bulk]].concat();
+        assert_eq!(echoes(&mut group, &[SMALL_BYTES_MAX; FITTING + 1]), (lanes, true));
+        assert_eq!(echoes(&mut group, &[100]), (vec![Lane::Control], true));
+        group.pass(500);
     }
-    group.rests_with(12);
+    group.rests_with(2 * (FITTING as u64 + 2));
 }
 
-/// Goal: an answer costs its request, and not the entries of other groups their room.
+/// Goal: an answer that the port would drop costs its request at once, and a group that has sent
+/// much leaves a share of the queue to the others.
 #[test]
 fn answers_to_forwarded_writes_do_not_fill_the_queue() {
+    use Lane::{Bulk, Control};
     let mut group = Group::new(Kind::Raft);
     let (leader, follower) = (group.leader, group.follower);
     let share = Limits::default().group_share_of_peer_queue();
-    for (room, lane, arrived) in [(share + 1, Lane::Bulk, true), (share, Lane::Control, false)] {
+    for (room, lanes, arrived) in [
+        (share + 1, [Bulk, Bulk], true),
+        (share, [Control, Bulk], false),
+        (0, [Control, Control], false),
+    ] {
         group.host(leader).shard.set_bulk_room(follower, room);
-        assert_eq!(echoes(&mut group, &[LARGE]), (vec![lane], arrived));
+        assert_eq!(echoes(&mut group, &[PERIOD_BYTES; 2]), (lanes.to_vec(), arrived), "{room}");
+        group.pass(500);
     }
-    group.rests_with(2);
+    group.host(leader).shard.set_bulk_room(follower, usize::MAX);
+    group.level(3_000);
+    group.rests_with(6);
 }
 
 /// Method: all that is large is lost. The queue to one member has no more than a share left.
