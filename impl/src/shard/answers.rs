@@ -9,8 +9,8 @@ use roadstead_spec::{GroupId, NodeId, wire::Lane};
 use std::collections::BTreeMap;
 
 const PERIOD_MS: u64 = 400;
-/// What a group may send by each lane in a period, whatever the others do: a tenth of a link of
-/// 100 Mbit/s.
+/// What a group may send in a period by the control lane, and into the last share of the bulk
+/// lane's queue: a tenth of a link of 100 Mbit/s.
 pub(super) const PERIOD_BYTES: usize = 512 << 10;
 /// An answer of so many bytes is hardly longer than its write was, and is not counted.
 const SHORT_BYTES_MAX: usize = 256;
