@@ -2,6 +2,7 @@
 //! and the supervisor's own violent end.
 
 use roadstead_tools::{Tool, has};
+use serde_json::Value;
 use std::{
     fs,
     io::{BufRead, BufReader},
@@ -124,6 +125,10 @@ fn a_killed_node_is_shown_and_starts_again_by_the_printed_command() {
         cluster.run(&["kv", "get", "hello", "--value-only", "--group", "4"]).stdout,
         b"again\n"
     );
+    // Node 2 may have led these, and their elections need not be over.
+    for group in ["1", "2", "3"] {
+        cluster.run(&["kv", "put", "hello", "too", "--group", group]);
+    }
     cluster.run(&["status"]);
 
     kill("-TERM", &cluster.supervisor.id().to_string());
@@ -135,6 +140,17 @@ fn a_killed_node_is_shown_and_starts_again_by_the_printed_command() {
     assert_eq!(cluster.supervisor.wait().unwrap().code(), Some(0));
     assert!((1..=3).all(|node| cluster.is_free(node)));
     assert!(!cluster.file(1, "pid").exists());
+}
+
+#[test]
+fn a_benchmark_of_etcds_api_waits_for_an_election() {
+    let mut cluster = start("1");
+    cluster.line("ready");
+    cluster.run(&["kv", "put", "hello", "world"]);
+    let status: Value = serde_json::from_slice(&cluster.run(&["status", "--json"]).stdout).unwrap();
+    kill("-9", &cluster.pid(status["groups"][0]["leader"].as_u64().unwrap() as u32));
+    let options = ["--seconds", "1", "--warmup", "0", "--clients", "1", "--quiet-wait", "0"];
+    cluster.run(&[&["bench", "--target", "etcd"], &options[..]].concat());
 }
 
 /// Goal: nodes do not outlive a supervisor that was killed. Method: each node has its own end of a
@@ -229,7 +245,7 @@ fn with_tls_nodes_serve_their_own_authority_only_and_name_themselves_so() {
         let url = format!("https://{endpoint}/v3/cluster/member/list");
         let curl = ["--silent", "--noproxy", "*", "--cacert", &ca, "--data", "{}", &url];
         let listed = Command::new("curl").args(curl).output().unwrap().stdout;
-        let listed: serde_json::Value = serde_json::from_slice(&listed).unwrap();
+        let listed: Value = serde_json::from_slice(&listed).unwrap();
         for urls in ["peerURLs", "clientURLs"] {
             assert_eq!(listed["members"][0][urls][0], format!("https://{endpoint}"));
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use roadstead_proto::etcdserverpb::{
     StatusRequest, StatusResponse, maintenance_client::MaintenanceClient,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{
     metadata::{Ascii, MetadataValue},
     transport::Channel,
@@ -18,6 +18,8 @@ use super::{
     super::{super::failure::Failure, options::EndpointMode, workload::Workload},
     etcd::{GROUP, connect},
 };
+
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 /// Who takes which group's requests.
 #[derive(Debug, Default)]
@@ -32,6 +34,7 @@ pub(super) struct Leaders {
 
 impl Leaders {
     /// Asks the endpoints for their status, for each group if that decides where its requests go.
+    /// A group has `patience` to elect a leader.
     pub(super) async fn find(
         endpoints: &[HostPort],
         workload: &Workload,
@@ -63,8 +66,14 @@ impl Leaders {
                 .group
                 .map(|first| MetadataValue::from(i64::from(first) + i64::from(number)));
             if number == 0 || mode == EndpointMode::Leader {
-                let statuses = statuses(&mut nodes, group.as_ref()).await;
-                leaders.add(mode, endpoints, &nodes, statuses)?;
+                let deadline = Instant::now() + patience;
+                loop {
+                    let statuses = statuses(&mut nodes, group.as_ref()).await;
+                    match leaders.add(mode, endpoints, &nodes, statuses) {
+                        Err(_) if Instant::now() < deadline => sleep(LOOK_AGAIN).await,
+                        added => break added?,
+                    }
+                }
             } else {
                 let places =
                     leaders.groups.first().map(|(places, _)| places.clone()).unwrap_or_default();
@@ -119,8 +128,8 @@ impl Leaders {
                     };
                     return Err(Failure::unavailable(
                         format!("none of the endpoints leads{reasons}"),
-                        "name all members of the cluster, wait for an election, or ask wherever \
-                         you like with --endpoint-mode all",
+                        "name all members of the cluster, or ask wherever you like with \
+                         --endpoint-mode all",
                     ));
                 };
                 vec![self.place(leader.endpoint)]
