@@ -142,8 +142,8 @@ impl Admin {
         self.send(Method::DELETE, endpoint, path, Bytes::new()).await
     }
 
-    /// `GET path` of the first endpoint that answers with success; else the last refusal, or all
-    /// reasons why nobody answered.
+    /// `GET path` of the first endpoint that answers with success; else the last refusal, and the
+    /// reasons why endpoints did not answer.
     pub(super) async fn get_any<T: DeserializeOwned>(
         &self,
         options: &Endpoints,
@@ -157,7 +157,13 @@ impl Admin {
                 Err(error) => reasons.push(error.to_string()),
             }
         }
-        Err(refusal.map_or_else(|| options.nobody(&reasons), Failure::from))
+        let Some(mut refusal) = refusal else { return Err(options.nobody(&reasons)) };
+        if let AdminError::Refused { body, .. } = &mut refusal
+            && !reasons.is_empty()
+        {
+            body.error = format!("{}; no answer from {}", body.error, reasons.join("; "));
+        }
+        Err(refusal.into())
     }
 
     /// `GET path` of one node, as text; of any server that speaks HTTP.

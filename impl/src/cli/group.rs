@@ -20,11 +20,11 @@ use crate::{
 use super::{
     admin::{Admin, AdminError},
     block_on,
-    copies::ask_each,
+    copies::{Answers, ask_each, newest},
     endpoints::{Endpoints, Writer},
     failure::Failure,
     members,
-    output::{Output, lines, table},
+    output::{Output, lines, list, table},
 };
 
 const ADD_HELP: &str = "\
@@ -131,8 +131,7 @@ struct Remove {
     /// Yes, delete its data on every member
     #[arg(long)]
     yes: bool,
-    /// Also if the group has stopped on some members only, and could come back there from the
-    /// others
+    /// Also if the group has stopped on some members, and the others are healthy or do not answer
     #[arg(long)]
     even_healthy: bool,
     /// Delete only this node's copy, which is out of use; the node cannot join this life of the
@@ -228,7 +227,7 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
     let outcomes = block_on(async {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &spec.members)?;
-        refuse_if_elsewhere(&admin, nodes, &members, spec.id).await?;
+        refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
         spec.is_new = is_new(&admin, &members, spec.id).await;
         let mut outcomes = Vec::new();
         for (node, endpoint) in members {
@@ -253,10 +252,14 @@ async fn refuse_if_elsewhere(
     mut nodes: BTreeMap<u32, HostPort>,
     members: &[(u32, HostPort)],
     id: i64,
+    output: Output,
 ) -> Result<(), Failure> {
     nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
     let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
-    let Some(node) = copies.keys().next() else { return Ok(()) };
+    let Some(node) = copies.said.keys().next() else {
+        output.warn_of_silent(&copies.silent, &format!("another group {id} there is not noticed"));
+        return Ok(());
+    };
     Err(Failure::refused(format!(
         "group {id} exists on node {node}; reach it with --endpoints {}, or choose another id",
         nodes[node]
@@ -295,13 +298,12 @@ fn run_remove(args: &Remove, output: Output) -> Result<(), Failure> {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let (group, members) = to_delete(&admin, args, &nodes, &path).await?;
         if !args.yes {
-            let members: Vec<String> = members.iter().map(ToString::to_string).collect();
             return Err(Failure::Usage(format!(
                 "this deletes group {} with {} log entries and all its data on nodes {}; add --yes \
                  if that is what you want",
                 args.id,
                 group.last.saturating_sub(group.first.saturating_sub(1)),
-                members.join(", "),
+                list(&members),
             )));
         }
         let members = pick(&nodes, &members)?;
@@ -331,9 +333,24 @@ async fn to_delete(
     path: &str,
 ) -> Result<(GroupStatus, Vec<u32>), Failure> {
     let Some(node) = args.only_on else {
-        let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, path).await?;
-        // The endpoint may be behind, and a removed member may not know that it is one.
-        let copies = ask_each::<GroupStatus>(admin, nodes, path).await;
+        // The endpoint may be behind or have removed the group already, and a removed member may
+        // not know that it is one.
+        let Answers { said: copies, silent } = ask_each(admin, nodes, path).await;
+        let group = match newest(copies.values()) {
+            Some(group) => group.clone(),
+            // A node's own words say best why there is no such group.
+            None if silent.is_empty() => admin.get_any(&args.writer.endpoints, path).await?.1,
+            None => {
+                return Err(Failure::unavailable(
+                    format!(
+                        "no node that answers has group {}; node {} may",
+                        args.id,
+                        list(&silent)
+                    ),
+                    "repeat the command when they run",
+                ));
+            }
+        };
         let members = BTreeSet::from_iter(copies.into_keys().chain(group.everybody()));
         return Ok((group, Vec::from_iter(members)));
     };
@@ -356,26 +373,23 @@ async fn spare_healthy(
     id: i32,
     members: &[(u32, HostPort)],
 ) -> Result<(), Failure> {
-    let (mut stopped, mut healthy) = (Vec::new(), Vec::new());
-    for (node, endpoint) in members {
-        if let Ok(group) = admin.get::<GroupStatus>(endpoint, path).await {
-            let list = if let GroupState::Failed { .. } = group.state {
-                &mut stopped
-            } else {
-                &mut healthy
-            };
-            list.push(node.to_string());
-        }
-    }
-    if stopped.is_empty() || healthy.is_empty() {
+    let members = BTreeMap::from_iter(members.iter().cloned());
+    let Answers { said, silent } = ask_each::<GroupStatus>(admin, &members, path).await;
+    let (stopped, healthy): (Vec<u32>, Vec<u32>) =
+        said.keys().partition(|node| matches!(said[node].state, GroupState::Failed { .. }));
+    let at_risk = if stopped.is_empty() {
         return Ok(());
-    }
+    } else if !healthy.is_empty() {
+        format!(" only; this would delete the healthy copies on node {}, too", list(&healthy))
+    } else if !silent.is_empty() {
+        format!("; node {} may have a healthy copy, and does not answer", list(&silent))
+    } else {
+        return Ok(());
+    };
     Err(Failure::Usage(format!(
-        "group {id} has stopped on node {} only; this would delete the healthy copies on node {}, \
-         too. To mend a node, stop it and run `roadstead repair DATA --group {id}` there; to \
-         delete the group everywhere, add --even-healthy",
-        stopped.join(", "),
-        healthy.join(", "),
+        "group {id} has stopped on node {}{at_risk}. To mend a node, stop it and run `roadstead \
+         repair DATA --group {id}` there; to delete the group everywhere, add --even-healthy",
+        list(&stopped),
     )))
 }
 
@@ -410,17 +424,14 @@ fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Result<(), Fail
             .map(|outcome| format!("{what}, node {}: {}\n", outcome.node, outcome.message))
             .collect()
     })?;
-    let missing: Vec<String> = outcomes
-        .iter()
-        .filter(|outcome| !outcome.done)
-        .map(|outcome| outcome.node.to_string())
-        .collect();
+    let missing: Vec<u32> =
+        outcomes.iter().filter(|outcome| !outcome.done).map(|outcome| outcome.node).collect();
     if missing.is_empty() {
         return Ok(());
     }
     let hint = "mend what the nodes say and repeat the command; nodes that have done it are left \
                 as they are";
-    Err(Failure::unavailable(format!("{what}: not done on node {}", missing.join(", ")), hint))
+    Err(Failure::unavailable(format!("{what}: not done on node {}", list(&missing)), hint))
 }
 
 /// Where each node of the cluster is reached: the endpoints themselves, and the peers that they

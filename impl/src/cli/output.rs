@@ -44,12 +44,31 @@ impl Output {
         Ok(stdout.flush()?)
     }
 
+    /// Says on stderr that the command goes on without these nodes, if there are any, and what
+    /// follows from that.
+    pub(super) fn warn_of_silent(self, nodes: &[u32], consequence: &str) {
+        if nodes.is_empty() {
+            return;
+        }
+        let warning = format!("no answer from node {}; {consequence}", list(nodes));
+        if self.json {
+            eprintln!("{}", serde_json::json!({ "warning": warning, "silent": nodes }));
+        } else {
+            eprintln!("warning: {warning}");
+        }
+    }
+
     /// Prints a line as it is.
     pub(super) fn line(self, text: &str) -> Result<(), Failure> {
         let mut stdout = io::stdout().lock();
         writeln!(stdout, "{text}")?;
         Ok(stdout.flush()?)
     }
+}
+
+/// Node ids with commas between them.
+pub(super) fn list(nodes: &[u32]) -> String {
+    nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// An empty table of aligned columns without lines; headings that begin with `>` are of numbers and

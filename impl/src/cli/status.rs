@@ -23,7 +23,8 @@ Examples:
   roadstead status --all --json | jq '.groups[] | select(.leader == null)'
 
 One endpoint is enough for the groups that it has. A group is healthy if it takes writes.
-Exit code 1: a group is not healthy, or no endpoint answers.";
+Exit code 1: a group is not healthy, or an endpoint does not answer and no other has a group.
+Exit code 0 does not say that all nodes run.";
 
 /// Groups up to which the table shows all, and members that are missing in more.
 const GROUPS_SHOWN: usize = 32;
@@ -67,9 +68,17 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
     let groups = cluster::groups(&answers);
     let nodes = answers.into_iter().map(NodeReport::from).collect();
-    let healthy = groups.iter().all(|group| group.healthy);
-    output.value(&Report { nodes, groups }, |report| text(report, args.all))?;
+    let report = Report { nodes, groups };
+    output.value(&report, |report| text(report, args.all))?;
+    let healthy = !report.is_inconclusive() && report.groups.iter().all(|group| group.healthy);
     if healthy { Ok(()) } else { Err(Failure::Told) }
+}
+
+impl Report {
+    /// Whether all groups, if there are any, are on nodes that do not answer.
+    fn is_inconclusive(&self) -> bool {
+        self.groups.is_empty() && self.nodes.iter().any(|node| node.status.is_none())
+    }
 }
 
 impl From<NodeAnswer> for NodeReport {
@@ -232,7 +241,9 @@ fn problems(report: &Report) -> impl Iterator<Item = String> {
             format!("node {}, alarm {}: {}", status.node, alarm.kind, alarm.reason)
         })
     });
+    let inconclusive = "no node that answers has a group; those of the others may be down";
     silent
+        .chain(report.is_inconclusive().then(|| inconclusive.to_owned()))
         .chain(alarms)
         .chain(refused)
         .chain(report.groups.iter().flat_map(|group| group.problems.clone()))

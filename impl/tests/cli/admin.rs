@@ -5,7 +5,10 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
     process::{Command, Output},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
 };
 
@@ -19,15 +22,19 @@ type Groups = BTreeMap<i32, GroupSpec>;
 
 /// A played node: its groups, and the requests it got (method, path, token).
 #[derive(Clone)]
-struct Node {
-    id: u32,
-    addresses: Arc<Vec<String>>,
-    groups: Arc<Mutex<Groups>>,
+pub(crate) struct Node {
+    pub(crate) id: u32,
+    pub(crate) addresses: Arc<Vec<String>>,
+    pub(crate) groups: Arc<Mutex<Groups>>,
+    /// Of all its groups.
+    pub(crate) state: Arc<Mutex<GroupState>>,
+    /// It closes connections without an answer.
+    pub(crate) is_silent: Arc<AtomicBool>,
     seen: Arc<Mutex<Vec<String>>>,
 }
 
 /// Three nodes that know each other.
-fn cluster() -> Vec<Node> {
+pub(crate) fn cluster() -> Vec<Node> {
     let listeners: Vec<TcpListener> =
         (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let addresses = Arc::new(
@@ -41,6 +48,8 @@ fn cluster() -> Vec<Node> {
             id: place as u32 + 1,
             addresses: Arc::clone(&addresses),
             groups: Arc::default(),
+            state: Arc::new(Mutex::new(GroupState::Running)),
+            is_silent: Arc::default(),
             seen: Arc::default(),
         };
         let played = node.clone();
@@ -53,6 +62,9 @@ fn cluster() -> Vec<Node> {
 impl Node {
     /// One request per connection.
     fn serve(&self, stream: TcpStream) {
+        if self.is_silent.load(Ordering::SeqCst) {
+            return;
+        }
         let mut reader = BufReader::new(stream);
         let (mut line, mut length, mut token) = (String::new(), 0, String::new());
         reader.read_line(&mut line).unwrap();
@@ -103,6 +115,7 @@ impl Node {
                     groups: groups.values().map(|spec| self.group(spec)).collect()
                 }),
             ),
+            ("POST", "/v1/nodes", _) => (200, serde_json::from_slice(body).unwrap()),
             ("POST", "/v1/groups", _) => {
                 let spec: GroupSpec = serde_json::from_slice(body).unwrap();
                 let id = spec.id as i32;
@@ -157,9 +170,9 @@ impl Node {
             generation: spec.generation.unwrap(),
             incarnation: "00000000000000aa".to_owned(),
             service: "kv".to_owned(),
-            consensus_protocol: "raft".to_owned(),
+            consensus_protocol: spec.consensus_protocol.as_deref().unwrap_or("pbft").to_owned(),
             members: BTreeSet::from_iter(spec.members.iter().copied()).into_iter().collect(),
-            state: GroupState::Running,
+            state: self.state.lock().unwrap().clone(),
             role: if self.id == 2 { Role::Leader } else { Role::Follower },
             leader: Some(2),
             epoch: 1,
@@ -179,7 +192,7 @@ impl Node {
     }
 }
 
-fn roadstead(node: &Node, args: &[&str]) -> Output {
+pub(crate) fn roadstead(node: &Node, args: &[&str]) -> Output {
     let endpoint = &node.addresses[node.id as usize - 1];
     Command::new(env!("CARGO_BIN_EXE_roadstead"))
         .args(args)
@@ -189,11 +202,12 @@ fn roadstead(node: &Node, args: &[&str]) -> Output {
         .unwrap()
 }
 
-fn stdout(output: &Output) -> String {
+pub(crate) fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-const ADD: &[&str] = &["group", "add", "9", "--members", "3,1,2", "--consensus-protocol", "raft"];
+pub(crate) const ADD: &[&str] =
+    &["group", "add", "9", "--members", "3,1,2", "--consensus-protocol", "raft"];
 
 #[test]
 fn a_group_is_added_on_all_members_through_one_endpoint() {

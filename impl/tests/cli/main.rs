@@ -7,5 +7,6 @@ mod etcd_server;
 #[path = "../free_port/mod.rs"]
 mod free_port;
 mod node;
+mod silent;
 mod store;
 mod usage;

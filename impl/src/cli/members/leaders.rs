@@ -22,6 +22,7 @@ pub(in crate::cli) struct Args {
 pub(in crate::cli) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     block_on(async {
         let nodes = Nodes::find(&args.writer).await?;
+        output.warn_of_silent(&nodes.silent, "no leader moves to or from there");
         let moves = led(&nodes).filter_map(|seen| Some((preferred(&nodes, &seen, None)?, seen)));
         let moves: Vec<_> = moves.filter(|(to, seen)| *to != seen.node).collect();
         carry_out(&nodes, &moves, args.dry_run, output).await

@@ -7,7 +7,7 @@ pub(super) mod recover;
 
 use super::{
     admin::Admin,
-    copies::{ask_each, current},
+    copies::{Answers, ask_each, current},
     endpoints::Writer,
     failure::Failure,
     group::addresses,
@@ -32,6 +32,8 @@ struct Nodes {
     addresses: BTreeMap<u32, HostPort>,
     /// What each of them said of its groups then.
     groups: BTreeMap<u32, GroupList>,
+    /// The nodes that did not answer, ascending.
+    silent: Vec<u32>,
 }
 
 /// A group as the member with the newest knowledge sees it: its leader, if it has one.
@@ -81,13 +83,18 @@ impl Nodes {
     /// Nodes that do not answer are left out, so that later requests do not wait for them.
     async fn find(writer: &Writer) -> Result<Self, Failure> {
         let admin = Admin::writer(writer)?;
-        let addresses = addresses(&admin, &writer.endpoints).await?;
-        let mut nodes = Self { admin, addresses, groups: BTreeMap::new() };
-        nodes.groups = ask_each(&nodes.admin, &nodes.addresses, "/v1/groups").await;
+        let mut addresses = addresses(&admin, &writer.endpoints).await?;
+        let Answers { said: mut groups, silent } =
+            ask_each::<GroupList>(&admin, &addresses, "/v1/groups").await;
         // A new node may have the address of the one that it replaces.
-        nodes.groups.retain(|node, list| list.node == *node);
-        nodes.addresses.retain(|node, _| nodes.groups.contains_key(node));
-        Ok(nodes)
+        groups.retain(|node, list| list.node == *node);
+        addresses.retain(|node, _| groups.contains_key(node));
+        Ok(Self { admin, addresses, groups, silent })
+    }
+
+    /// Of the node that a command is about, silence is no surprise.
+    fn silent_besides(&self, node: u32) -> Vec<u32> {
+        self.silent.iter().copied().filter(|it| *it != node).collect()
     }
 
     /// Every group when the command began, ascending.
@@ -105,7 +112,7 @@ impl Nodes {
     async fn views(&self, id: i32) -> Vec<Seen> {
         let answers = ask_each(&self.admin, &self.addresses, &format!("/v1/groups/{id}")).await;
         Seen::of_one_group(
-            answers.into_iter().map(|(node, status)| Seen { node, status }).collect(),
+            answers.said.into_iter().map(|(node, status)| Seen { node, status }).collect(),
         )
     }
 
@@ -191,8 +198,4 @@ impl Nodes {
             sleep(LOOK_AGAIN).await;
         }
     }
-}
-
-fn list(nodes: &[u32]) -> String {
-    nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
 }

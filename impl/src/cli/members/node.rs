@@ -8,10 +8,16 @@ use super::{
 };
 use crate::{
     api::types::NodeAddress,
-    cli::{block_on, endpoints::Writer, failure::Failure, output::Output},
-    config::HostPort,
+    cli::{
+        block_on,
+        endpoints::Writer,
+        failure::Failure,
+        output::{Output, list},
+    },
+    config::{HostPort, Protocol},
 };
 use clap::Subcommand;
+use std::collections::BTreeSet;
 
 const REPLACE_HELP: &str = "\
 Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
@@ -118,14 +124,37 @@ async fn set_address(
             "node {other} answers at {at}; name another address, or stop that node first"
         )));
     }
+    let silent = nodes.silent_besides(node);
+    if !silent.is_empty() && nodes.addresses.keys().all(|it| *it == node) {
+        return Err(Failure::unavailable(
+            format!("no answer from node {}, so nobody was told", list(&silent)),
+            "start one of them, and repeat the command",
+        ));
+    }
     let body = NodeAddress { node, addr: addr.map(HostPort::to_string) };
     for (_, address) in nodes.addresses.iter().filter(|(other, _)| **other != node) {
         nodes.admin.post::<NodeAddress>(address, "/v1/nodes", &body).await?;
     }
+    if addr.is_none() {
+        let consequence =
+            format!("if node {node} is a member of a group there, undo this with `node address`");
+        output.warn_of_silent(&silent, &consequence);
+    }
+    output.warn_of_silent(
+        &in_pbft_groups(&nodes, silent),
+        "members of pbft groups do not learn this from others: repeat the command when they run",
+    );
     output.value(&body, |body| match &body.addr {
         Some(addr) => format!("node {node} is at {addr}"),
         None => format!("node {node} is no peer any more"),
     })
+}
+
+fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
+    let groups = nodes.all().filter(|it| it.status.consensus_protocol == Protocol::Pbft.name());
+    let members: BTreeSet<u32> = groups.flat_map(|it| it.status.members).collect();
+    these.retain(|node| members.contains(node));
+    these
 }
 
 async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<(), Failure> {
@@ -133,6 +162,8 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
         let hint = "start it, and name its address with --addr";
         return Err(Failure::unavailable(format!("node {new} does not answer"), hint));
     }
+    let consequence = format!("node {old} stays a member of groups that no other node has");
+    output.warn_of_silent(&nodes.silent_besides(old), &consequence);
     let (mut done, mut failed) = (0, 0);
     for id in nodes.all().filter(|it| it.status.everybody().contains(&old)).map(|it| it.status.id) {
         let replaced = async {
@@ -154,7 +185,9 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
         }
     }
     match (done, failed) {
-        (0, 0) => Err(Failure::refused(format!("node {old} is a member of no group"))),
+        (0, 0) => {
+            Err(Failure::refused(format!("no node that answers has a group with node {old}")))
+        }
         (_, 0) => Ok(()),
         _ => Err(Failure::unavailable(
             format!("node {old} is still a member of {failed} of {} groups", done + failed),

@@ -1,8 +1,13 @@
 //! `roadstead group recover`: a group whose quorum is lost goes on from its best survivor.
 
-use super::{Nodes, Seen, list};
+use super::{Nodes, Seen};
 use crate::api::types::Role;
-use crate::cli::{block_on, endpoints::Writer, failure::Failure, output::Output};
+use crate::cli::{
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    output::{Output, list},
+};
 use clap::Args as ClapArgs;
 use serde::Serialize;
 
