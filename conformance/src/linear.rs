@@ -126,11 +126,7 @@ pub fn check(operations: &[Operation]) -> Result<(), NotLinearizable> {
             operations.iter().filter(move |operation| (operation.change == Change::Count) == count);
         of.filter_map(|operation| operation.answer.map(|(_, found)| found))
     };
-    // What a swap expects has been found by it, if it did anything.
-    let expected = operations.iter().filter_map(|operation| {
-        if let Change::Swap { expect, .. } = operation.change { Some(expect) } else { None }
-    });
-    let found: BTreeSet<Value> = answers(false).chain(expected).collect();
+    let found = with_expected(answers(false).collect(), operations);
     let is_counted = answers(true).any(|found| found.is_some());
     let role = |operation: &Operation| match operation.change {
         _ if operation.answer.is_some() => Some(Role::Answered),
@@ -145,6 +141,24 @@ pub fn check(operations: &[Operation]) -> Result<(), NotLinearizable> {
         operations.iter().filter_map(|operation| Some((*operation, role(operation)?))).collect();
     relevant.sort_by_key(|(operation, _)| operation.call);
     Search { operations: relevant, known: HashSet::new() }.run()
+}
+
+/// A swap whose value was found has found what it expects. What other swaps expect does not count:
+/// each write without an answer that is kept for it would double the search.
+fn with_expected(mut found: BTreeSet<Value>, operations: &[Operation]) -> BTreeSet<Value> {
+    loop {
+        let before = found.len();
+        for operation in operations.iter().rev() {
+            if let Change::Swap { expect, put } = operation.change
+                && found.contains(&Some(put))
+            {
+                found.insert(expect);
+            }
+        }
+        if found.len() == before {
+            return found;
+        }
+    }
 }
 
 /// What an operation can be to an explanation.
@@ -289,6 +303,21 @@ mod tests {
         assert_eq!(check(&chain), Ok(()), "what only another one of which nobody knows has found");
         let swap = lost(1, Change::Swap { expect: Some(4), put: 5 });
         assert_eq!(check(&[swap, put(2, 3, None, 4), read(6, 7, Some(5))]), Ok(()));
+    }
+
+    /// While a group takes no writes, clients swap what they have just failed to write. The search
+    /// places the put first and has to go back, which must not take it through all subsets of these.
+    #[test]
+    fn lost_swaps_of_lost_writes_cost_nothing() {
+        let pair = |n: u64| {
+            let swap = Change::Swap { expect: Some(n), put: n + 1 };
+            [lost(n, Change::Write(Some(n))), lost(n + 1, swap)]
+        };
+        let mut history: Vec<_> = (10..210).step_by(2).flat_map(pair).collect();
+        history.extend([put(300, 303, None, 1), read(301, 302, None)]);
+        assert_eq!(check(&history), Ok(()));
+        history.push(read(304, 305, None));
+        assert!(check(&history).is_err(), "a lost write");
     }
 
     /// Goal: each way of being wrong is seen.
