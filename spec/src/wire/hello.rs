@@ -89,6 +89,16 @@ pub struct Start {
     pub number: u32,
 }
 
+impl Start {
+    /// Stands for any start of release 0.1.
+    pub const UNCOUNTED: Self = Self { boot: 1, number: 0 };
+
+    /// Whether the peer ran release 0.1: its hello has no numbers of starts, and a random `boot`.
+    pub const fn is_uncounted(self) -> bool {
+        self.boot != 0 && self.number == 0
+    }
+}
+
 impl ClusterId {
     /// What a client says that knows only an address. No cluster has this id.
     pub const ANY: Self = Self(0);

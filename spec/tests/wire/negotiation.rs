@@ -272,6 +272,24 @@ fn an_older_copy_of_a_folder_is_refused() {
     }
 }
 
+/// Release 0.1 sends a random `boot` and no starts.
+#[test]
+fn a_peer_of_release_0_1_restarts_and_is_upgraded_but_does_not_go_back() {
+    let old = |boot| Local { boot, starts: Starts::default(), ..local(1, Policy::Auto) };
+    let upgraded = Local { boot: 3, starts: Starts::default().begin(33), ..old(0) };
+    let (random, counted) = (Start { boot: 900, number: 0 }, Start { boot: 3, number: 33 });
+    for (met, peer, is_welcome) in [
+        (random, old(800), true),
+        (random, upgraded, true),
+        (Start::UNCOUNTED, upgraded, true),
+        (counted, old(800), false),
+    ] {
+        let known = Known::Peer { store: Some(StoreId(101)), start: Some(met) };
+        let ends = connect(peer, target(2), local(2, Policy::Auto), known, 7);
+        assert_eq!(ends.acceptor.unwrap().is_ok(), is_welcome, "{met:?} {peer:?}");
+    }
+}
+
 /// A wiped disk that *listens* is refused by the dialer; the acceptor then sees the connection
 /// close.
 #[test]

@@ -239,9 +239,11 @@ fn recognise(
 
 /// Whether a folder has forgotten the start in which it was met: it was started less often since,
 /// or was in another start then. One whose hello does not reach back that far is believed.
+///
+/// Release 0.1 does not count its starts, so nothing follows from a meeting with it. But it cannot
+/// open a folder that counts them: if it comes after such a one, it runs on a copy from before.
 fn is_older_copy(hello: &Hello, met: Start) -> bool {
-    hello.boot.checked_sub(met.boot).is_none_or(|back| {
-        let number = hello.starts.back(back);
-        ![0, met.number].contains(&number) && met.number != 0
-    })
+    let is_other = |back| ![0, met.number].contains(&hello.starts.back(back));
+    met.number != 0
+        && (hello.starts.back(0) == 0 || hello.boot.checked_sub(met.boot).is_none_or(is_other))
 }
