@@ -7,7 +7,10 @@ use serde_json::{Value, json};
 
 use crate::{
     api::types::{ErrorBody, ErrorCode},
-    store::check::{GroupReport, Report, check},
+    store::{
+        check::{GroupReport, Report, check},
+        format::FORMAT,
+    },
 };
 
 use super::{
@@ -16,8 +19,8 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-The node must be stopped. Nothing is changed that a start of the node would not change. Exit code \
-0: sound; 1: not, with every problem and what to
+The node must be stopped. Nothing is changed that a start of the node would not change, and a \
+folder of an earlier release is not migrated. Exit code 0: sound; 1: not, with every problem and what to
 do about it.
 
 Examples:
@@ -105,6 +108,9 @@ fn text(report: &Report) -> String {
             };
         }
         text.push_str(&lines(&table));
+    }
+    if identity.format < FORMAT {
+        text.push_str(&format!("the next start migrates the folder to format {FORMAT}\n"));
     }
     if report.problems.is_empty() {
         text.push_str("sound\n");

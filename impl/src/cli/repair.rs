@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::store::{
     check::GroupReport,
+    format::{FORMAT, read_identity},
     repair::{Repair, RepairError, repair, reset_group},
 };
 use roadstead_spec::GroupId;
@@ -44,10 +45,18 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if let Some(group) = args.group.and_then(GroupId::new) {
+        let is_old =
+            read_identity(&args.data).is_ok_and(|it| it.is_some_and(|it| it.format < FORMAT));
         let report = reset_group(&args.data, group, args.yes).map_err(|error| failure(&error))?;
+        let migration = is_old.then(|| {
+            format!(
+                "giving up a group migrates the folder to format {FORMAT}; the group comes back when \
+                 all its members run this release\n"
+            )
+        });
         return output.answer(
             || reset_json(&report, args.yes),
-            || reset_text(&report, args.yes).into_bytes(),
+            || (migration.unwrap_or_default() + &reset_text(&report, args.yes)).into_bytes(),
         );
     }
     let repair = repair(&args.data, args.yes).map_err(|error| failure(&error))?;

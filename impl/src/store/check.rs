@@ -1,11 +1,12 @@
 //! What `roadstead check DATA` does: looks at everything, changes nothing that a start would not
-//! change, and says what it found.
+//! change, and says what it found. A folder of an earlier format keeps it.
 
 use super::{
     fjall_engine::{FjallEngine, Kind},
     format::{self, FolderLock, FormatError, Identity},
     journal::{self, Journal},
     meta,
+    migration::Preview,
     open::{self, Folder, OpenError},
     recover,
     witness::Mark,
@@ -91,16 +92,21 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
         return Ok(report);
     }
     let log = FjallEngine::open(&folder.log(), Kind::Log)?;
-    match open::question(&log, &identity, &witness) {
-        Ok(mark) => report.database = Some(mark),
+    let questioned = open::question(&log, &identity, &witness).and_then(|mark| {
+        report.database = Some(mark);
+        Preview::of(&log, mark)
+    });
+    let log = match questioned {
+        Ok(log) => log,
         Err(error) => {
             report.problems.push(error.to_string());
             return Ok(report);
         }
-    }
+    };
     let (records, _) = meta::get_registry(&log)?;
     let found = recover::recover(&log, records)?;
-    if found.digest.zip(report.database).is_some_and(|(digest, mark)| digest != mark.digest) {
+    let mark = meta::get_mark(&log)?;
+    if found.digest.is_some_and(|digest| digest != mark.digest) {
         report
             .problems
             .push(OpenError::OtherVotes { who: "the last batch", batch: newest.batch }.to_string());

@@ -21,7 +21,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Format of the data folder that this program writes and reads.
+/// Format of the data folder that this program writes. It opens all earlier ones, see
+/// `store::migration`.
 pub const FORMAT: u32 = 2;
 
 /// Whose folder it is.
@@ -101,10 +102,10 @@ pub enum FormatError {
         /// Whose it should be.
         expected: u128,
     },
-    /// Written by another version of the program.
+    /// Written by a later release.
     #[error(
-        "data folder {} has format {found}, this program reads format {FORMAT}; use the version of \
-         roadstead that wrote it",
+        "data folder {} has format {found}, this program reads formats up to {FORMAT}; use the \
+         release of roadstead that wrote it, or a later one",
         dir.display()
     )]
     OtherFormat {
@@ -204,6 +205,12 @@ struct IdentityFile {
     check: String,
 }
 
+/// What the identity files of all formats have in common, later ones included.
+#[derive(Deserialize)]
+struct AnyIdentityFile {
+    format: u32,
+}
+
 impl IdentityFile {
     fn new(identity: &Identity) -> Self {
         let Identity { format, cluster, node, store } = identity;
@@ -225,7 +232,7 @@ pub(crate) fn identity_path(dir: &Path) -> PathBuf {
     dir.join("identity")
 }
 
-/// Reads the identity file; `None` if there is none.
+/// Reads the identity file; `None` if there is none. A later format is refused.
 pub(crate) fn read_identity(dir: &Path) -> Result<Option<Identity>, FormatError> {
     let path = identity_path(dir);
     let text = match fs::read_to_string(&path) {
@@ -236,8 +243,16 @@ pub(crate) fn read_identity(dir: &Path) -> Result<Option<Identity>, FormatError>
         }
         Err(error) => return Err(FormatError::io("read", &path)(error)),
     };
-    let file: Option<IdentityFile> = toml::from_str(&text).ok();
-    file.and_then(|file| file.identity()).map(Some).ok_or(FormatError::Damaged { path })
+    let (format, identity) = match toml::from_str::<IdentityFile>(&text) {
+        Ok(file) => (file.identity().map(|it| it.format), file.identity()),
+        Err(_) => (toml::from_str(&text).ok().map(|it: AnyIdentityFile| it.format), None),
+    };
+    match format {
+        Some(found) if found > FORMAT => {
+            Err(FormatError::OtherFormat { dir: dir.to_owned(), found })
+        }
+        _ => identity.map(Some).ok_or(FormatError::Damaged { path }),
+    }
 }
 
 /// Writes the identity file, whole or not at all.
@@ -265,7 +280,7 @@ impl Identity {
     /// Whether the folder is the one that the configuration means.
     pub(crate) fn check(&self, dir: &Path, expected: Expected) -> Result<(), FormatError> {
         let dir = || dir.to_owned();
-        if self.format != FORMAT {
+        if self.format > FORMAT {
             return Err(FormatError::OtherFormat { dir: dir(), found: self.format });
         }
         if self.cluster != expected.cluster {

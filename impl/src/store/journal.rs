@@ -2,7 +2,7 @@
 //! everything behind a record that it cannot read.
 //!
 //! The format, from the source of fjall 3.1.13 (`src/journal/entry.rs`, `writer.rs`,
-//! `batch_reader.rs`); little endian:
+//! `batch_reader.rs`), to which `Cargo.toml` pins it; little endian:
 //!
 //! ```text
 //! batch = start items end
@@ -21,7 +21,7 @@
 //! batch that names the store's current start counts as synced later: that number is random, and
 //! leaves the node towards its peers alone, cut to its half.
 
-use super::{advice::REPLACE, meta, record, witness::Mark};
+use super::{advice::REPLACE, meta, witness::Mark};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -278,11 +278,13 @@ fn is_zero(bytes: &[u8]) -> bool {
 }
 
 /// Whether a batch that the store wrote after `last` begins anywhere in these bytes: one that names
-/// the start of `last` or of the witness.
+/// the start of `last` or of the witness. Format 1 has no numbers of starts, so while the witness
+/// has none, every batch counts.
 fn has_later_batch(bytes: &[u8], last: Option<Mark>, witnessed: Mark) -> bool {
     let last = last.unwrap_or_default();
-    let is_own =
-        |mark: &Mark| mark.start != 0 && [last.start, witnessed.start].contains(&mark.start);
+    let is_own = |mark: &Mark| {
+        mark.start == witnessed.start || (mark.start == last.start && mark.start != 0)
+    };
     let is_later =
         |batch: Parsed| batch.mark.filter(is_own).is_some_and(|mark| mark.batch > last.batch);
     let candidates = bytes.iter().enumerate().filter(|(_, byte)| **byte == START);
@@ -343,7 +345,7 @@ fn parse(bytes: &[u8]) -> Result<Parsed, Flaw> {
                 let key = cursor.take(key_length)?;
                 let value = cursor.take(value_length)?;
                 if key == mark_key {
-                    mark = record::decode(key, value).ok().or(mark);
+                    mark = meta::decode_mark(value).ok().or(mark);
                 }
                 seen += 1;
             }

@@ -102,8 +102,11 @@ fn key_of(prefix: Prefix) -> Bytes {
 }
 
 pub(crate) fn put_identity(batch: &mut Batch, identity: &Identity) -> Result<(), RecordError> {
-    put(batch, identity_key(), identity)?;
-    put(batch, last_local_key(), &0u32)
+    put(batch, identity_key(), identity)
+}
+
+pub(crate) fn put_last_local(batch: &mut Batch, local: Local) -> Result<(), RecordError> {
+    put(batch, last_local_key(), &local.0)
 }
 
 pub(crate) fn put_lives(batch: &mut Batch, lives: &Lives) -> Result<(), RecordError> {
@@ -168,7 +171,7 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
     match change {
         Change::Create(record) | Change::Begin(record) | Change::Join { record, .. } => {
             put(batch, record_key(record.local), record)?;
-            put(batch, last_local_key(), &record.local.0)?;
+            put_last_local(batch, record.local)?;
             put_snapshot(
                 batch,
                 record.local,
@@ -201,7 +204,7 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
     }
 }
 
-fn get<T: DeserializeOwned>(
+pub(super) fn get<T: DeserializeOwned>(
     read: &dyn Read,
     key: &[u8],
     what: impl FnOnce() -> String,
@@ -218,7 +221,20 @@ pub(crate) fn get_identity(read: &dyn Read) -> Result<Identity, MetaError> {
 }
 
 pub(crate) fn get_mark(read: &dyn Read) -> Result<Mark, MetaError> {
-    get(read, &mark_key(), || "the number of the last batch".to_owned())
+    let what = || "the number of the last batch".to_owned();
+    let value = read.get(Space::Meta, &mark_key())?;
+    decode_mark(&value.ok_or_else(|| MetaError::Missing { what: what() })?)
+        .map_err(|source| MetaError::Damaged { what: what(), source })
+}
+
+/// A mark of any format: journals keep those from before a migration. That of format 1 is one
+/// number shorter.
+pub(crate) fn decode_mark(value: &[u8]) -> Result<Mark, RecordError> {
+    let key = mark_key();
+    record::decode(&key, value).or_else(|_| {
+        let (boot, batch, digest) = record::decode(&key, value)?;
+        Ok(Mark { boot, start: 0, batch, digest })
+    })
 }
 
 pub(crate) fn get_hard(read: &dyn Read, record: &GroupRecord) -> Result<HardState, MetaError> {
@@ -271,7 +287,7 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
 }
 
 /// Decodes all records under a prefix; `take` says whether the rest of the key made sense.
-fn each<T: DeserializeOwned>(
+pub(super) fn each<T: DeserializeOwned>(
     read: &dyn Read,
     prefix: Prefix,
     what: &str,
@@ -300,9 +316,11 @@ fn each<T: DeserializeOwned>(
 pub(crate) fn fingerprint(local: Local, incarnation: Incarnation, hard: HardState) -> u64 {
     let vote = hard.vote.map_or(0, |node| u64::from(node.0) + 1);
     let HardState { term, vote: _, held } = hard;
-    [u64::from(local.0), incarnation.0, term.0, vote, held.term.0, held.index.0]
-        .into_iter()
-        .fold(0x9e37_79b9_7f4a_7c15, |hash, word| mix(hash ^ word))
+    hash(&[u64::from(local.0), incarnation.0, term.0, vote, held.term.0, held.index.0])
+}
+
+pub(super) fn hash(words: &[u64]) -> u64 {
+    words.iter().fold(0x9e37_79b9_7f4a_7c15, |hash, word| mix(hash ^ word))
 }
 
 /// The finaliser of splitmix64: every input bit reaches every output bit.

@@ -8,7 +8,8 @@
 //!
 //! What a start checks, in this order ([`open`]): the lock and the identity of the folder, the
 //! journal before fjall touches it ([`journal`]), the witness against the database, the digest of
-//! all terms and votes, and every log item of every group.
+//! all terms and votes, and every log item of every group. A folder of an earlier format is
+//! migrated on the way ([`migration`]).
 
 mod advice;
 pub mod check;
@@ -25,6 +26,7 @@ pub mod log_error;
 mod log_size;
 pub mod memory;
 mod meta;
+mod migration;
 pub mod open;
 pub mod prefix;
 mod progress;

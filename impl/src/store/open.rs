@@ -10,6 +10,8 @@ use super::{
     ledger::Clash,
     memory::MemoryEngine,
     meta::{self, MetaError},
+    migration,
+    prefix::Local,
     reader::LogReader,
     record::RecordError,
     recover::{self, OpenedGroup},
@@ -203,7 +205,7 @@ impl Folder<'_> {
 }
 
 impl Store {
-    /// Opens the data folder, and makes it if there is none.
+    /// Opens the data folder. Makes it if there is none, and migrates one of an earlier format.
     pub fn open(dir: &Path, expected: Expected) -> Result<Self, OpenError> {
         Self::open_through(dir, expected, &Engines::default())
     }
@@ -217,17 +219,24 @@ impl Store {
         private_folder(dir).map_err(FormatError::io("create", dir))?;
         let lock = FolderLock::take(dir)?;
         let folder = Folder(dir);
-        let identity = match format::read_identity(dir)? {
+        let mut identity = match format::read_identity(dir)? {
             Some(identity) => identity,
             None => create(&folder, expected, random()?, false)?,
         };
         identity.check(dir, expected)?;
-        let witness = folder.open_witness(identity.store)?;
+        let is_old = identity.format < FORMAT;
+        if is_old {
+            migration::check_room(dir)?;
+        }
+        let mut witness = folder.open_witness(identity.store)?;
         // Before fjall opens the journal: it would cut off what it cannot read, and with it the
         // evidence.
         journal::examine(&folder.log(), witness.newest(), dir)?;
         let log =
             engines.through(Kind::Log, Arc::new(FjallEngine::open(&folder.log(), Kind::Log)?));
+        if is_old {
+            identity = migration::migrate(dir, identity, &*log, &mut witness)?;
+        }
         journal::cut_state(&folder.state())?;
         let state = engines
             .through(Kind::State, Arc::new(FjallEngine::open(&folder.state(), Kind::State)?));
@@ -369,7 +378,8 @@ pub(crate) fn question(
         error => error.into(),
     };
     let found = meta::get_identity(log).map_err(missing)?;
-    if found != *identity {
+    // A migration reaches the database before the identity file.
+    if (Identity { format: identity.format, ..found }) != *identity {
         return Err(OpenError::OtherDatabase { expected: identity.store, found: found.store });
     }
     let mark = meta::get_mark(log).map_err(missing)?;
@@ -437,6 +447,7 @@ fn initialise(
 ) -> Result<Witness, OpenError> {
     let mut batch = Batch::default();
     meta::put_identity(&mut batch, identity)?;
+    meta::put_last_local(&mut batch, Local(0))?;
     meta::put_lives(&mut batch, &Lives { forgot, ..Lives::default() })?;
     meta::put_mark(&mut batch, Mark::default())?;
     log.commit(batch, Durability::Synced)?;

@@ -3,7 +3,7 @@
 
 use super::{
     advice::RESET,
-    engine::{Engine, EngineError, Space},
+    engine::{Engine, EngineError, Read, Space},
     entry::Entry,
     item::{self, Item},
     log::GroupLog,
@@ -129,10 +129,7 @@ struct Reading {
 }
 
 /// Reads records and items of all groups.
-pub(crate) fn recover(
-    engine: &dyn Engine,
-    records: Vec<GroupRecord>,
-) -> Result<Found, EngineError> {
+pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Found, EngineError> {
     let mut groups: BTreeMap<Local, Reading> =
         records.into_iter().map(|record| (record.local, Reading::begin(engine, record))).collect();
     let mut found = Found::default();
@@ -178,7 +175,7 @@ pub(crate) fn recover(
 }
 
 impl Reading {
-    fn begin(engine: &dyn Engine, record: GroupRecord) -> Self {
+    fn begin(engine: &dyn Read, record: GroupRecord) -> Self {
         let hard = meta::get_hard(engine, &record).map_err(|error| error.to_string());
         let snapshot = meta::get_snapshot(engine, &record).map_err(|error| error.to_string());
         let log = snapshot.clone().map(|snapshot| GroupLog::new(record.local, snapshot.base));
@@ -200,7 +197,7 @@ impl Reading {
 
 /// One pass over all items; they are sorted by group and index.
 fn read_items(
-    engine: &dyn Engine,
+    engine: &dyn Read,
     groups: &mut BTreeMap<Local, Reading>,
     removed: &mut Vec<GroupLog>,
 ) -> Result<(), EngineError> {

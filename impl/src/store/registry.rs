@@ -425,6 +425,11 @@ impl Registry {
         self.peers.get(&node).copied()
     }
 
+    /// The peers that ran release 0.1 when they were met last.
+    pub fn met_as_0_1(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, met)| met.start.is_uncounted()).map(|(node, _)| *node)
+    }
+
     /// The data folders of all nodes that were met, or named by an invitation.
     pub fn stores(&self) -> impl Iterator<Item = (NodeId, StoreId)> {
         self.peers.iter().map(|(node, met)| (*node, StoreId(met.store)))

@@ -29,6 +29,8 @@ pub const FILE_BYTES: usize = 2 * SLOT_BYTES;
 const MAGIC: [u8; 8] = *b"RSWITN02";
 /// magic, store id, boot, start, batch, digest; then a CRC-32.
 const CONTENT: usize = 8 + 16 + 8 + 8 + 8 + 8;
+/// A slot of format 1 has no start.
+const MAGIC_1: [u8; 8] = *b"RSWITN01";
 
 /// How far the log database had come.
 #[derive(
@@ -47,7 +49,7 @@ pub struct Mark {
     /// Boot in which the batch was written: the folder's count of starts.
     pub boot: u64,
     /// Drawn at random at that start. Clients never learn it, so what they write cannot pass for a
-    /// batch of the store, see [`super::journal`].
+    /// batch of the store, see [`super::journal`]. 0 in format 1.
     pub start: u64,
     /// Number of the batch; each round is one, and numbers go on over boots.
     pub batch: u64,
@@ -166,11 +168,13 @@ fn decode(slot: &[u8; CONTENT + 4]) -> Slot {
     if slot.iter().all(|byte| *byte == 0) {
         return Slot::Blank;
     }
+    let has_start = !slot.starts_with(&MAGIC_1);
+    let slot = slot.get(..slot.len() - if has_start { 0 } else { 8 }).unwrap_or_default();
     let Some((content, crc)) = slot.split_last_chunk::<4>() else { return Slot::Damaged };
     let (Some(magic), Some(rest)) = (content.get(..8), content.get(8..)) else {
         return Slot::Damaged;
     };
-    if magic != MAGIC || checksum(&[], content) != u32::from_le_bytes(*crc) {
+    if (has_start && magic != MAGIC) || checksum(&[], content) != u32::from_le_bytes(*crc) {
         return Slot::Damaged;
     }
     let Some((store, rest)) = rest.split_first_chunk::<16>() else { return Slot::Damaged };
@@ -178,10 +182,8 @@ fn decode(slot: &[u8; CONTENT + 4]) -> Slot {
         .chunks_exact(8)
         .map(|chunk| chunk.iter().rev().fold(0u64, |number, byte| number << 8 | u64::from(*byte)));
     let mut next = || numbers.next().unwrap_or_default();
-    Slot::Valid(
-        u128::from_le_bytes(*store),
-        Mark { boot: next(), start: next(), batch: next(), digest: next() },
-    )
+    let (boot, start) = (next(), if has_start { next() } else { 0 });
+    Slot::Valid(u128::from_le_bytes(*store), Mark { boot, start, batch: next(), digest: next() })
 }
 
 #[cfg(test)]
