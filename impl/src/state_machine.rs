@@ -147,6 +147,14 @@ pub trait StateMachine: Send + 'static {
         |_| false
     }
 
+    /// For the built-in services: the feature bits that every member must have announced before a
+    /// command enters the log. A member of an earlier release would take the command for malformed,
+    /// and hold other data than the rest from then on.
+    #[doc(hidden)]
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        |_| 0
+    }
+
     /// Applies committed commands in order and pushes one answer per command. A command that is
     /// malformed gets an answer that says so: an `Err` stops the group on every member alike.
     fn apply(

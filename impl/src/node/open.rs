@@ -105,6 +105,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
     store.registry.superseded().for_each(|(group, life)| shard.supersede(group, life));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
+    store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
     let mut node = EventLoop::new(Parts {
         started: Instant::now(),
         shard,

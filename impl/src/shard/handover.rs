@@ -35,6 +35,8 @@ const GIVEN_BACK_MAX: usize = 10;
 pub(crate) struct Heirs {
     /// What each of them understands, as its last hello said.
     features: BTreeMap<NodeId, u64>,
+    /// Those that ran release 0.1 when an earlier start of this node met them last.
+    pub(crate) met_as_0_1: BTreeSet<NodeId>,
     /// Those that stop, and until when that is believed.
     stopping: BTreeMap<NodeId, Millis>,
     /// Those that have come back and were not given their groups yet, and since when they are
@@ -71,6 +73,13 @@ impl Heirs {
     /// Whether the peer's last hello was without a feature.
     pub(crate) fn lacks(&self, peer: NodeId, feature: u64) -> bool {
         self.features.get(&peer).is_some_and(|features| features & feature == 0)
+    }
+
+    /// The same, over restarts of this node: a member that is down will apply the log, too.
+    pub(crate) fn may_lack(&self, peer: NodeId, features: u64) -> bool {
+        let announced = self.features.get(&peer).copied();
+        let announced = announced.or_else(|| self.met_as_0_1.contains(&peer).then_some(0));
+        announced.is_some_and(|announced| features & !announced != 0)
     }
 
     fn stops(&self, now: Millis, peer: NodeId) -> bool {

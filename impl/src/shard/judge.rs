@@ -9,11 +9,16 @@ use std::panic::catch_unwind;
 pub(crate) struct Judge {
     makes_room: Tells,
     is_for_nodes: Tells,
+    required_features: fn(&[u8]) -> u64,
 }
 
 impl Judge {
     pub(crate) fn of(machine: &dyn StateMachine) -> Self {
-        Self { makes_room: machine.makes_room(), is_for_nodes: machine.is_for_nodes() }
+        Self {
+            makes_room: machine.makes_room(),
+            is_for_nodes: machine.is_for_nodes(),
+            required_features: machine.required_features(),
+        }
     }
 
     /// Whether a command makes room on a disk that runs full.
@@ -24,5 +29,10 @@ impl Judge {
     /// Whether only nodes may ask this.
     pub(crate) fn is_for_nodes(self, request: &[u8]) -> bool {
         catch_unwind(move || (self.is_for_nodes)(request)).unwrap_or(true)
+    }
+
+    /// The feature bits that all members need for a command.
+    pub(crate) fn required_features(self, command: &[u8]) -> u64 {
+        catch_unwind(move || (self.required_features)(command)).unwrap_or(u64::MAX)
     }
 }

@@ -98,6 +98,11 @@ impl Shard {
         self.ctx.stores.insert(node, store);
     }
 
+    /// A peer ran release 0.1 when it was met last. That holds until its next hello.
+    pub(crate) fn set_met_as_0_1(&mut self, node: NodeId) {
+        self.ctx.heirs.met_as_0_1.insert(node);
+    }
+
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
         self.addresses = addresses;

@@ -71,9 +71,10 @@ impl Replica {
         if !is_stale && let Some(rejection) = self.cut_off(ctx) {
             return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
         }
-        let unfit = unfit(ctx, self.judge, &request);
-        let is_old =
-            |member| ctx.legacy.speaks_legacy(member) || ctx.heirs.lacks(member, FEATURE_NUMBERS);
+        let unfit = unfit(ctx, self.judge, &request).or_else(|| self.too_new(ctx, &request));
+        let is_old = |member| {
+            ctx.legacy.speaks_legacy(member) || ctx.heirs.may_lack(member, FEATURE_NUMBERS)
+        };
         let rejection = match &request.operation {
             _ if unfit.is_some() => unfit,
             Operation::Numbered(_) if self.config().voters().any(is_old) => {
@@ -123,6 +124,22 @@ impl Replica {
                 }
             }
         }
+    }
+
+    /// Refuses a command that a member's release does not know.
+    fn too_new(&self, ctx: &Context, request: &Request) -> Option<Rejection> {
+        if matches!(request.operation, Operation::Query { .. }) {
+            return None;
+        }
+        let required = self.judge.required_features(request.operation.for_machine());
+        if required == 0 {
+            return None;
+        }
+        let old = self.config().members().find(|member| ctx.heirs.may_lack(*member, required))?;
+        Some(Rejection::Malformed(format!(
+            "node {old} runs a release that does not know this command; upgrade it and start it, \
+             then try again (docs/operate/upgrade.md)"
+        )))
     }
 
     /// A group without a leader whose quorum is out of reach because its members speak the legacy

@@ -16,7 +16,7 @@ use roadstead_spec::{
     raft::{Flow, Message, Round, Slice},
     trace::{Content, Fact},
     wire::{
-        Lane, Limits,
+        FEATURE_NUMBERS, Lane, Limits,
         body::{EntryKind, PAYLOAD_HEADER_BYTES, Route, encode_raft},
     },
 };
@@ -130,6 +130,8 @@ impl Replica {
         if !ctx.reaches(self.group, to)
             || !self.talks_to(ctx, to)
             || answers_closed_connection(&message)
+            // Release 0.1 would end the connection, which all groups share.
+            || (matches!(message, Message::Recovery { .. }) && ctx.heirs.lacks(to, FEATURE_NUMBERS))
         {
             // The core learns of the broken connection by `Unreachable`, and heartbeats probe.
             return self.note(ctx, &Fact::Dropped { to, message, after });

@@ -1,6 +1,7 @@
 //! The bytes of requests and answers: one format byte, then postcard.
 
 use bytes::Bytes;
+use roadstead_spec::wire::FEATURE_NUMBERS;
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use std::cell::Cell;
 
@@ -81,6 +82,18 @@ pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
         Some((&FORMAT_ASKED, body)) => postcard::take_from_bytes::<Asker<&str>>(body)
             .map_or(true, |(asker, _)| asker.is_for_nodes()),
         _ => false,
+    }
+}
+
+/// The feature bits of the first release that knows a command. Only its first two bytes are looked
+/// at, since every write is asked.
+pub(super) fn required_features(bytes: &[u8]) -> u64 {
+    /// The number of [`Request::HashKv`], the last request of release 0.1.
+    const LAST_OF_0_1: u8 = 6;
+    match bytes {
+        [FORMAT, request, ..] if *request > LAST_OF_0_1 => FEATURE_NUMBERS,
+        [FORMAT_ASKED, ..] => FEATURE_NUMBERS,
+        _ => 0,
     }
 }
 

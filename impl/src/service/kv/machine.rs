@@ -81,6 +81,10 @@ impl StateMachine for Kv {
         codec::is_for_nodes
     }
 
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        codec::required_features
+    }
+
     fn describes(&self) -> Describes {
         super::describe::describe
     }

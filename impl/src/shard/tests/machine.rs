@@ -57,6 +57,10 @@ impl StateMachine for Diary {
         |command| command == b"ring"
     }
 
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        |command| if command == b"new" { roadstead_spec::wire::FEATURE_NUMBERS } else { 0 }
+    }
+
     fn waits_for_time(&self) -> bool {
         self.rings_in.is_some()
     }

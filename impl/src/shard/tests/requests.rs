@@ -525,3 +525,20 @@ fn a_numbered_command_is_checked_as_any_other() {
     assert_eq!(write(&mut group, 1), Response::Rejected(Rejection::Unnumbered));
     group.rests_with(1);
 }
+
+#[test]
+fn a_command_waits_until_every_member_has_been_met_with_a_release_that_knows_it() {
+    let mut group = Group::with(Kind::Raft, Limits::default());
+    let write = |group: &mut Group, command: &'static str| {
+        let write = group.ask(group.leader, Operation::Write(command.into()));
+        group.answer(write, 80).answer().map_err(|error| error.to_string())
+    };
+    let (leader, peer) = (group.leader, group.third);
+    group.host(leader).inbox.push(Input::Introduced { peer, features: 0 });
+    assert!(write(&mut group, "old").is_ok());
+    let refusal = write(&mut group, "new").unwrap_err();
+    assert!(refusal.contains(&format!("node {peer} runs a release")), "{refusal}");
+    group.host(leader).inbox.push(Input::Introduced { peer, features: u64::MAX });
+    assert!(write(&mut group, "new").is_ok());
+    group.rests_with(2);
+}
