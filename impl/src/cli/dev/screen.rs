@@ -89,6 +89,12 @@ impl Screen {
                 quoted(&place.log())
             ))?;
         }
+        if cfg!(debug_assertions) {
+            out.line(
+                "this is a debug build, and many times slower; `cargo install --locked --path \
+                 impl` installs an optimized one",
+            )?;
+        }
         let endpoints = self.endpoints_option();
         out.line("try, in another terminal:")?;
         if let Some(folder) = &self.tls {
