@@ -18,6 +18,18 @@ pub struct KvClient {
 /// Why there is no response. The texts of refusals are etcd's.
 pub type KvFailure = CallFailure<KvError>;
 
+impl KvFailure {
+    /// Makes [`CallFailure::OtherService`], under its name of release 0.1.
+    ///
+    /// It serves in expressions, not in patterns: those need a variant, and a further variant would
+    /// break every exhaustive match of a [`CallFailure`].
+    #[deprecated(note = "write `KvFailure::OtherService`")]
+    #[expect(non_snake_case, reason = "it stands in for a variant")]
+    pub const fn NotKv(group: roadstead_spec::GroupId) -> Self {
+        Self::OtherService(group)
+    }
+}
+
 impl From<KvError> for KvFailure {
     fn from(error: KvError) -> Self {
         Self::Refused(error)

@@ -13,6 +13,7 @@ mod jwt;
 mod keys;
 mod parameters;
 mod section;
+mod service;
 mod tls;
 
 use std::{
@@ -34,6 +35,8 @@ use crate::{
 #[cfg(feature = "cli")]
 pub(crate) use self::genesis::read_genesis;
 use self::section::{Section, Source};
+#[allow(deprecated, reason = "programs of release 0.1 name it")]
+pub use self::service::Service;
 pub use self::{
     error::{ConfigError, Invalid, Problem},
     etcd::{EtcdConfig, Route},
