@@ -46,19 +46,12 @@ impl Launcher {
     /// # Errors
     /// See [`StartError`]; nothing was accepted then, and no thread is left behind.
     pub async fn bind(addr: SocketAddr, options: NodeOptions) -> Result<Self, StartError> {
-        let options = NodeOptions { listen: addr, ..options };
-        let request_timeout = options.timers.request_timeout;
-        let (opened, opening) = oneshot::channel();
-        let (ended_sender, ended) = oneshot::channel();
-        let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
-            let result = run(options, opened);
-            let _ = ended_sender.send(result);
-        });
-        let thread =
-            thread.map_err(|source| StartError::System { what: "the node's thread", source })?;
-        let stopped = || StartError::Stopped("the node's thread ended".into());
-        let (handle, local_addr) = opening.await.map_err(|_| stopped())??;
-        Ok(Self { handle, local_addr, request_timeout, ended: Some(ended), thread: Some(thread) })
+        Self::builder(options).bind(addr).await
+    }
+
+    /// Prepares a node that [`LauncherBuilder::bind`] starts.
+    pub fn builder(options: NodeOptions) -> LauncherBuilder {
+        LauncherBuilder { options }
     }
 
     /// Where the node listens.
@@ -165,6 +158,53 @@ impl Drop for Launcher {
             self.handle.shutdown_soon(DROP_DEADLINE);
             self.join();
         }
+    }
+}
+
+/// A node that has not started yet; made by [`Launcher::builder`].
+///
+/// Programs build [`NodeOptions`], [`Timers`](crate::config::Timers) and
+/// [`Limits`](crate::config::Limits) with struct literals, which a further field would break. So a
+/// setting that they lack becomes a method of this type.
+///
+/// ```
+/// use roadstead::{Launcher, NodeId, NodeOptions};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let listen = "127.0.0.1:0".parse()?;
+/// let node = Launcher::builder(NodeOptions::in_memory(NodeId(1), listen)).bind(listen).await?;
+/// assert_ne!(node.local_addr().port(), 0);
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+#[must_use = "no node runs until `bind` is awaited"]
+pub struct LauncherBuilder {
+    options: NodeOptions,
+}
+
+impl LauncherBuilder {
+    /// Opens the data folder and all groups that it holds or the options name, then listens on
+    /// `addr`, which replaces [`NodeOptions::listen`].
+    ///
+    /// # Errors
+    /// See [`StartError`]; nothing was accepted then, and no thread is left behind.
+    pub async fn bind(self, addr: SocketAddr) -> Result<Launcher, StartError> {
+        let options = NodeOptions { listen: addr, ..self.options };
+        let request_timeout = options.timers.request_timeout;
+        let (opened, opening) = oneshot::channel();
+        let (ended_sender, ended) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
+            let result = run(options, opened);
+            let _ = ended_sender.send(result);
+        });
+        let thread =
+            thread.map_err(|source| StartError::System { what: "the node's thread", source })?;
+        let stopped = || StartError::Stopped("the node's thread ended".into());
+        let (handle, local_addr) = opening.await.map_err(|_| stopped())??;
+        let (ended, thread) = (Some(ended), Some(thread));
+        Ok(Launcher { handle, local_addr, request_timeout, ended, thread })
     }
 }
 

@@ -108,8 +108,8 @@ async fn serve(config: NodeConfig, args: &Args) -> Result<(), Failure> {
     let mut stop = Stop::listen()?;
     let (node, listen, deadline) = (config.node, config.listen, config.timers.shutdown);
     let options = NodeOptions { trace: args.trace.clone(), ..NodeOptions::from(config) };
-    let mut launcher =
-        Launcher::bind(listen, options).await.map_err(|error| logged(error.exit_code(), &error))?;
+    let started = Launcher::builder(options).bind(listen).await;
+    let mut launcher = started.map_err(|error| logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
     let mut stdin_end = end_of_stdin(args.exit_with_stdin);
     tokio::select! {
