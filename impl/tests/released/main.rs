@@ -1,0 +1,3 @@
+//! What earlier releases offered keeps working.
+
+mod library;
