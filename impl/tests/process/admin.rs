@@ -12,17 +12,29 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The body of `GET path`, or an error if the node is down or does not say that all is well.
 pub(crate) fn get(endpoint: &str, path: &str) -> io::Result<Value> {
-    serde_json::from_str(&ask(endpoint, "GET", path, "")?).map_err(io::Error::other)
+    serde_json::from_str(&ask(endpoint, "GET", path, "", "")?).map_err(io::Error::other)
 }
 
 /// Sends a JSON body; an error unless the node says that all is well.
 pub(crate) fn send(endpoint: &str, method: &str, path: &str, body: &Value) -> io::Result<Value> {
-    serde_json::from_str(&ask(endpoint, method, path, &body.to_string())?).map_err(io::Error::other)
+    send_with(endpoint, method, path, "", body)
+}
+
+/// The same with further lines for the head, each with its CRLF.
+pub(crate) fn send_with(
+    endpoint: &str,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: &Value,
+) -> io::Result<Value> {
+    serde_json::from_str(&ask(endpoint, method, path, headers, &body.to_string())?)
+        .map_err(io::Error::other)
 }
 
 /// The body of `GET path` as text.
 pub(crate) fn text(endpoint: &str, path: &str) -> io::Result<String> {
-    ask(endpoint, "GET", path, "")
+    ask(endpoint, "GET", path, "", "")
 }
 
 /// The value of a metric without labels.
@@ -33,13 +45,13 @@ pub(crate) fn metric(endpoint: &str, name: &str) -> io::Result<f64> {
     value.ok_or_else(|| io::Error::other(format!("no metric {name}")))
 }
 
-fn ask(endpoint: &str, method: &str, path: &str, body: &str) -> io::Result<String> {
+fn ask(endpoint: &str, method: &str, path: &str, headers: &str, body: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(endpoint)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     let length = body.len();
     let head = format!(
         "{method} {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\nContent-Type: \
-         application/json\r\n"
+         application/json\r\n{headers}"
     );
     stream.write_all(format!("{head}Content-Length: {length}\r\n\r\n{body}").as_bytes())?;
     let mut answer = String::new();

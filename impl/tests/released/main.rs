@@ -1,3 +1,15 @@
-//! What earlier releases offered keeps working.
+//! What earlier releases offered and stored keeps working.
 
+#[path = "../process/admin.rs"]
+#[expect(dead_code, reason = "the tests of processes use the rest")]
+mod admin;
+#[path = "../process/cluster.rs"]
+#[expect(dead_code, reason = "the tests of processes use the rest")]
+mod cluster;
+mod data;
+#[path = "../free_port/mod.rs"]
+mod free_port;
 mod library;
+#[path = "../process/mounts.rs"]
+#[expect(dead_code, reason = "the tests of processes use the rest")]
+mod mounts;

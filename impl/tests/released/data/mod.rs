@@ -1,0 +1,196 @@
+//! Data that earlier releases stored opens whole. Each archive here was made by its release's own
+//! program, see `ci/releases/fixture.py`, and never changes.
+
+mod migration;
+
+use crate::{
+    admin,
+    cluster::{Cluster, free_endpoint, until},
+};
+use roadstead::store::{check::check, format::FORMAT};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::{Command, Output},
+};
+
+/// Each release with its data format.
+const RELEASES: [(&str, u32); 2] = [("0.1.0", 1), ("0.2.0", 2)];
+
+#[test]
+fn folders_of_0_1_open_whole() {
+    opens_whole("0.1.0");
+}
+
+#[test]
+fn folders_of_0_2_open_whole() {
+    opens_whole("0.2.0");
+}
+
+/// A change of the format comes with the fixture of the new one.
+#[test]
+fn every_format_has_a_fixture() {
+    assert!((1..=FORMAT).all(|format| RELEASES.iter().any(|(_, of)| *of == format)));
+}
+
+#[test]
+fn backups_of_0_2_are_restored_whole() {
+    let mut fixture = Fixture::unpack("0.2.0");
+    fixture.cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+    fixture.start();
+    for backup in list(&fixture.recorded["backups"]) {
+        for group in list(&backup["groups"]) {
+            fixture
+                .succeeds(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
+        }
+        fixture
+            .succeeds(&format!("kv restore --timeout 30 {}", words(&backup["restore"]).join(" ")));
+        list(&backup["questions"]).iter().for_each(|question| fixture.answers(question));
+    }
+}
+
+fn opens_whole(release: &str) {
+    let mut fixture = Fixture::unpack(release);
+    let format = RELEASES.iter().find(|(name, _)| *name == release).unwrap().1;
+    // Not node 1: its start is to find the folder as `kill -9` left it.
+    let report = check(&fixture.cluster.node(2).data()).unwrap();
+    assert_eq!((report.identity.format, report.problems), (format, Vec::new()));
+    assert!(report.groups.iter().any(|group| group.log.unwrap().base.index.0 > 0), "a snapshot");
+
+    // The second start reads what the first has migrated.
+    for _ in 0..2 {
+        fixture.start();
+        fixture.members_agree();
+        list(&fixture.recorded["questions"]).iter().for_each(|question| fixture.answers(question));
+        fixture.cluster.kill_all();
+    }
+    fixture.start();
+    for group in list(&fixture.recorded["removed"]) {
+        let added =
+            fixture.run(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
+        assert!(String::from_utf8_lossy(&added.stdout).contains("was removed"), "{added:?}");
+    }
+    for group in list(&fixture.recorded["kv"]) {
+        fixture.succeeds(&format!("kv put after upgrade --group {group} --timeout 30"));
+    }
+    fixture.members_agree();
+    for node in &fixture.cluster.nodes {
+        let log = node.log();
+        assert_eq!(log.matches("migrating the data folder").count(), usize::from(format < FORMAT));
+        assert!(!log.contains("older copy"), "{log}");
+    }
+}
+
+/// Unpacks a release's archive, or the named parts of it.
+fn unpack(release: &str, into: &Path, parts: &[&str]) {
+    let archive = format!("{}/tests/released/data/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xzf", &archive]).args(parts).current_dir(into);
+    assert!(tar.status().unwrap().success());
+}
+
+/// A release's cluster, and what that release answered.
+struct Fixture {
+    cluster: Cluster,
+    folder: PathBuf,
+    recorded: Value,
+}
+
+impl Fixture {
+    fn unpack(release: &str) -> Self {
+        let nodes = if release == "0.1.0" { 3 } else { 4 };
+        let endpoints: Vec<String> = (0..nodes).map(|_| free_endpoint()).collect();
+        let cluster = Cluster::placed(&endpoints, &[], "", |_, _, address| address.to_owned());
+        let folder = cluster.nodes[0].folder.parent().unwrap().to_owned();
+        unpack(release, &folder, &[]);
+        for node in &cluster.nodes {
+            let mut text = fs::read_to_string(node.config()).unwrap();
+            for (id, endpoint) in (1..).zip(&endpoints) {
+                text = text.replace(&format!("ADDRESS_{id}"), endpoint);
+            }
+            fs::write(node.config(), text).unwrap();
+        }
+        let recorded = serde_json::from_slice(&fs::read(folder.join("answers.json")).unwrap());
+        Self { cluster, folder, recorded: recorded.unwrap() }
+    }
+
+    fn start(&mut self) {
+        self.cluster.start_all();
+        self.cluster.nodes.iter_mut().for_each(|node| node.wait_until_up());
+    }
+
+    fn command(&self, words: &[&str]) -> Output {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead"));
+        command.env("ROADSTEAD_ENDPOINTS", self.cluster.endpoints().join(","));
+        command.args(words).current_dir(&self.folder).output().unwrap()
+    }
+
+    fn run(&self, line: &str) -> Output {
+        self.command(&Vec::from_iter(line.split(' ')))
+    }
+
+    fn succeeds(&self, line: &str) {
+        let ended = self.run(line);
+        assert!(ended.status.success(), "{line}: {ended:?}");
+    }
+
+    /// Node 3 has missed writes. It applies them with today's code, and must come to the bytes that
+    /// the release has written on the others.
+    fn members_agree(&self) {
+        for group in list(&self.recorded["groups"]) {
+            until(&format!("the members of group {group} to hold the same bytes"), || {
+                self.run(&format!("group digest {group}")).status.success().then_some(())
+            });
+        }
+    }
+
+    fn answers(&self, question: &Value) {
+        let answer = if let Some(path) = question["post"].as_str() {
+            let endpoint = self.cluster.endpoint(3);
+            let login = until("a login", || {
+                admin::send(endpoint, "POST", "/v3/auth/authenticate", &question["user"]).ok()
+            });
+            let token = format!("Authorization: {}\r\n", login["token"].as_str().unwrap());
+            admin::send_with(endpoint, "POST", path, &token, &question["body"]).unwrap()
+        } else {
+            let ended = self.command(&words(&question["run"]));
+            let said = String::from_utf8_lossy(&ended.stderr);
+            assert_eq!(json!(ended.status.code()), question["code"], "{}: {said}", question["run"]);
+            if let Some(digest) = question["sha256"].as_str() {
+                let found = Sha256::digest(&ended.stdout);
+                return assert_eq!(
+                    String::from_iter(found.iter().map(|it| format!("{it:02x}"))),
+                    digest
+                );
+            }
+            let lines = serde_json::Deserializer::from_slice(&ended.stdout).into_iter::<Value>();
+            lines.map(Result::unwrap).collect()
+        };
+        assert!(holds(&answer, &question["answer"]), "{question}\nis answered with\n{answer}");
+    }
+}
+
+/// Whether an answer says all that the recorded one does. Objects may have gained fields.
+fn holds(answer: &Value, recorded: &Value) -> bool {
+    match (answer, recorded) {
+        (Value::Object(answer), Value::Object(recorded)) => {
+            recorded.iter().all(|(name, it)| answer.get(name).is_some_and(|found| holds(found, it)))
+        }
+        (Value::Array(answer), Value::Array(recorded)) => {
+            answer.len() == recorded.len() && answer.iter().zip(recorded).all(|(a, r)| holds(a, r))
+        }
+        _ => answer == recorded,
+    }
+}
+
+fn list(value: &Value) -> &[Value] {
+    let list = value.as_array().unwrap();
+    assert!(!list.is_empty());
+    list
+}
+
+fn words(value: &Value) -> Vec<&str> {
+    list(value).iter().map(|word| word.as_str().unwrap()).collect()
+}
