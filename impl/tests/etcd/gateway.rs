@@ -45,7 +45,6 @@ const REQUESTS: &[(&str, &str)] = &[
     ("/v3/auth/user/get", r#"{"name": "ann"}"#),
     ("/v3/lock/lock", r#"{"name": "Zm9v", "lease": "99"}"#),
     ("/v3/kv/range", r#"{"key": "Zm9v", "of_tomorrow": {}}"#),
-    ("/v3/kv/range", r#"{"key": "Zm9v", "sort_order": "SIDEWAYS"}"#),
     (
         "/v3/kv/txn",
         r#"{"success": [{"request_range": {"key": "Zm9v", "of_tomorrow": [1]}, "of_tomorrow": 1}]}"#,
@@ -137,6 +136,9 @@ async fn answers_are_those_of_etcd(protocol: Protocol) {
             assert_eq!(found, expected, "{path} {body}");
         }
     }
+    // Releases of etcd disagree: 3.4 refuses an unknown name, 3.5.16 takes the default for it.
+    let sideways = r#"{"key": "Zm9v", "sort_order": "SIDEWAYS"}"#;
+    assert_eq!(ask(ours, "/v3/kv/range", sideways).await, "400 code 3");
     let found = watch(ours).await;
     assert_eq!(found[1]["result"]["events"][0]["kv"]["value"], "MQ==");
     if let Some(etcd) = &etcd {

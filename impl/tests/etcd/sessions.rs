@@ -117,6 +117,9 @@ fn comparable(text: &str) -> String {
             kept += "N";
         } else if !bare.is_empty() && bare.chars().all(|it| it == '-') {
             kept += "-";
+        } else if bare.to_lowercase().starts_with("{\"response") {
+            // etcdctl 3.4 prints `ResponsePut`, 3.5 `response_put`.
+            kept += &bare.to_lowercase().replace('_', "");
         } else {
             kept += bare;
         }
@@ -173,6 +176,7 @@ fn the_sessions_of_the_document_are_what_etcdctl_prints() {
 /// Goal: etcd's own load test runs against a node to its end, a minute later. How fast this machine
 /// is, it does not tell.
 #[test]
+#[ignore = "long tier"]
 fn check_perf_runs() {
     if !has(Tool::Etcdctl) {
         return;
