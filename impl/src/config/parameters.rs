@@ -206,9 +206,11 @@ parameters! {
         snapshot_keep_entries: u64 = "snapshot_keep_entries",
             10_000, fast 10_000, 0 => 1_000_000_000;
         /// Bytes of one chunk of a snapshot; a single item that is larger makes a chunk of its own.
+        /// A node uses 256 KiB at most.
         snapshot_chunk_bytes: usize = "snapshot_chunk_bytes",
-            128 * KIB, fast 128 * KIB, 4 * KIB => CHUNK_BYTES_MAX as u64;
-        /// Unacknowledged bytes of snapshots to one peer.
+            128 * KIB, fast 128 * KIB, 4 * KIB => 8 * MIB;
+        /// Unacknowledged bytes of snapshots to one peer. A node uses half of `peer_queue_bytes` at
+        /// most.
         snapshot_window_bytes: usize = "snapshot_window_bytes",
             MIB, fast MIB, 16 * KIB => 256 * MIB;
         /// Connections that the port keeps open; further ones are closed at once and counted.
@@ -324,15 +326,34 @@ impl Limits {
             );
             return conflict("limits.snapshot_window_bytes", self.snapshot_window_bytes, rule);
         }
-        if self.snapshot_window_bytes > self.peer_queue_bytes / 2 {
-            let (half, queue) = (self.peer_queue_bytes / 2, self.peer_queue_bytes);
-            let rule = format!(
-                "it must be at most half of peer_queue_bytes ({queue}), so {half}, or chunks are \
-                 dropped before they are sent"
-            );
-            return conflict("limits.snapshot_window_bytes", self.snapshot_window_bytes, rule);
-        }
         Ok(())
+    }
+
+    /// The limits that a node works with, and a warning for each one that is lower than asked for.
+    /// A value that a release has accepted must not keep a later one from starting.
+    pub(crate) fn bounded(mut self) -> Self {
+        let bound = |key: &str, value: &mut usize, max: usize, why: &str| {
+            if *value > max {
+                tracing::warn!(
+                    "limits.{key} is {value}, and the node uses {max}: {why}; write {key} = {max} \
+                     under [limits]"
+                );
+                *value = max;
+            }
+        };
+        bound(
+            "snapshot_window_bytes",
+            &mut self.snapshot_window_bytes,
+            self.peer_queue_bytes / 2,
+            "with more than half of peer_queue_bytes, chunks are dropped before they are sent",
+        );
+        bound(
+            "snapshot_chunk_bytes",
+            &mut self.snapshot_chunk_bytes,
+            CHUNK_BYTES_MAX.min(self.snapshot_window_bytes),
+            "a chunk has at most 256 KiB, and must fit into snapshot_window_bytes",
+        );
+        self
     }
 }
 
@@ -361,4 +382,30 @@ fn conflict(key: &str, value: impl ToString, rule: String) -> Result<(), Invalid
 fn at(section: &Section<'_>, invalid: Invalid) -> ConfigError {
     let key = invalid.key.rsplit('.').next().unwrap_or_default();
     section.refuse(key, invalid.problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Limits;
+
+    #[test]
+    fn snapshots_are_bounded_by_what_reaches_a_peer() {
+        let bounded = |snapshot_chunk_bytes, snapshot_window_bytes, peer_queue_bytes| {
+            let asked = Limits {
+                snapshot_chunk_bytes,
+                snapshot_window_bytes,
+                peer_queue_bytes,
+                max_entry_bytes: 1 << 10,
+                max_frame_bytes: 4 << 10,
+                ..Limits::default()
+            };
+            let used = asked.bounded();
+            assert_eq!((asked.check(), used.check()), (Ok(()), Ok(())));
+            (used.snapshot_chunk_bytes, used.snapshot_window_bytes)
+        };
+        assert_eq!(Limits::default().bounded(), Limits::default());
+        assert_eq!(bounded(8 << 20, 8 << 20, 32 << 20), (256 << 10, 8 << 20));
+        assert_eq!(bounded(128 << 10, 32 << 20, 32 << 20), (128 << 10, 16 << 20));
+        assert_eq!(bounded(128 << 10, 1 << 20, 128 << 10), (64 << 10, 64 << 10));
+    }
 }

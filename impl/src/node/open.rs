@@ -44,6 +44,7 @@ const BULK_EVENTS_MAX: usize = 4;
 
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop.
 pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle), StartError> {
+    options.limits = options.limits.bounded();
     options.limits.max_connections =
         files::connections_max(options.limits.max_connections, options.peers.len())?;
     let tls = options.tls.as_ref().map(|tls| NodeTls::open(tls, options.node)).transpose()?;

@@ -133,6 +133,20 @@ fn keys_are_looked_for_where_the_routes_say() {
 }
 
 #[test]
+fn limits_that_release_0_1_took_are_lowered_with_a_warning() {
+    let limits = "[limits]\nsnapshot_chunk_bytes = 1048576\nsnapshot_window_bytes = 33554432\n";
+    let node = node(&format!("{GROUP}{limits}"));
+    let mut child = node.start(&["--exit-with-stdin"]);
+    assert_eq!(stdout(&node.kv(&["put", "a", "1"])), "OK\n");
+    drop(child.stdin.take());
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+    let log = log(child);
+    for advice in ["snapshot_chunk_bytes = 262144", "snapshot_window_bytes = 16777216"] {
+        assert!(log.lines().any(|line| line.contains("WARN") && line.contains(advice)), "{log}");
+    }
+}
+
+#[test]
 fn a_transaction_takes_the_branch_that_its_comparisons_choose() {
     let node = node(GROUP);
     let mut child = node.start(&[]);

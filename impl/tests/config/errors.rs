@@ -396,7 +396,6 @@ fn limits_that_no_snapshot_would_pass_are_refused() {
     for (limits, rule) in [
         ("peer_queue_bytes = 1048576", "the largest entry or frame must fit"),
         ("snapshot_chunk_bytes = 65536\nsnapshot_window_bytes = 16384", "one chunk must fit"),
-        ("snapshot_window_bytes = 33554432", "at most half of peer_queue_bytes"),
     ] {
         let error = parse(&format!("{GOOD}[limits]\n{limits}")).unwrap_err().to_string();
         assert!(error.contains(rule), "{error}");
