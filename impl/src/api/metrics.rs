@@ -47,13 +47,15 @@ struct Values {
 enum Kind {
     Counter,
     Gauge,
+    /// The name stays as it is written.
+    Unknown,
 }
 
 impl Kind {
     fn encode(self, encoder: &mut MetricEncoder<'_>, value: &f64) -> Result<(), fmt::Error> {
         match self {
             Self::Counter => encoder.encode_counter::<NoLabelSet, _, u64>(value, None),
-            Self::Gauge => encoder.encode_gauge(value),
+            Self::Gauge | Self::Unknown => encoder.encode_gauge(value),
         }
     }
 }
@@ -74,6 +76,7 @@ impl EncodeMetric for Values {
         match self.kind {
             Kind::Counter => MetricType::Counter,
             Kind::Gauge => MetricType::Gauge,
+            Kind::Unknown => MetricType::Unknown,
         }
     }
 }
@@ -125,13 +128,17 @@ impl EncodeMetric for Times {
     }
 }
 
+/// Upper bounds of a histogram's buckets, in seconds.
+fn bounds() -> impl Iterator<Item = f64> {
+    BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY])
+}
+
 fn times(
     registry: &mut Registry,
     name: &str,
     help: &str,
     histograms: &[(&[(&'static str, &str)], &Histogram)],
 ) {
-    let bounds = || BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY]);
     let series = histograms.iter().map(|(labels, histogram)| {
         let labels = labels.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
         Series {
@@ -330,6 +337,25 @@ fn storage(registry: &mut Registry, stats: &StorageStats) {
         "Time of a commit to the log database with its sync",
         &[(&[], &stats.syncs)],
     );
+    syncs_as_totals(registry, &stats.syncs);
+}
+
+/// The histogram of syncs under the names that release 0.1 gave its parts. They cannot be counters:
+/// a counter's family has no `_total`, and would clash with the histogram's `_sum` and `_bucket`.
+fn syncs_as_totals(registry: &mut Registry, syncs: &Histogram) {
+    let help = "The same as roadstead_storage_sync_seconds_sum";
+    one(registry, Kind::Unknown, "storage_sync_seconds_sum_total", help, syncs.sum().as_secs_f64());
+    let cumulative = syncs.counts().into_iter().scan(0, |below, count| {
+        *below += count;
+        Some(*below)
+    });
+    let buckets: Vec<_> = bounds().zip(cumulative).collect();
+    let about =
+        ("storage_sync_seconds_bucket_total", "The same as roadstead_storage_sync_seconds_bucket");
+    many(registry, Kind::Unknown, about, &buckets, |(bound, count)| {
+        let bound = if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
+        (vec![("le", bound)], *count as f64)
+    });
 }
 
 /// Name, meaning and value of a gauge that every group has.
@@ -392,4 +418,33 @@ pub(crate) fn metrics_of(statuses: &[GroupStatus]) -> String {
     groups(&mut registry, statuses);
     prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Registry, StorageStats, storage};
+    use std::time::Duration;
+
+    #[test]
+    fn the_totals_of_syncs_have_the_values_of_the_histogram_and_families_of_their_own() {
+        let stats = StorageStats::default();
+        for millis in [250, 750, 60_000] {
+            stats.synced(Duration::from_millis(millis));
+        }
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        storage(&mut registry, &stats);
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        for line in [
+            "# TYPE storage_sync_seconds_sum_total unknown",
+            "# TYPE storage_sync_seconds_bucket_total unknown",
+            "storage_sync_seconds_sum 61.0",
+            "storage_sync_seconds_sum_total 61.0",
+            r#"storage_sync_seconds_bucket_total{le="0.00005"} 0.0"#,
+            r#"storage_sync_seconds_bucket_total{le="0.5"} 1.0"#,
+            r#"storage_sync_seconds_bucket_total{le="1"} 2.0"#,
+            r#"storage_sync_seconds_bucket_total{le="+Inf"} 3.0"#,
+        ] {
+            assert!(text.lines().any(|it| it == line), "no {line} in\n{text}");
+        }
+    }
 }
