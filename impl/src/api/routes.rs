@@ -7,12 +7,13 @@ use super::{
     process::Process,
     types::{
         ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
-        NextLeader, NodeStatus, SnapshotTaken, StateDigest,
+        NextLeader, SnapshotTaken, StateDigest, StatusAnswer,
     },
 };
 use crate::{
     config::GroupDraft,
     node::{GroupOptions, Handle},
+    store::format::FORMAT,
 };
 use axum::{
     Extension, Json, Router,
@@ -102,8 +103,9 @@ async fn in_time(request: Request, next: Next) -> Response {
     }
 }
 
-async fn status(State(admin): State<Admin>) -> Answer<NodeStatus> {
-    admin.handle.status().await.map(Json).ok_or_else(ApiError::ending)
+async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
+    let status = admin.handle.status().await.ok_or_else(ApiError::ending)?;
+    Ok(Json(StatusAnswer { status, data_format: Some(FORMAT) }))
 }
 
 async fn groups(State(admin): State<Admin>) -> Answer<GroupList> {

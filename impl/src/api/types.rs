@@ -3,15 +3,39 @@
 //! Names are protocol-neutral: a group has a `leader` and an `epoch` (Raft's term, PBFT's view).
 //! Fields are only ever added; numbers that may pass 2^53 (ids, hashes) are strings. Times are
 //! seconds.
+//!
+//! Released commands ignore a field that they do not know, but refuse a value of an enum that they
+//! do not know; released nodes refuse unknown fields of a request. So what is new goes into a new
+//! field, and a request leaves that out while it has its default.
 
 mod members;
 
 pub use members::{Configuration, MembersChange, NodeAddress};
 
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{fmt, ops::Deref};
 
-/// Answer of `GET /v1/status`: one node, its peers, its disk, its groups in short.
+/// Answer of `GET /v1/status`: the fields of [`NodeStatus`], and further ones beside them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StatusAnswer {
+    /// What every release says.
+    #[serde(flatten)]
+    pub status: NodeStatus,
+    /// The format in which the node writes its data folder; releases before 0.3 do not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_format: Option<u32>,
+}
+
+impl Deref for StatusAnswer {
+    type Target = NodeStatus;
+
+    fn deref(&self) -> &NodeStatus {
+        &self.status
+    }
+}
+
+/// One node, its peers, its disk, its groups in short.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// The node.

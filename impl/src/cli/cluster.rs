@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use crate::{
     api::types::{
         Equivocation, GroupList, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus,
-        Queues, Role,
+        Queues, Role, StatusAnswer,
     },
     config::{HostPort, Protocol},
 };
@@ -24,7 +24,7 @@ pub(super) struct NodeAnswer {
     /// Whom we asked.
     pub(super) endpoint: HostPort,
     /// Its status and groups, or why there is none.
-    pub(super) answer: Result<(NodeStatus, Vec<GroupStatus>), AdminError>,
+    pub(super) answer: Result<(StatusAnswer, Vec<GroupStatus>), AdminError>,
 }
 
 /// Asks all endpoints at once; the answers are in the order of the endpoints.
@@ -47,7 +47,7 @@ pub(super) async fn ask_all(admin: &Admin, endpoints: &[HostPort]) -> Vec<NodeAn
 async fn ask(
     admin: &Admin,
     endpoint: &HostPort,
-) -> Result<(NodeStatus, Vec<GroupStatus>), AdminError> {
+) -> Result<(StatusAnswer, Vec<GroupStatus>), AdminError> {
     let status = admin.get(endpoint, "/v1/status").await?;
     let list: GroupList = admin.get(endpoint, "/v1/groups").await?;
     Ok((status, list.groups))
@@ -141,7 +141,8 @@ type Told<'a> = (&'a NodeStatus, Option<&'a GroupStatus>);
 /// Every group that any node runs, ascending by id.
 pub(super) fn groups(answers: &[NodeAnswer]) -> Vec<GroupView> {
     let mut nodes: BTreeMap<u32, (&NodeStatus, BTreeMap<i32, &GroupStatus>)> = BTreeMap::new();
-    for (status, list) in answers.iter().filter_map(|node| node.answer.as_ref().ok()) {
+    for (answer, list) in answers.iter().filter_map(|node| node.answer.as_ref().ok()) {
+        let status = &answer.status;
         nodes
             .entry(status.node)
             .or_insert_with(|| (status, list.iter().map(|group| (group.id, group)).collect()));
@@ -325,7 +326,7 @@ impl GroupView {
 pub(super) mod tests {
     use super::{
         Admin, GroupState, GroupStatus, MemberState, NodeAnswer, NodeStatus, PeerState, PeerStatus,
-        Queues, Role, ask_all, groups,
+        Queues, Role, StatusAnswer, ask_all, groups,
     };
     use crate::api::types::{Flow, GroupCounts, MemberProgress, StorageStatus};
     use std::time::Duration;
@@ -394,7 +395,7 @@ pub(super) mod tests {
         };
         NodeAnswer {
             endpoint: format!("127.0.0.1:{}", 7399 + id).parse().unwrap(),
-            answer: Ok((status, list)),
+            answer: Ok((StatusAnswer { status, data_format: (id == 1).then_some(2) }, list)),
         }
     }
 
@@ -469,7 +470,7 @@ pub(super) mod tests {
     #[test]
     fn a_member_that_the_others_refuse_is_not_alive_although_it_answers() {
         let mut leader = node(1, &[2], vec![group(1, Role::Leader, Some(1), 4, 9)]);
-        if let Ok((status, _)) = &mut leader.answer {
+        if let Ok((StatusAnswer { status, .. }, _)) = &mut leader.answer {
             status.peers[1].state = PeerState::Refused;
             status.peers[1].reason = Some("an older copy of its data".to_owned());
         }

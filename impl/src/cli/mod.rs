@@ -31,11 +31,15 @@ mod service;
 mod signals;
 mod status;
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::LazyLock};
 
 use clap::{Parser, Subcommand};
 
 use self::{failure::Failure, output::Output};
+use crate::store::format::FORMAT;
+
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (data format {FORMAT})", env!("CARGO_PKG_VERSION")));
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -50,7 +54,12 @@ Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.";
 
 /// Many Raft groups behind one TCP port.
 #[derive(Debug, Parser)]
-#[command(name = "roadstead", version, after_help = AFTER_HELP, propagate_version = true)]
+#[command(
+    name = "roadstead",
+    version = VERSION.as_str(),
+    after_help = AFTER_HELP,
+    propagate_version = true
+)]
 struct Cli {
     /// Print JSON: one value, or one per line where a command goes on
     #[arg(long, global = true)]

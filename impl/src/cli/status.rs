@@ -5,7 +5,7 @@ use std::fmt::Write;
 use clap::Args as ClapArgs;
 use serde::Serialize;
 
-use crate::api::types::{NodeStatus, PeerState, PeerStatus};
+use crate::api::types::{PeerState, PeerStatus, StatusAnswer};
 
 use super::{
     admin::Admin,
@@ -51,7 +51,7 @@ struct Report {
 struct NodeReport {
     endpoint: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<NodeStatus>,
+    status: Option<StatusAnswer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
@@ -197,6 +197,7 @@ fn nodes_text(nodes: &[NodeReport]) -> String {
         ">SYNC P50",
         ">P99",
         "PEERS",
+        ">DATA FORMAT",
     ]);
     for node in nodes {
         let Some(status) = &node.status else {
@@ -215,6 +216,7 @@ fn nodes_text(nodes: &[NodeReport]) -> String {
             seconds(status.storage.sync_seconds_p50),
             seconds(status.storage.sync_seconds_p99),
             format!("{connected} of {}{}", status.peers.len(), legacy(&status.peers)),
+            status.data_format.map_or("-".to_owned(), |format| format.to_string()),
         ]);
     }
     lines(&table)
@@ -295,9 +297,9 @@ GROUP  LEADER  ALIVE   TERM  COMMIT  BEHIND                     WAITING
     1  node 1  2 of 3     4     120  node 2: 20, node 3: unreachable  writes 2
     2  none    2 of 3     8       9  node 3: unreachable        writes 2
 
-ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS
-127.0.0.1:7400  1          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2
-127.0.0.1:7401  2          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2
+ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS   DATA FORMAT
+127.0.0.1:7400  1          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2            2
+127.0.0.1:7401  2          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2            -
 127.0.0.1:7402  no answer
 ! 127.0.0.1:7402: Connection refused
 ";

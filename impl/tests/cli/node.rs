@@ -147,6 +147,21 @@ fn limits_that_release_0_1_took_are_lowered_with_a_warning() {
 }
 
 #[test]
+fn version_and_status_name_the_data_format() {
+    let format = roadstead::store::format::FORMAT;
+    let version = format!("roadstead {} (data format {format})\n", env!("CARGO_PKG_VERSION"));
+    assert_eq!(stdout(&roadstead(&["--version"])), version);
+    let node = node(GROUP);
+    let mut child = node.start(&["--exit-with-stdin"]);
+    assert_eq!(stdout(&node.kv(&["put", "a", "1"])), "OK\n");
+    let status = stdout(&roadstead(&["status", "--json", "--endpoints", &node.endpoint]));
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    assert_eq!(status["nodes"][0]["status"]["data_format"], format);
+    drop(child.stdin.take());
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+}
+
+#[test]
 fn a_transaction_takes_the_branch_that_its_comparisons_choose() {
     let node = node(GROUP);
     let mut child = node.start(&[]);
