@@ -14,6 +14,8 @@ mod members;
 #[cfg(feature = "http")]
 mod metrics;
 #[cfg(feature = "http")]
+mod old_commands;
+#[cfg(feature = "http")]
 mod process;
 #[cfg(feature = "http")]
 mod routes;

@@ -3,7 +3,7 @@
 use super::{
     access::{Access, Remote},
     error::ApiError,
-    health, members, metrics,
+    health, members, metrics, old_commands,
     process::Process,
     types::{
         ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
@@ -173,6 +173,7 @@ struct Page {
 
 async fn log(
     State(admin): State<Admin>,
+    headers: HeaderMap,
     Path(id): Path<String>,
     page: Result<Query<Page>, axum::extract::rejection::QueryRejection>,
 ) -> Answer<LogPage> {
@@ -183,7 +184,8 @@ async fn log(
     })?;
     let from = page.from.unwrap_or(1);
     let to = page.to.unwrap_or_else(|| from.saturating_add(LOG_ENTRIES_MAX - 1));
-    Ok(Json(admin.handle.log(id, Index(from), Index(to)).await?))
+    let page = admin.handle.log(id, Index(from), Index(to)).await?;
+    Ok(Json(if old_commands::is_asking(&headers) { old_commands::log(page) } else { page }))
 }
 
 async fn snapshot(

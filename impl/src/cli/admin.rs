@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     Method, Request, StatusCode,
-    header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue},
+    header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT},
 };
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use serde::{Serialize, de::DeserializeOwned};
@@ -26,6 +26,12 @@ use super::{
 /// Bytes of an answer at most; a status of a hundred thousand groups stays well below. A longer one
 /// is refused.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
+
+/// Nodes answer a request without it as the commands of releases 0.1 and 0.2 need it.
+const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
+
+/// What to do about a node that lacks what a command needs.
+pub(super) const UPGRADE: &str = "upgrade the node, and repeat the command";
 
 /// Asks nodes; cheap to clone, connections are shared.
 #[derive(Clone, Debug)]
@@ -64,6 +70,11 @@ impl AdminError {
             Self::Unreachable { .. } => None,
             Self::Refused { body, .. } => Some(body.code),
         }
+    }
+
+    /// Whether the node has refused the request because it does not know this field.
+    pub(super) fn lacks_field(&self, field: &str) -> bool {
+        matches!(self, Self::Refused { body, .. } if unknown_field(body) == Some(field))
     }
 }
 
@@ -218,7 +229,7 @@ impl Admin {
                     .to_owned(),
             ),
         });
-        Err(AdminError::Refused { endpoint: endpoint.clone(), body })
+        Err(AdminError::Refused { endpoint: endpoint.clone(), body: explained(body, path) })
     }
 
     async fn exchange(
@@ -229,7 +240,7 @@ impl Admin {
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), AdminError> {
         let uri = format!("{}://{endpoint}{path}", self.scheme);
-        let mut request = Request::builder().method(method).uri(uri);
+        let mut request = Request::builder().method(method).uri(uri).header(USER_AGENT, AGENT);
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, "application/json");
         }
@@ -250,6 +261,26 @@ impl Admin {
             body.map_err(|error| unreachable(endpoint, format!("the answer broke off: {error}")))?;
         Ok((status, body.to_bytes()))
     }
+}
+
+/// This command sends only paths and fields that its own release knows. So a node that does not
+/// know one is older, whatever version it reports: 0.1 and 0.2 report the same.
+fn explained(body: ErrorBody, path: &str) -> ErrorBody {
+    let lacks = match (body.code, unknown_field(&body)) {
+        (ErrorCode::NotFound | ErrorCode::MethodNotAllowed, _) => format!("no such path: {path}"),
+        (_, Some(field)) => format!("{UNKNOWN_FIELD}{field}`"),
+        _ => return body,
+    };
+    let error = format!("the node runs an earlier release ({lacks})");
+    ErrorBody { error, code: body.code, hint: Some(UPGRADE.to_owned()) }
+}
+
+/// How every release begins to name a field of a request that it does not know.
+const UNKNOWN_FIELD: &str = "unknown field `";
+
+fn unknown_field(body: &ErrorBody) -> Option<&str> {
+    let (_, rest) = body.error.split_once(UNKNOWN_FIELD)?;
+    rest.split('`').next().filter(|_| body.code == ErrorCode::BadRequest)
 }
 
 fn unreachable(endpoint: &HostPort, why: String) -> AdminError {

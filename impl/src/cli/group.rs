@@ -231,8 +231,7 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         spec.is_new = is_new(&admin, &members, spec.id).await;
         let mut outcomes = Vec::new();
         for (node, endpoint) in members {
-            let answer = admin.post::<GroupChanged>(&endpoint, "/v1/groups", &spec).await;
-            let outcome = match answer {
+            let outcome = match add_on(&admin, &endpoint, &spec).await {
                 Ok(_) => Outcome::done(node, "added"),
                 Err(error) if is_there(&admin, &endpoint, &spec, &error).await => {
                     Outcome::done(node, "was there already")
@@ -244,6 +243,21 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         Ok(outcomes)
     })?;
     finish(output, &format!("group {}", spec.id), outcomes)
+}
+
+/// A node of release 0.1 does not know `is_new`, and needs no such word: it begins every group that
+/// it lacks as a new one.
+async fn add_on(
+    admin: &Admin,
+    endpoint: &HostPort,
+    spec: &GroupSpec,
+) -> Result<GroupChanged, AdminError> {
+    match admin.post(endpoint, "/v1/groups", spec).await {
+        Err(error) if error.lacks_field("is_new") => {
+            admin.post(endpoint, "/v1/groups", &GroupSpec { is_new: false, ..spec.clone() }).await
+        }
+        answer => answer,
+    }
 }
 
 /// A group may have moved to other nodes than a client's endpoints. Its id is not free then.

@@ -13,8 +13,8 @@ use std::{
 };
 
 use roadstead::api::types::{
-    ErrorBody, ErrorCode, GroupChanged, GroupCounts, GroupList, GroupSpec, GroupState, GroupStatus,
-    NodeStatus, PeerState, PeerStatus, Queues, Role, StorageStatus,
+    Configuration, ErrorBody, ErrorCode, GroupChanged, GroupCounts, GroupList, GroupSpec,
+    GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Queues, Role, StorageStatus,
 };
 use serde_json::{Value, json};
 
@@ -30,6 +30,8 @@ pub(crate) struct Node {
     pub(crate) state: Arc<Mutex<GroupState>>,
     /// It closes connections without an answer.
     pub(crate) is_silent: Arc<AtomicBool>,
+    /// It knows only the paths and fields of release 0.1.
+    pub(crate) is_release_0_1: Arc<AtomicBool>,
     seen: Arc<Mutex<Vec<String>>>,
 }
 
@@ -50,6 +52,7 @@ pub(crate) fn cluster() -> Vec<Node> {
             groups: Arc::default(),
             state: Arc::new(Mutex::new(GroupState::Running)),
             is_silent: Arc::default(),
+            is_release_0_1: Arc::default(),
             seen: Arc::default(),
         };
         let played = node.clone();
@@ -106,6 +109,11 @@ impl Node {
                 }),
             )
         };
+        if self.is_release_0_1.load(Ordering::SeqCst)
+            && let Some((code, error)) = crate::old_nodes::refusal(method, path, body)
+        {
+            return refuse(code, &error);
+        }
         match (method, path, id) {
             ("GET", "/v1/status", _) => (200, json!(self.status())),
             ("GET", "/v1/groups", _) => (
@@ -165,6 +173,8 @@ impl Node {
     }
 
     fn group(&self, spec: &GroupSpec) -> GroupStatus {
+        let has_configuration =
+            spec.consensus_protocol.is_some() && !self.is_release_0_1.load(Ordering::SeqCst);
         GroupStatus {
             id: spec.id as i32,
             generation: spec.generation.unwrap(),
@@ -186,7 +196,7 @@ impl Node {
             idle_seconds: 0.0,
             unavailable: None,
             equivocations: Vec::new(),
-            configuration: None,
+            configuration: has_configuration.then(Configuration::default),
             last_epoch: 0,
         }
     }

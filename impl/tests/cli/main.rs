@@ -7,6 +7,7 @@ mod etcd_server;
 #[path = "../free_port/mod.rs"]
 mod free_port;
 mod node;
+mod old_nodes;
 mod silent;
 mod store;
 mod usage;

@@ -23,7 +23,8 @@ pub(in crate::cli) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     block_on(async {
         let nodes = Nodes::find(&args.writer).await?;
         output.warn_of_silent(&nodes.silent, "no leader moves to or from there");
-        let moves = led(&nodes).filter_map(|seen| Some((preferred(&nodes, &seen, None)?, seen)));
+        let led = led(&nodes, |_| true)?.into_iter();
+        let moves = led.filter_map(|seen| Some((preferred(&nodes, &seen, None)?, seen)));
         let moves: Vec<_> = moves.filter(|(to, seen)| *to != seen.node).collect();
         carry_out(&nodes, &moves, args.dry_run, output).await
     })
@@ -40,13 +41,16 @@ pub(super) async fn drain(nodes: &Nodes, node: u32, output: Output) -> Result<()
             seen.status.id
         ))),
     };
-    let moves: Result<Vec<_>, _> = led(nodes).filter(|seen| seen.node == node).map(away).collect();
+    let moves: Result<Vec<_>, _> = led(nodes, |it| it == node)?.into_iter().map(away).collect();
     carry_out(nodes, &moves?, false, output).await
 }
 
-/// The Raft groups whose leader answers.
-fn led(nodes: &Nodes) -> impl Iterator<Item = Seen> {
-    nodes.all().filter(|it| it.status.role == Role::Leader && it.status.configuration.is_some())
+/// The Raft groups whose leader answers and is one of `these`. An error if one cannot be moved.
+fn led(nodes: &Nodes, these: impl Fn(u32) -> bool) -> Result<Vec<Seen>, Failure> {
+    let leads = |it: &Seen| it.status.role == Role::Leader && it.is_raft() && these(it.node);
+    let led: Vec<Seen> = nodes.all().filter(leads).collect();
+    led.iter().try_for_each(|seen| seen.configuration().map(drop))?;
+    Ok(led)
 }
 
 fn preferred(nodes: &Nodes, Seen { status, .. }: &Seen, except: Option<u32>) -> Option<u32> {

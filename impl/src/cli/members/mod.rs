@@ -6,7 +6,7 @@ pub(super) mod node;
 pub(super) mod recover;
 
 use super::{
-    admin::Admin,
+    admin::{Admin, UPGRADE},
     copies::{Answers, ask_each, current},
     endpoints::Writer,
     failure::Failure,
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     api::types::{Configuration, GroupList, GroupState, GroupStatus, MembersChange, Role},
-    config::HostPort,
+    config::{HostPort, Protocol},
 };
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -57,8 +57,20 @@ impl Seen {
         })
     }
 
+    fn is_raft(&self) -> bool {
+        self.status.consensus_protocol == Protocol::Raft.name()
+    }
+
     fn configuration(&self) -> Result<&Configuration, Failure> {
         self.status.configuration.as_ref().ok_or_else(|| {
+            // Since release 0.2 whoever takes part in a Raft group reports its configuration.
+            if self.is_raft() && self.status.role != Role::None {
+                return Failure::refused(format!(
+                    "group {}: node {} runs an earlier release, which neither changes members nor \
+                     moves leaders; {UPGRADE}",
+                    self.status.id, self.node
+                ));
+            }
             let why = self
                 .status
                 .unavailable
