@@ -455,6 +455,27 @@ pub struct Routed {
     pub group: i32,
 }
 
+/// Answer of `GET /v1/routes?range=KEY,END`: the parts into which the routes cut a range,
+/// ascending. The range is written as for [`Routed`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RoutedParts {
+    /// Each begins where the one before ends.
+    pub parts: Vec<RoutedPart>,
+}
+
+/// A part of a range whose keys belong to one group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RoutedPart {
+    /// Its first key, hexadecimal.
+    pub key: String,
+    /// Its end, written as that of the range.
+    pub range_end: String,
+    /// Null if no group is meant for these keys.
+    pub group: Option<i32>,
+}
+
 /// Body of every answer that is not a success.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {

@@ -44,6 +44,15 @@ impl Output {
         Ok(stdout.flush()?)
     }
 
+    /// Says on stderr what the user should know although the command succeeds.
+    pub(super) fn warn(self, warning: &str) {
+        if self.json {
+            eprintln!("{}", serde_json::json!({ "warning": warning }));
+        } else {
+            eprintln!("warning: {warning}");
+        }
+    }
+
     /// Says on stderr that the command goes on without these nodes, if there are any, and what
     /// follows from that.
     pub(super) fn warn_of_silent(self, nodes: &[u32], consequence: &str) {
@@ -54,7 +63,7 @@ impl Output {
         if self.json {
             eprintln!("{}", serde_json::json!({ "warning": warning, "silent": nodes }));
         } else {
-            eprintln!("warning: {warning}");
+            self.warn(&warning);
         }
     }
 

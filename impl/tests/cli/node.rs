@@ -120,15 +120,51 @@ fn keys_are_looked_for_where_the_routes_say() {
     assert_eq!(stdout(&node.kv(&["range", "--group", "2"])), "/orders/7\nshoes\n");
     assert_eq!(stdout(&node.kv(&["range", "--group", "1"])), "hello\nworld\n");
     assert_eq!(stdout(&node.kv(&["get", "/orders/", "--prefix"])), "/orders/7\nshoes\n");
-    let both = node.kv(&["range"]);
-    let said = String::from_utf8_lossy(&both.stderr).into_owned();
-    assert!(
-        both.status.code() == Some(1)
-            && said.contains("spans group 1 (")
-            && said.contains("name the group"),
-        "{said}"
-    );
     terminate(&child);
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+}
+
+/// Goal: a script for release 0.1, whose command knew only group 1, finds its keys or learns where
+/// they are. Method: a routed key in group 1, and a route to a group that does not exist.
+#[test]
+fn ranges_are_read_over_routes_and_keys_left_in_group_1_are_named() {
+    let second = GROUP.replace("id = 1", "id = 2");
+    let routes = "[[route]]\nprefix = \"b/\"\ngroup = 2\n[[route]]\nprefix = \"x/\"\ngroup = 3\n";
+    let node = node(&format!("{GROUP}{second}{routes}[etcd]\ndefault_group = 1\n"));
+    let mut child = node.start(&["--exit-with-stdin"]);
+    let check = |command: &str, lines: &str, warning: &str| {
+        let output = node.kv(&Vec::from_iter(command.split(' ')));
+        assert_eq!(Vec::from_iter(stdout(&output).lines()).join(" "), lines, "{command}");
+        let said = String::from_utf8_lossy(&output.stderr);
+        let fits = said.contains(warning) && said.is_empty() == warning.is_empty();
+        assert!(fits, "{command}: {said}");
+    };
+    for put in ["put a 2", "put b/new 3", "put c 1"] {
+        check(put, "OK", "");
+    }
+    check("range a d", "a 2 b/new 3 c 1", "");
+    check("range a d --count-only", "3", "");
+    check("range a d --descending --limit 2", "c 1 b/new 3", "");
+    check("range a d --sort-by value --keys-only", "c a b/new", "");
+    check("range a d --rev 2", "a 2", "goes to group 1 alone");
+    check("range --keys-only", "a b/new c", "a part of the range is left out");
+
+    check("put b/old 4 --group 1", "OK", "");
+    check("get b/new", "b/new 3", "");
+    check("get b/old --group 2", "", "");
+    for command in ["get b/old", "history b/old"] {
+        check(command, "", "to group 2, but group 1 holds one or more of them; add --group 1");
+    }
+    check("get b/old --group 1", "b/old 4", "");
+    check("range a d --keys-only", "a b/new b/old c", "holds keys that the nodes route to group 2");
+    let file = node.config.with_file_name("txn");
+    fs::write(&file, "\nput a 5\nput b/new 5\n").unwrap();
+    let txn = node.kv(&["txn", file.to_str().unwrap()]);
+    let said = String::from_utf8_lossy(&txn.stderr);
+    assert!(txn.status.code() == Some(1) && said.contains("name the group"), "{said}");
+    check("del a d", "3", "spans group 1 (");
+    check("range a d", "b/new 3", "");
+    drop(child.stdin.take());
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 

@@ -59,13 +59,14 @@ impl Etcd {
     }
 }
 
-/// etcd's paths, and the one that tells how its clients' keys are routed.
+/// etcd's paths, and those that say how its clients' keys are routed.
 pub(in crate::api) fn router(etcd: Etcd) -> Router {
     let gateway = gateway::router(&etcd);
     Router::new()
         .route("/health", get(health))
         .route("/version", get(version))
         .route("/v1/route", get(super::route::route))
+        .route("/v1/routes", get(super::route::routes))
         .with_state(etcd)
         .merge(gateway)
 }

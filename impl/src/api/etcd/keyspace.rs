@@ -114,30 +114,37 @@ impl Keyspace {
             .into_iter()
     }
 
-    /// The one group of all these ranges, each as etcd writes it: a key, and an end that is empty
-    /// (the key alone), a zero byte (no end) or itself.
+    /// Where each segment of a range begins, and its group. The range is as etcd writes it: a key,
+    /// and an end that is empty (the key alone), a zero byte (no end) or itself.
+    pub(super) fn segments_of<'a>(
+        &'a self,
+        key: &'a Bytes,
+        range_end: &'a Bytes,
+    ) -> impl Iterator<Item = (&'a Bytes, Option<GroupId>)> {
+        let first = self
+            .segments
+            .range::<[u8], _>((Bound::Unbounded, Bound::Included(&key[..])))
+            .next_back();
+        let later = self.segments.range::<[u8], _>((Bound::Excluded(&key[..]), Bound::Unbounded));
+        let later = later.take_while(|(start, _)| match &range_end[..] {
+            [] => false,
+            [0] => true,
+            end => &start[..] < end,
+        });
+        let first = first.map(|(_, group)| (key, *group));
+        first.into_iter().chain(later.map(|(start, group)| (start, *group)))
+    }
+
+    /// The one group of all these ranges.
     pub(super) fn group_of<'a>(
         &self,
         ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
     ) -> Result<GroupId, NoGroup> {
         let mut found: Option<(Place, GroupId)> = None;
         for (key, range_end) in ranges {
-            let first = self
-                .segments
-                .range::<[u8], _>((Bound::Unbounded, Bound::Included(&key[..])))
-                .next_back();
-            let later =
-                self.segments.range::<[u8], _>((Bound::Excluded(&key[..]), Bound::Unbounded));
-            let later = later.take_while(|(start, _)| match &range_end[..] {
-                [] => false,
-                [0] => true,
-                end => &start[..] < end,
-            });
-            let first = first.map(|(_, group)| (Place::Key(key.clone()), *group));
-            for (place, group) in first
-                .into_iter()
-                .chain(later.map(|(start, group)| (Place::From(start.clone()), *group)))
-            {
+            for (start, group) in self.segments_of(key, range_end) {
+                let place =
+                    if start == key { Place::Key(key.clone()) } else { Place::From(start.clone()) };
                 let Some(group) = group else { return Err(NoGroup::Unrouted(place)) };
                 match &found {
                     None => found = Some((place, group)),

@@ -4,7 +4,7 @@ use super::{Etcd, keyspace::NoGroup};
 use crate::{
     api::{
         error::ApiError,
-        types::{ErrorCode, Routed},
+        types::{ErrorCode, Routed, RoutedPart, RoutedParts},
     },
     hex,
 };
@@ -19,13 +19,6 @@ pub(super) async fn route(
     State(etcd): State<Etcd>,
     RawQuery(query): RawQuery,
 ) -> Result<Json<Routed>, ApiError> {
-    let malformed = || {
-        let error = ApiError::new(
-            ErrorCode::BadRequest,
-            "a range is hexadecimal: a key, or a key, a comma and the end of the range",
-        );
-        error.with_hint("for example /v1/route?range=61,62")
-    };
     let ranges = ranges(query.as_deref().unwrap_or_default()).ok_or_else(malformed)?;
     match etcd.0.keyspace.group_of(ranges.iter().map(|(key, end)| (key, end))) {
         Ok(group) => Ok(Json(Routed { group: group.get() })),
@@ -46,6 +39,34 @@ pub(super) async fn route(
             ))
         }
     }
+}
+
+/// `GET /v1/routes`.
+pub(super) async fn routes(
+    State(etcd): State<Etcd>,
+    RawQuery(query): RawQuery,
+) -> Result<Json<RoutedParts>, ApiError> {
+    let ranges = ranges(query.as_deref().unwrap_or_default()).ok_or_else(malformed)?;
+    let [(key, range_end)] = &ranges[..] else {
+        let error = ApiError::new(ErrorCode::BadRequest, "name exactly one range");
+        return Err(error.with_hint("for all keys: /v1/routes?range=00,00"));
+    };
+    let segments = Vec::from_iter(etcd.0.keyspace.segments_of(key, range_end));
+    let ends = segments.iter().skip(1).map(|(start, _)| *start).chain([range_end]);
+    let parts = segments.iter().zip(ends).map(|((start, group), end)| RoutedPart {
+        key: hex::encode(start),
+        range_end: hex::encode(end),
+        group: group.map(|group| group.get()),
+    });
+    Ok(Json(RoutedParts { parts: parts.collect() }))
+}
+
+fn malformed() -> ApiError {
+    let error = ApiError::new(
+        ErrorCode::BadRequest,
+        "a range is hexadecimal: a key, or a key, a comma and the end of the range",
+    );
+    error.with_hint("for example ?range=61,62")
 }
 
 fn ranges(query: &str) -> Option<Vec<(Bytes, Bytes)>> {

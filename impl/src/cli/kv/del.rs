@@ -49,7 +49,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     request.prev_kv = args.prev_kv;
     let response = args
         .target
-        .at(&[(&request.key, &request.range_end)])
-        .ask(|kv| async move { kv.delete(request).await })?;
+        .at(&[(&request.key, &request.range_end)], output)
+        .find(|kv| async move { kv.delete(request).await })?;
     output.answer(|| delete_json(&response, encoding), || delete_text(&response, encoding))
 }

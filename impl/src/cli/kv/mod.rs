@@ -8,36 +8,24 @@ mod put;
 mod range;
 mod read;
 mod restore;
+mod route;
 mod save;
+mod spread;
 mod text;
 mod txn;
 mod txn_json;
 mod txn_text;
 mod versions;
 
-use std::{
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args as ClapArgs, Subcommand};
-use tokio::task::JoinSet;
 
-use crate::{
-    GroupId,
-    api::types::{ErrorCode, Routed},
-    client::KvClient,
-    hex,
-};
+use crate::{GroupId, client::KvClient};
 
-use self::text::Encoding;
-use super::{admin::Admin, block_on, endpoints::Endpoints, failure::Failure, output::Output};
-
-/// The group of keys that the nodes have no route for.
-const DEFAULT_GROUP: i32 = 1;
-/// Time between two questions while no node answers.
-const RETRY: Duration = Duration::from_millis(100);
+use self::{route::At, text::Encoding};
+use super::{endpoints::Endpoints, failure::Failure, output::Output};
 
 /// Read and write keys of a group
 #[derive(ClapArgs, Debug)]
@@ -104,82 +92,9 @@ impl Target {
         if self.hex { Encoding::Hex } else { Encoding::Text }
     }
 
-    /// For requests with these keys and ranges.
-    fn at(&self, ranges: &[(&Bytes, &Bytes)]) -> At<'_> {
-        let ranges: Vec<String> = ranges
-            .iter()
-            .map(|(key, end)| format!("range={},{}", hex::encode(key), hex::encode(end)))
-            .collect();
-        At { target: self, route: format!("/v1/route?{}", ranges.join("&")) }
-    }
-}
-
-/// Where some keys are.
-struct At<'a> {
-    target: &'a Target,
-    /// Asks a node for their group.
-    route: String,
-}
-
-impl At<'_> {
-    /// Carries out one request.
-    fn ask<T, E, F: Future<Output = Result<T, E>>>(
-        &self,
-        request: impl FnOnce(KvClient) -> F,
-    ) -> Result<T, Failure>
-    where
-        Failure: From<E>,
-    {
-        block_on(async {
-            let group = match self.target.group {
-                Some(group) => group,
-                None => self.routed().await?,
-            };
-            let group = GroupId::new(group).ok_or_else(|| {
-                Failure::Usage("--group: a group id is 0 to 2147483647".to_owned())
-            })?;
-            Ok(request(self.target.client(group)?).await?)
-        })
-    }
-
-    /// The group that the nodes mean for the keys. As any request, the question waits for a node
-    /// that is about to start.
-    async fn routed(&self) -> Result<i32, Failure> {
-        let endpoints = &self.target.endpoints;
-        let (admin, deadline) = (Admin::reader(endpoints)?, Instant::now() + endpoints.timeout);
-        loop {
-            match self.routed_now(&admin).await {
-                Ok(group) => return group,
-                Err(reasons) if Instant::now() + RETRY >= deadline => {
-                    return Err(endpoints.nobody(&reasons));
-                }
-                Err(_) => tokio::time::sleep(RETRY).await,
-            }
-        }
-    }
-
-    /// Asks all nodes at once, since one may not answer; the first answer counts. One that has no
-    /// route for the keys says so. An error: why nobody answers.
-    async fn routed_now(&self, admin: &Admin) -> Result<Result<i32, Failure>, Vec<String>> {
-        let mut questions = JoinSet::new();
-        for endpoint in self.target.endpoints.nodes() {
-            let (admin, route) = (admin.clone(), self.route.clone());
-            questions.spawn(async move { admin.get::<Routed>(&endpoint, &route).await });
-        }
-        let mut reasons = Vec::new();
-        while let Some(answered) = questions.join_next().await {
-            match answered {
-                Ok(Ok(routed)) => return Ok(Ok(routed.group)),
-                Ok(Err(error)) => match error.code() {
-                    Some(ErrorCode::NotFound | ErrorCode::NoSuchGroup) => {
-                        return Ok(Ok(DEFAULT_GROUP));
-                    }
-                    Some(ErrorCode::BadRequest) => return Ok(Err(error.into())),
-                    _ => reasons.push(error.to_string()),
-                },
-                Err(_) => {}
-            }
-        }
-        Err(reasons)
+    /// For requests with these keys and ranges. Warnings go to `output`.
+    fn at(&self, ranges: &[(&Bytes, &Bytes)], output: Output) -> At<'_> {
+        let ranges = ranges.iter().map(|(key, end)| ((*key).clone(), (*end).clone())).collect();
+        At { target: self, ranges, output }
     }
 }

@@ -12,6 +12,8 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
+A range that the routes spread over several groups is read from each of them, one after the other.
+
 Examples:
   roadstead kv range                           everything
   roadstead kv range a c                       from \"a\" to before \"c\"

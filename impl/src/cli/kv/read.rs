@@ -8,9 +8,10 @@ use crate::{
 };
 
 use super::{
-    super::{failure::Failure, output::Output},
+    super::{block_on, failure::Failure, output::Output},
     Target,
     print::{Show, range_json, range_text},
+    spread,
 };
 
 /// Options of a read.
@@ -78,9 +79,8 @@ impl Read {
     ) -> Result<(), Failure> {
         let request = self.request(range);
         let consistency = self.consistency.into();
-        let response = target
-            .at(&[(&request.key, &request.range_end)])
-            .ask(|kv| async move { kv.range(request, consistency).await })?;
+        let at = target.at(&[(&request.key, &request.range_end)], output);
+        let response = block_on(spread::read(&at, request, consistency))?;
         let encoding = target.encoding();
         output.answer(
             || range_json(&response, encoding),

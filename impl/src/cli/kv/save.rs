@@ -58,7 +58,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         PathBuf::from(name)
     };
     let consistency = args.consistency.into();
-    let written = args.target.at(&[]).ask(async |kv| save(&kv, &part, consistency).await);
+    let written = args.target.at(&[], output).ask(async |kv| save(&kv, &part, consistency).await);
     let (group, items) = written.inspect_err(|_| drop(fs::remove_file(&part)))?;
     fs::rename(&part, &args.file).map_err(|error| of_file(&args.file, &error))?;
     output.answer(
