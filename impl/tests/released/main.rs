@@ -9,6 +9,7 @@ mod cluster;
 mod data;
 #[path = "../free_port/mod.rs"]
 mod free_port;
+mod interfaces;
 mod library;
 #[path = "../process/mounts.rs"]
 #[expect(dead_code, reason = "the tests of processes use the rest")]

@@ -1,0 +1,295 @@
+//! `json.txt`: path and type of the fields that each command prints with `--json`.
+
+use super::{
+    commands,
+    lists::{self, Lines, add_fields},
+    session::Session,
+};
+use crate::cluster::{Cluster, free_endpoint, until};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use std::{
+    fs,
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
+    path::Path,
+    process::{Child, Stdio},
+    thread,
+};
+
+/// They print no JSON.
+const SILENT: [&str; 1] = ["completions"];
+
+/// Fields of `bench` whose values depend on the system. Only their presence is kept.
+const OF_THE_SYSTEM: [&str; 8] = [
+    "load_average_before",
+    "load_average_after",
+    "busy_before",
+    "disk_flushes_per_second",
+    "cpu_seconds_per_operation",
+    "generator_busy",
+    "syncs_per_second",
+    "interval95",
+];
+
+#[test]
+fn fields_of_json_stay() {
+    let parts: [fn() -> Lines; 6] = [groups, services, one_run, comparison, dev, rare_states];
+    let lines: Lines = thread::scope(|scope| {
+        let parts = parts.map(|part| scope.spawn(part));
+        parts.into_iter().flat_map(|part| part.join().unwrap()).collect()
+    });
+    lists::check("json.txt", &lines);
+    for (command, help) in commands::helps() {
+        let is_run = lines.iter().any(|line| line.starts_with(&format!("{command} .")));
+        let prints = !help.contains("\nCommands:\n") && !SILENT.contains(&&*command);
+        assert!(is_run || !prints || command == "node", "run `{command}` in this test");
+    }
+}
+
+/// A cluster through its life, and then the folder of a node.
+fn groups() -> Lines {
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    let mut session = Session::new(&cluster.endpoints());
+    keys_and_values(&mut session);
+    session.run("status", "");
+    session.run("group list", "");
+    session.run("log show", "");
+    session.run_failing("log show", "--group 9");
+    session.run("group add", "2 --members 1 --consensus-protocol raft");
+    session.run("kv restore", "backup --group 2");
+    session.run("group remove", "2 --yes");
+    session.run("group digest", "1");
+    // These print only leaders that move, and the nodes move some by themselves.
+    for command in ["group balance", "node drain"] {
+        let mut nodes = [1, 2].into_iter().cycle();
+        until("a leader that has to move", || {
+            let node = nodes.next().unwrap().to_string();
+            session.run("group lead", &format!("1 --to {node}"));
+            let moved = session.run(command, if command == "node drain" { &node } else { "" });
+            moved.is_none_or(|moved| !moved.is_null()).then_some(())
+        });
+    }
+    // Node 1 stays to the end. As the leader it has a vote, and the progress of the others.
+    session.run("group lead", "1 --to 1");
+    session.run("group members", "1");
+
+    let new = cluster.add_node("");
+    cluster.node(new).start();
+    cluster.node(new).wait_until_up();
+    session.run("node address", &format!("{new} {}", cluster.endpoint(new)));
+    session.run("node replace", &format!("2 {new}"));
+    cluster.node(2).kill();
+    session.run("group balance", "--dry-run");
+    session.run("node forget", "2");
+    cluster.node(new).kill();
+    cluster.node(3).kill();
+    session.run("group recover", &format!("1 --lost 3,{new}"));
+    session.run_failing("status", "");
+    cluster.node(1).kill();
+    session.run_failing("status", "");
+    folder(&mut session, &cluster.node(1).data());
+    session.lines
+}
+
+fn keys_and_values(session: &mut Session) {
+    let operations = r#"{"put": {"key": "t", "value": "1", "prev_kv": true}},
+        {"get": {"key": "t"}}, {"del": {"key": "a", "prev_kv": true}},
+        {"txn": {"success": [{"get": {"key": "t"}}]}}"#;
+    session.file("txn", &format!(r#"{{"success": [{operations}]}}"#));
+    for (command, arguments) in [
+        ("put", "a 1"),
+        ("put", "a 2 --prev-kv"),
+        ("put", "61 33 --prev-kv --hex"),
+        ("put", "t 0"),
+        ("get", "a"),
+        ("get", "61 --hex"),
+        ("range", ""),
+        ("range", "--hex"),
+        ("history", "a"),
+        ("history", "61 --hex"),
+        ("txn", "txn"),
+        ("cas", "b 0 1"),
+        ("put", "c 1"),
+        ("put", "d 1"),
+        ("del", "c --prev-kv"),
+        ("del", "64 --prev-kv --hex"),
+        ("compact", ""),
+        ("save", "backup"),
+    ] {
+        session.run(&format!("kv {command}"), arguments);
+    }
+}
+
+fn folder(session: &mut Session, data: &Path) {
+    let name = data.to_str().unwrap();
+    session.run("check", name);
+    session.run("repair", name);
+    session.run("repair", &format!("{name} --group 1"));
+    // A torn write behind the last batch.
+    let journal = data.join("log/0.jnl");
+    let mut bytes = fs::read(&journal).unwrap();
+    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1);
+    bytes.extend([0xff; 64]);
+    fs::write(&journal, &bytes).unwrap();
+    session.run("repair", name);
+    // Damage to what was acknowledged.
+    let middle = bytes.len() / 2;
+    bytes[middle..].fill(0xff);
+    fs::write(&journal, &bytes).unwrap();
+    session.run_failing("check", name);
+}
+
+/// A running node for groups that it has alone.
+fn one_node() -> (Cluster, Session) {
+    let group = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"";
+    let mut cluster = Cluster::placed(&[free_endpoint()], &[], group, |_, _, _| String::new());
+    cluster.node(1).start();
+    cluster.leader(1);
+    let session = Session::new(&cluster.endpoints());
+    (cluster, session)
+}
+
+fn services() -> Lines {
+    let (_cluster, mut session) = one_node();
+    session.run("certs init", "tls --nodes 1");
+    session.run("keys new", "node.key");
+    session.run("keys show", "node.key");
+    ledger(&mut session, "utxo", 2);
+    ledger(&mut session, "ledger", 3);
+    contract(&mut session);
+    session.lines
+}
+
+fn add_group(session: &mut Session, id: i32, service: &str, genesis: &str) {
+    session.file("genesis", genesis);
+    let group = "--members 1 --consensus-protocol raft --genesis genesis";
+    session.run("group add", &format!("{id} {group} --service {service}"));
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn ledger(session: &mut Session, service: &str, id: i32) -> Option<()> {
+    let owner = session.run(&format!("{service} keys"), &format!("{service}.key --new"))?;
+    let genesis = format!("[balances]\n{owner} = 100\n");
+    add_group(session, id, service, if service == "utxo" { &genesis } else { "" });
+    let mut run = |command: &str, arguments: &str| {
+        session.run(&format!("{service} {command}"), &format!("{arguments} --group {id}"))
+    };
+    let mut from = format!("--from {service}.key");
+    if service == "ledger" {
+        let asset = run("create", &format!("ship --amount 100 {from}"))?;
+        run("transaction", text(&asset["id"]));
+        from = format!("{from} --asset {}", text(&asset["id"]));
+    }
+    let transfer = run("transfer", &format!("{}=10 {from}", text(&owner)))?;
+    run("transaction", text(&transfer["id"]));
+    run("wallet", text(&owner));
+    run("list", "").map(drop)
+}
+
+fn contract(session: &mut Session) -> Option<()> {
+    let owner = session.run("contract keys", "contract.key --new")?;
+    let genesis = format!("chain_id = 1\nhard_fork = \"osaka\"\n[balances]\n{owner} = \"1000\"\n");
+    add_group(session, 4, "contract", &genesis);
+    session.file("token", include_str!("../../../../docs/examples/services/Token.json"));
+    let mut run = |command: &str, arguments: &str| {
+        session.run(&format!("contract {command}"), &format!("{arguments} --group 4"))
+    };
+    // With an amount of gas the node need not search for an estimate.
+    let from = "--from contract.key --gas 5000000";
+    let deployed = run("deploy", &format!("token Gold 1000 {from}"))?;
+    let (token, owner) = (text(&deployed["created"]), text(&owner));
+    let sent = run("send", &format!("{token} transfer(address,uint256) {owner} 1 {from}"))?;
+    run("receipt", text(&deployed["hash"]));
+    run("receipt", text(&sent["hash"]));
+    run("call", &format!("{token} balanceOf(address)(uint256) {owner}")).map(drop)
+}
+
+const SHORT: &str = "--seconds 1 --warmup 0 --save results";
+
+fn one_run() -> Lines {
+    let (_cluster, mut session) = one_node();
+    session.run("bench", &format!("{SHORT} --clients 1 --expected-interval-ms 1"));
+    session.run("bench", &format!("{SHORT} --rate 50 --target etcd"));
+    session.run("bench plot", "results -o results.svg");
+    portable(session.lines)
+}
+
+fn comparison() -> Lines {
+    let (_cluster, mut session) = one_node();
+    let compare = "--compare a=native b=native --rounds 1 --allow-load";
+    session.run("bench", &format!("{SHORT} --clients 1 {compare}"));
+    portable(session.lines)
+}
+
+/// Without what another machine, or a busy one, may not report.
+fn portable(lines: Lines) -> Lines {
+    let portable = |line: String| {
+        let (field, _) = line.rsplit_once(' ')?;
+        if field.contains("by_thread[]") || field.contains("failure") && !field.ends_with("ures") {
+            return None;
+        }
+        let varies = OF_THE_SYSTEM.iter().any(|name| field.ends_with(name));
+        Some(if varies { format!("{field} null") } else { line })
+    };
+    lines.into_iter().filter_map(portable).collect()
+}
+
+/// Its nodes end with it.
+struct Supervisor(Child);
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        let _ = self.0.kill(); // it may have ended already
+        let _ = self.0.wait();
+    }
+}
+
+fn dev() -> Lines {
+    let address = crate::free_port::free_address();
+    let mut session = Session::new(&[address.to_string()]);
+    let (port, file) = (address.port(), session.folder.path().join("out"));
+    let mut lines = Lines::new();
+    let mut command = session.command(&format!("dev --nodes 1 --groups 1 --port {port}"));
+    command.stdin(Stdio::null()).stdout(fs::File::create(&file).unwrap());
+    let _supervisor = Supervisor(command.spawn().unwrap());
+    let mut note = |name: &str, is_wanted: fn(&Value) -> bool| {
+        let event = until(name, || {
+            let text = fs::read_to_string(&file).unwrap();
+            let mut events = text.lines().filter_map(|line| serde_json::from_str(line).ok());
+            events.find(|event: &Value| event["event"] == name && is_wanted(event))
+        });
+        add_fields(&mut lines, "dev", &event);
+        event
+    };
+    note("ready", |_| true);
+    // The first leaders are no events.
+    session.run("group add", "2 --members 1 --consensus-protocol raft");
+    note("leader", |event| event["leader"].is_number());
+    let node = note("up", |_| true)["pid"].as_i64().unwrap();
+    kill_process(Pid::from_raw(node as i32).unwrap(), Signal::KILL).unwrap();
+    note("down", |_| true);
+    lines
+}
+
+/// Alarms, failed groups and members that lie take long to bring about, so the test plays a node
+/// that has them all. Commands pass on the fields that they know, with the types of the admin API.
+fn rare_states() -> Lines {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut session = Session::new(&[listener.local_addr().unwrap().to_string()]);
+    let answers: Value = serde_json::from_str(include_str!("rare.json")).unwrap();
+    thread::spawn(move || {
+        for mut stream in listener.incoming().map(Result::unwrap) {
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            let answer = &answers[head[0].split(' ').nth(1).unwrap()];
+            write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{answer}").unwrap();
+        }
+    });
+    session.run_failing("status", "");
+    session.run("group list", "");
+    session.lines
+}
