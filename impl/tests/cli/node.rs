@@ -159,10 +159,12 @@ fn ranges_are_read_over_routes_and_keys_left_in_group_1_are_named() {
     check("range a d --keys-only", "a b/new b/old c", "holds keys that the nodes route to group 2");
     let file = node.config.with_file_name("txn");
     fs::write(&file, "\nput a 5\nput b/new 5\n").unwrap();
-    let txn = node.kv(&["txn", file.to_str().unwrap()]);
-    let said = String::from_utf8_lossy(&txn.stderr);
-    assert!(txn.status.code() == Some(1) && said.contains("name the group"), "{said}");
-    check("del a d", "3", "spans group 1 (");
+    for write in [&["txn", file.to_str().unwrap()][..], &["del", "a", "d"]] {
+        let refused = node.kv(write);
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(refused.status.code() == Some(1) && said.contains("name the group"), "{said}");
+    }
+    check("del a d --group 1", "3", "");
     check("range a d", "b/new 3", "");
     drop(child.stdin.take());
     assert_eq!(child.wait().unwrap().code(), Some(0));

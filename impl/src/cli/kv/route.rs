@@ -1,7 +1,7 @@
 //! Which group a `kv` command means when it names none.
 //!
 //! It is the one that the nodes route its keys to, and group 1 where there is none. Release 0.1
-//! knew no routes here and always meant group 1, so that group also serves a range over several
+//! knew no routes here and always meant group 1, so that group also serves a read over several
 //! routes, and may hold keys that belong elsewhere today.
 
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ impl At<'_> {
         })
     }
 
-    /// Carries out a request that looks for keys, and warns of those that it cannot find.
+    /// The same for a request that looks for keys. It warns of those that it cannot find.
     pub(super) fn find<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         request: impl FnOnce(KvClient) -> F,
@@ -74,9 +74,16 @@ impl At<'_> {
     where
         Failure: From<E>,
     {
-        block_on(async { self.find_at(self.place().await?, request).await })
+        block_on(async {
+            match self.place().await? {
+                // A deletion in one group would leave keys of the range behind, and end with 0.
+                Place::Several(refusal) => Err(refusal.into()),
+                place @ Place::Group(_) => self.find_at(place, request).await,
+            }
+        })
     }
 
+    /// The same at a known place. Of several groups, group 1 is asked.
     pub(super) async fn find_at<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         place: Place,
