@@ -85,6 +85,7 @@ fn with_only(fault: &str) -> Option<Value> {
 
 /// Goal: nodes dial where their peers were before, and serve, while the name server hangs.
 #[test]
+#[ignore = "long tier"]
 fn a_name_server_that_hangs_stops_no_group() {
     let Some(outcome) = with_only("names") else { return };
     let seconds = |value: &Value| value.as_f64().unwrap();
@@ -97,6 +98,7 @@ fn a_name_server_that_hangs_stops_no_group() {
 /// Goal: nodes refuse writes before their own logs have filled their disks, and none ends.
 /// Method: on a slow machine a run may end before the room does, and is then repeated.
 #[test]
+#[ignore = "long tier"]
 fn logs_that_grow_fill_no_disk() {
     for runs_left in (0..3).rev() {
         let Some(outcome) = with_only("log-growth") else { return };

@@ -44,6 +44,7 @@ fn twins_change_nothing_and_are_exposed() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn a_pbft_member_that_forgets_a_synced_write_is_noticed() {
     let plan = |seed| Plan { bug: Some(Bug::OldBackup), ..Plan::pbft(seed) };
     let mut violations = (2..=9).filter_map(|seed| sim::run(&plan(2 * seed), None).violation);

@@ -237,6 +237,7 @@ fn a_single_group_elects_within_two_timeouts() {
 /// needs 1.5 s for a round with a vote of each: longer than the election timeout, twice. Then the
 /// node dies that leads most of them.
 #[test]
+#[ignore = "long tier"]
 fn thousands_of_groups_elect_on_disks_slower_than_their_timeouts() {
     let mut cluster = Cluster::new(3_000, 5_000, 500, 1);
     cluster.elect(3_000, 30_000);

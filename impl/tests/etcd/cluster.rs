@@ -439,6 +439,7 @@ on_both_protocols! {
     a_lone_member_answers_serializable_reads_only,
     clients_outlive_the_leader,
     groups_are_chosen_by_key_or_by_name,
+    #[ignore = "long tier"]
     one_connection_carries_a_thousand_calls_at_once,
     maintenance_tells_how_things_are,
     physical_compaction_waits_until_the_data_is_gone,

@@ -60,5 +60,6 @@ async fn a_greedy_reader_leaves_room_for_others(protocol: Protocol) {
 }
 
 on_both_protocols! {
+    #[ignore = "long tier"]
     a_greedy_reader_leaves_room_for_others,
 }

@@ -197,12 +197,20 @@ fn hash(member: &Member, revision: i64) -> Answer {
     member.query(&Request::HashKv(HashKvRequest { revision }))
 }
 
-proptest! {
-    #[test]
-    fn answers_are_those_of_the_naive_model(
-        filled in any::<bool>(),
-        requests in vec((request(), prop::bool::weighted(0.1)), 1..60),
-    ) {
+#[test]
+fn answers_are_those_of_the_naive_model() {
+    compare_with_the_naive_model(32);
+}
+
+#[test]
+#[ignore = "long tier"]
+fn answers_are_those_of_the_naive_model_in_many_histories() {
+    compare_with_the_naive_model(ProptestConfig::default().cases);
+}
+
+fn compare_with_the_naive_model(cases: u32) {
+    let steps = vec((request(), prop::bool::weighted(0.1)), 1..60);
+    proptest!(ProptestConfig::with_cases(cases), |(filled in any::<bool>(), requests in steps)| {
         let mut model = Naive::default();
         let (mut single, mut batched) = (Member::default(), Member::default());
         let history = filler().filter(|_| filled).map(|request| (request, false)).chain(requests);
@@ -250,5 +258,5 @@ proptest! {
         }
         single.reopen();
         everything_is_as_in(&mut model, &single)?;
-    }
+    });
 }

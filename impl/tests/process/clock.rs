@@ -43,6 +43,7 @@ fn years(log: &str) -> Vec<i32> {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn a_clock_that_is_set_back_and_forth_disturbs_nobody() {
     if has(Tool::Faketime) {
         set_back_and_forth(Cluster::new(&[1, 2], "").steady(), LONG);
@@ -50,6 +51,7 @@ fn a_clock_that_is_set_back_and_forth_disturbs_nobody() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn a_clock_that_is_set_back_and_forth_changes_no_view() {
     if has(Tool::Faketime) {
         // A silent primary is given one timeout.

@@ -1,11 +1,11 @@
 //! Very many groups on three ports, and groups that come and go fast.
 //!
-//! CI runs both small. The figures of `docs/performance.md`:
+//! The long tier runs both small. The figures of `docs/performance.md`:
 //! `ROADSTEAD_GROUPS=1000 cargo test --release -p roadstead --test process many_groups
-//! -- --nocapture`
+//! -- --ignored --nocapture`
 //! and
 //! `ROADSTEAD_CHURN_SECONDS=60 cargo test --release -p roadstead --test process come_and_go_fast
-//! -- --nocapture`
+//! -- --ignored --nocapture`
 
 use crate::{
     admin,
@@ -88,6 +88,7 @@ async fn write_to_all(client: Client, groups: Vec<i32>, keys: RangeInclusive<usi
 }
 
 #[test]
+#[ignore = "long tier"]
 fn many_groups_elect_serve_and_survive_a_restart_of_each_node() {
     let groups: Vec<i32> = (1..=from_env("ROADSTEAD_GROUPS").unwrap_or(GROUPS) as i32).collect();
     let mut cluster = Cluster::new(&groups, "");
@@ -210,6 +211,7 @@ fn churn(endpoint: &str, slots: i32, begun: Instant) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn groups_come_and_go_fast_and_disturb_nobody() {
     let mut cluster = Cluster::new(&[1], "");
     calm(&cluster);

@@ -112,6 +112,7 @@ fn etcdctl_tells_of_it(endpoint: &str) {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
     let mut cluster = Cluster::new(&[1], "");
     let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
@@ -174,6 +175,7 @@ fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
     let mut cluster = Cluster::new(&[1], "");
     let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
@@ -232,6 +234,7 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     let mut cluster = Cluster::new(&[1], "");
     let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };

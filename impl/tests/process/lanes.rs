@@ -53,12 +53,14 @@ fn epochs(cluster: &Cluster, groups: &[i32]) -> Vec<String> {
 /// disk, processors and state machines with the flood, so their pace falls; with one connection per
 /// peer it fell to a fortieth.
 #[test]
+#[ignore = "long tier"]
 fn large_values_of_one_group_depose_no_leader_of_another() {
     flood_one_group(Cluster::new(&GROUPS, ""));
 }
 
 /// Goal: the same where the network is what the others share with the flood.
 #[test]
+#[ignore = "long tier"]
 fn large_values_over_slow_links_depose_no_leader_of_another() {
     let test = "lanes::large_values_over_slow_links_depose_no_leader_of_another";
     if has(Tool::Networks) && network::is_inside(test, 100) {

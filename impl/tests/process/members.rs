@@ -377,6 +377,7 @@ fn the_id_of_a_group_that_has_moved_is_not_free() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn the_wait_for_a_node_that_cannot_join_ends() {
     let cluster = Cluster::start(&[1], "");
     cluster.wait_until_connected();

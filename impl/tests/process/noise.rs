@@ -57,6 +57,7 @@ fn flood(endpoint: &str, head: &[u8], piece: &[u8]) -> usize {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn rubbish_on_the_port_is_closed_and_disturbs_nobody() {
     let mut cluster = Cluster::new(&[1, 2], "").start_steady();
     let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5));

@@ -31,6 +31,7 @@ const LOOK: Duration = Duration::from_millis(100);
 /// writes are refused, old revisions are compacted, which must be accepted, and then writes must
 /// be, too.
 #[test]
+#[ignore = "long tier"]
 fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
     let alone = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n[limits]\n\
                  snapshot_bytes = 16_777_216\n";

@@ -173,6 +173,7 @@ fn both_protocols() -> Cluster {
 
 /// Goal: the protocols share thread, connections and disk, and neither starves the other.
 #[test]
+#[ignore = "long tier"]
 fn each_protocol_serves_one_writer_beside_many_of_the_other() {
     for (quiet, busy) in [(1, 2), (2, 1)] {
         let cluster = both_protocols();
@@ -189,6 +190,7 @@ fn each_protocol_serves_one_writer_beside_many_of_the_other() {
 
 /// Goal: the measurement of `benches/compare/protocols` works. Its figures depend on the machine.
 #[test]
+#[ignore = "long tier"]
 fn the_benchmark_compares_the_protocols_and_records_it() {
     let cluster = both_protocols();
     let folder = &cluster.nodes[0].folder;

@@ -59,6 +59,7 @@ fn epochs(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn clients_that_do_not_read_harm_nobody() {
     let mut cluster = Cluster::new(&[1, 2], "").start_steady();
     let mut load = Load::new(&cluster, &[2], 2, PATIENCE);
@@ -112,6 +113,7 @@ fn clients_that_do_not_read_harm_nobody() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn a_follower_that_stalls_costs_no_memory() {
     let small = "[limits]\npeer_queue_bytes = 9000000\nlog_cache_bytes = 4000000\n\
                  snapshot_entries = 2000\n";
@@ -184,6 +186,7 @@ fn a_follower_with_a_slow_disk_slows_nobody_down() {
 
 /// Method: all ask one node that leads neither group, so they share what it forwards, too.
 #[test]
+#[ignore = "long tier"]
 fn a_flooded_group_harms_no_other() {
     let small = "[limits]\ngroup_writes = 64\n";
     let mut cluster = Cluster::new(&[1, 2], small).start_steady();

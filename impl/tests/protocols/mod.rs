@@ -11,15 +11,17 @@ use roadstead_spec::{GroupId, NodeId};
 
 /// Makes two tests of each function, one per protocol.
 macro_rules! on_both_protocols {
-    ($($test:ident),* $(,)?) => {
+    ($($(#[$attribute:meta])* $test:ident),* $(,)?) => {
         mod on_raft {
             $(#[tokio::test]
+            $(#[$attribute])*
             async fn $test() {
                 super::$test(roadstead::config::Protocol::Raft).await;
             })*
         }
         mod on_pbft {
             $(#[tokio::test]
+            $(#[$attribute])*
             async fn $test() {
                 super::$test(roadstead::config::Protocol::Pbft).await;
             })*

@@ -106,6 +106,7 @@ fn services_live_on_raft() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn services_live_on_pbft() {
     table(Protocol::Pbft, Cluster::pbft);
 }

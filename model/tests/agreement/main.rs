@@ -41,6 +41,7 @@ fn elections_agree() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn replication_agrees() {
     agree(&REPLICATION);
 }
@@ -51,6 +52,7 @@ fn a_crash_agrees() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn three_members_agree() {
     agree(&THREE);
 }

@@ -34,6 +34,7 @@ const TERM_MAX: u64 = 12;
 
 /// Goal: the core changes members as the module does. Method: every transition of small scopes.
 #[test]
+#[ignore = "long tier"]
 fn every_transition_is_allowed() {
     let once = Budget { changes: 1, timeouts: 1, ..Bounds::SMALL.budget };
     for bounds in [

@@ -12,6 +12,7 @@ fn the_catalog_is_in_order() {
 }
 
 #[test]
+#[ignore = "long tier"]
 fn the_quick_run_is_green() {
     let catalog = Catalog::all();
     let mut failures = Vec::new();

@@ -130,6 +130,7 @@ fn a_mirrored_group_has_the_same_fingerprint() {
 /// one is right. Method: a small model is visited without symmetry; its states fall into as many
 /// classes under all permutations as they have fingerprints.
 #[test]
+#[ignore = "long tier"]
 fn only_names_are_forgotten() {
     for (pre_votes, timeouts) in [(PreVotes::AtOnce, 2), (PreVotes::Steps, 1)] {
         let bounds = Bounds {
