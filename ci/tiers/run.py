@@ -1,0 +1,161 @@
+"""Runs the checks, in one of two tiers.
+
+  .ci/run                   the short tier: its own steps, and a share of the long tier that the commit's hash chooses
+  .ci/run --full            the long tier: everything
+  .ci/run --full PART...    these parts of it
+  .ci/run STEP...           these steps, after those that they need
+  .ci/run --list            the parts and their steps
+
+A missing program is installed where that is possible, and a failure where it is not: in CI no test is left out.
+"""
+
+import os
+import random
+import re
+import signal
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from process import Result, Running
+from steps import ALWAYS, PARTS, ROOT, Step, lines
+
+STEPS = {step.name: step for part in PARTS.values() for step in part}
+# The short tier runs one piece each of so many steps of the long tier.
+SHARE = 4
+PIECE_MINUTES = 6
+# It begins none after this time, so that it ends within 30 minutes on a slow machine, too.
+SHARE_UNTIL_MINUTES = 24
+# One step beside would leave a core idle whenever it has a single thread.
+BESIDE_MAX = 2
+
+
+class Run:
+    def __init__(self, ends_at_failure: bool) -> None:
+        self.ends_at_failure = ends_at_failure
+        self.begun = time.monotonic()
+        self.results: list[Result] = []
+        self.running: list[Running] = []
+        self.waiting: list[Step] = []
+
+    def seconds(self) -> float:
+        return time.monotonic() - self.begun
+
+    def failures(self) -> set[str]:
+        return {result.name for result in self.results if result.verdict in ("FAILED", "HUNG")}
+
+    def is_over(self) -> bool:
+        return self.ends_at_failure and bool(self.failures())
+
+    def all(self, steps: Iterable[Step]) -> None:
+        try:
+            for step in steps:
+                self.begin(step)
+                if self.is_over():
+                    break
+            while (self.running or self.waiting) and not self.is_over():
+                self.look()
+        finally:
+            for running in self.running:
+                running.kill()
+                running.clear()
+
+    def begin(self, step: Step) -> None:
+        if self.failures() & set(step.needs):
+            self.results.append(Result(step.name, "not run"))
+            return
+        print(f"\n== {step.name}{', beside' * step.beside}: {step.about} ({self.seconds():.0f} s)", flush=True)
+        if step.beside:
+            self.waiting.append(step)
+            return
+        running = Running(step)
+        self.running.append(running)
+        while running in self.running and not self.is_over():
+            running.show()
+            self.look()
+
+    def look(self) -> None:
+        while self.waiting and sum(it.step.beside for it in self.running) < BESIDE_MAX:
+            self.running.append(Running(self.waiting.pop(0)))
+        time.sleep(0.2)
+        for running in list(self.running):
+            if result := running.poll():
+                self.running.remove(running)
+                self.results.append(result)
+
+    def short_tier(self) -> Iterator[Step]:
+        yield from ALWAYS
+        (commit,) = lines("git rev-parse HEAD 2>/dev/null || echo 0")
+        chance = random.Random(commit)
+        chosen = chance.sample([step for step in STEPS.values() if step.pieces], SHARE)
+        print(f"\n== commit {commit[:12]} chooses a piece of: {', '.join(step.name for step in chosen)}")
+        for step in chosen:
+            name = f"{step.name} (piece)"
+            if step.pieces and self.seconds() < 60 * SHARE_UNTIL_MINUTES:
+                piece = chance.choice(step.pieces())
+                yield replace(step, name=name, about=piece, command=piece, minutes=PIECE_MINUTES, beside=False)
+            else:
+                self.results.append(Result(name, "no time left"))
+
+    def report(self) -> None:
+        print(f"\n{'step':24}{'time':>8}{'CPU':>9}")
+        for it in self.results:
+            print(f"{it.name:24}{it.seconds:6.0f} s{it.cpu_seconds:7.0f} s   {it.verdict}")
+        print(f"{'all':24}{self.seconds():6.0f} s{sum(it.cpu_seconds for it in self.results):7.0f} s")
+        passed = sum(it.verdict == "passed" for it in self.results)
+        print(f"\nsteps: {passed} passed, {len(self.failures())} failed")
+        # The sum of the test programs' closing lines, in their form.
+        line = r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored"
+        counts = [found for it in self.results for found in re.findall(line, it.output, re.MULTILINE)]
+        if counts:
+            ok, bad, ignored = (sum(map(int, column)) for column in zip(*counts, strict=True))
+            print(
+                f"test result: {'FAILED' if self.failures() else 'ok'}. {ok} passed; {bad} failed; {ignored} ignored; "
+                f"0 measured; 0 filtered out; finished in {self.seconds():.2f}s"
+            )
+
+
+def with_needs(names: Iterable[str]) -> list[Step]:
+    """These steps and those that they need, in the order of the list."""
+    wanted = {it for name in names for it in (name, *STEPS[name].needs)}
+    return [step for step in STEPS.values() if step.name in wanted]
+
+
+def known(names: list[str], kind: str, choices: Iterable[str]) -> list[str]:
+    if unknown := set(names) - set(choices):
+        print(f".ci/run: there is no {kind} {min(unknown)!r}; see .ci/run --list, or --help", file=sys.stderr)
+        sys.exit(2)
+    return names
+
+
+def main(words: list[str]) -> int:
+    os.chdir(ROOT)
+    os.environ.pop("CARGO_TARGET_DIR", None)  # the steps name `target`
+    os.environ.update(CI="true", CARGO_TERM_COLOR="never", RUST_BACKTRACE="1")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # One failure decides a change; a night's run is to find all of them.
+    run = Run(ends_at_failure=words[:1] != ["--full"])
+    match words:
+        case ["--help" | "-h"]:
+            print(__doc__, end="")
+            return 0
+        case ["--list"]:
+            for part, steps in PARTS.items():
+                print(part, *(f"  {step.name:15}{step.minutes:3} min  {step.about}" for step in steps), sep="\n")
+            return 0
+        case []:
+            run.all(run.short_tier())
+        case ["--full", *parts]:
+            run.all(with_needs(it.name for part in known(parts, "part", PARTS) or PARTS for it in PARTS[part]))
+        case names:
+            run.all(with_needs(known(names, "step", STEPS)))
+    run.report()
+    return 1 if run.failures() else 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,41 @@
+import io
+import re
+import unittest
+from contextlib import redirect_stdout
+from pathlib import Path
+
+from run import STEPS, Run, with_needs
+from steps import PARTS, ROOT, Step
+
+
+def run(*steps, ends_at_failure=False):
+    runner, output = Run(ends_at_failure), io.StringIO()
+    with redirect_stdout(output):
+        runner.all(steps)
+    return {it.name: it.verdict for it in runner.results}, output.getvalue()
+
+
+class Tiers(unittest.TestCase):
+    def test_a_step_that_hangs_is_named_and_ended_with_all_its_processes(self):
+        verdicts, output = run(Step("stuck", "", "setsid sleep 601 & echo pid $!; wait", 0.03))
+        self.assertEqual(verdicts, {"stuck": "HUNG"})
+        self.assertIn("\n  sleep 601", output)
+        status = Path(f"/proc/{re.search(r'pid ([0-9]+)', output)[1]}/cmdline")
+        self.assertTrue(not status.exists() or status.read_text() == "")
+
+    def test_a_failure_anywhere_in_a_command_fails_its_step(self):
+        steps = [Step("pipe", "", "false | true", 1), Step("list", "", "false; true", 1, beside=True)]
+        verdicts, _ = run(*steps, Step("after", "", "true", 1, ("pipe",)), Step("other", "", "true", 1))
+        self.assertEqual(verdicts, {"pipe": "FAILED", "list": "FAILED", "after": "not run", "other": "passed"})
+
+    def test_the_short_tier_ends_at_the_first_failure(self):
+        verdicts, _ = run(Step("bad", "", "false", 1), Step("next", "", "true", 1), ends_at_failure=True)
+        self.assertEqual(verdicts, {"bad": "FAILED"})
+
+    def test_each_step_comes_after_those_that_it_needs(self):
+        self.assertEqual(len(STEPS), sum(map(len, PARTS.values())))
+        for name in STEPS:
+            self.assertEqual(with_needs([name])[-1].name, name)
+
+    def test_the_nightly_workflow_has_every_part(self):
+        self.assertIn(f"part: [{', '.join(PARTS)}]", (ROOT / ".github/workflows/long.yml").read_text())
