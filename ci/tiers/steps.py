@@ -19,7 +19,7 @@ class Step:
     name: str
     about: str
     command: str
-    # After this time it has hung.
+    # After this time it has hung. A step beside needs more, since it may get no core for long.
     minutes: int
     # Steps that run before it, also when it is asked for alone.
     needs: tuple[str, ...] = ()
@@ -46,7 +46,7 @@ def each(template: str, listing: str) -> Callable[[], list[str]]:
 
 def light(name: str, about: str, command: str, needs: tuple[str, ...] = (), beside: bool = False) -> Step:
     """A step that is its own only piece."""
-    return Step(name, about, command, 15, needs, beside, lambda: [command])
+    return Step(name, about, command, 45 if beside else 15, needs, beside, lambda: [command])
 
 
 def simulate(programs: str, options: str, first: int, last: int) -> str:
@@ -223,7 +223,7 @@ PARTS = {
             "model",
             "the model's configurations hold, and every decision is reached",
             f"{CHECKED}/roadstead-model check --config ci; {CHECKED}/roadstead-model coverage --missing",
-            30,
+            45,
             OPTIMIZED,
             beside=True,
             pieces=model_pieces,
@@ -232,7 +232,7 @@ PARTS = {
             "model-mutants",
             "the model's mutants are killed",
             f"{CHECKED}/roadstead-model mutants",
-            30,
+            45,
             OPTIMIZED,
             beside=True,
             pieces=model_mutant_pieces,
@@ -244,7 +244,7 @@ PARTS = {
             "proof-steps",
             "the core takes only steps of the proved protocol",
             "; ".join(f"{CHECKED}/roadstead-model {it}" for it in ["steps | proof/check runs --every-rule", *REFUSED]),
-            30,
+            45,
             OPTIMIZED,
             beside=True,
             pieces=lambda: [f"{DEBUG}/roadstead-model {it}" for it in REFUSED],
@@ -258,7 +258,7 @@ PARTS = {
                     f"{CHECKED}/roadstead-conformance mutants",
                 ]
             ),
-            30,
+            45,
             OPTIMIZED,
             beside=True,
             pieces=simulation_pieces,
@@ -289,6 +289,9 @@ PARTS = {
             OPTIMIZED,
         ),
     ],
+    "bugs": [
+        Step("bugs", "tests notice each named bug", "ci/mutants --bugs", 45, ("tools",)),
+    ],
     "upgrades": [
         Step(
             "upgrade",
@@ -303,9 +306,6 @@ PARTS = {
             'for target in $(ls fuzz/corpus); do fuzz/run "$target" 20 -verbosity=0; done',
             20,
         ),
-    ],
-    "bugs": [
-        Step("bugs", "tests notice each named bug", "ci/mutants --bugs", 45, ("tools",)),
     ],
     "mutants": [
         Step("mutants", "tests notice a sample of `cargo mutants`", "ci/mutants-sample", 45, ("tools",)),
