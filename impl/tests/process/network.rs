@@ -18,7 +18,7 @@ pub(crate) fn is_inside(test: &str, mbit: u32) -> bool {
     }
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../ci/slow-network"));
     command.arg(mbit.to_string()).arg(env::current_exe().unwrap());
-    command.args([test, "--exact", "--nocapture"]).stdin(Stdio::null());
+    command.args([test, "--exact", "--include-ignored", "--nocapture"]).stdin(Stdio::null());
     let output = command.output().unwrap();
     let said =
         [output.stdout, output.stderr].map(|said| String::from_utf8_lossy(&said).into_owned());
