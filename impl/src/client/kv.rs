@@ -38,7 +38,10 @@ impl From<KvError> for KvFailure {
 
 impl From<ServiceClient> for KvClient {
     fn from(via: ServiceClient) -> Self {
-        Self { via }
+        match via {
+            ServiceClient::OneNode(group) => Self::new(group),
+            ServiceClient::Verified(group) => Self::verifying(group),
+        }
     }
 }
 
@@ -53,7 +56,8 @@ macro_rules! expect {
 
 impl KvClient {
     /// Speaks with this group.
-    pub const fn new(group: GroupClient) -> Self {
+    pub const fn new(mut group: GroupClient) -> Self {
+        group.required_features = crate::service::kv::required_features;
         Self { via: ServiceClient::OneNode(group) }
     }
 

@@ -187,6 +187,18 @@ impl Link {
         Ok(InFlight { link: Arc::clone(self), id, reply, settled: false })
     }
 
+    /// Refuses a node of a release without these features. It would pass a command that it does not
+    /// know into the log, where only newer members carry it out.
+    pub(super) fn require(&self, features: u64) -> Result<(), NotBegun> {
+        if self.version == Version::Legacy || features & !self.features == 0 {
+            return Ok(());
+        }
+        let node = self.node;
+        Err(NotBegun::Legacy(format!(
+            "node {node} runs a release that does not know this request; upgrade it, then try again"
+        )))
+    }
+
     /// Version 0 knows writes to group 0; the node waits for their outcome as long as it pleases.
     fn begin_legacy(
         &self,

@@ -74,6 +74,8 @@ pub struct GroupClient {
     group: GroupId,
     of_group: Arc<OfGroup>,
     timeout: Duration,
+    /// The feature bits that a node must have announced to be sent a command or query.
+    required_features: fn(&[u8]) -> u64,
 }
 
 impl Client {
@@ -97,6 +99,7 @@ impl Client {
             group,
             of_group: nodes.of_group(group),
             timeout: nodes.options.timeout,
+            required_features: |_| 0,
         }
     }
 }

@@ -87,8 +87,8 @@ pub enum Rejected {
     },
     /// The request is malformed to the node.
     #[error(
-        "group {group}: the node cannot read the request ({why}); check that client and node are \
-         of one release"
+        "group {group}: the node cannot take the request ({why}); check that client and members \
+         are of one release"
     )]
     Malformed {
         /// The group asked.
@@ -118,7 +118,7 @@ pub enum Rejected {
         node: NodeId,
     },
     /// The nodes reached speak version 0, the legacy header, or their peers do: it carries writes
-    /// to group 0 and nothing else.
+    /// to group 0 and nothing else. Or they run a release that does not know the request.
     #[error("group {group}: {why}")]
     PeerIsLegacy {
         /// The group asked.

@@ -35,6 +35,7 @@ struct Request<'a> {
     group: GroupId,
     operation: Operation<'a>,
     deadline: Instant,
+    required_features: fn(&[u8]) -> u64,
 }
 
 /// How a request ended, whatever it was.
@@ -111,7 +112,12 @@ impl<'a> Attempts<'a> {
         Self {
             nodes: &client.shared.nodes,
             target: &client.of_group.target,
-            request: Request { group: client.group, operation, deadline },
+            request: Request {
+                group: client.group,
+                operation,
+                deadline,
+                required_features: client.required_features,
+            },
             doubt: None,
             backoff: Backoff::new(RETRY_MIN, RETRY_MAX),
             redirected: 0,
@@ -237,6 +243,9 @@ impl<'a> Attempts<'a> {
     }
 
     fn begin(&self, link: &Arc<Link>) -> Result<InFlight, NotBegun> {
+        if let Operation::Write(bytes) | Operation::Query { bytes, .. } = self.request.operation {
+            link.require((self.request.required_features)(bytes))?;
+        }
         let left = self.request.deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1);
         link.begin(

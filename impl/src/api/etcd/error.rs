@@ -114,8 +114,9 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::AnswerTooLarge { .. } => {
             Status::resource_exhausted(format!("roadstead: {rejection}"))
         }
+        // This node has encoded the request, so a member runs another release.
         Rejection::Malformed(_) | Rejection::Unnumbered => {
-            Status::internal(format!("roadstead: group {group}: {rejection}"))
+            Status::failed_precondition(format!("roadstead: group {group}: {rejection}"))
         }
     }
 }
@@ -217,7 +218,7 @@ mod tests {
     #[test]
     fn failures_have_etcds_codes_and_texts() {
         use Code::{
-            FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
+            FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
             Unavailable,
         };
         let group = GroupId::DEFAULT;
@@ -280,7 +281,11 @@ mod tests {
                 ResourceExhausted,
                 "etcdserver: mvcc: database space exceeded",
             ),
-            (rejected(Rejection::Malformed("why".into())), Internal, "roadstead: group 0: why"),
+            (
+                rejected(Rejection::Malformed("why".into())),
+                FailedPrecondition,
+                "roadstead: group 0: why",
+            ),
             (
                 foreign_answer(group),
                 FailedPrecondition,

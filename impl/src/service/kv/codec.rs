@@ -87,7 +87,7 @@ pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
 
 /// The feature bits of the first release that knows a command. Only its first two bytes are looked
 /// at, since every write is asked.
-pub(super) fn required_features(bytes: &[u8]) -> u64 {
+pub(crate) fn required_features(bytes: &[u8]) -> u64 {
     /// The number of [`Request::HashKv`], the last request of release 0.1.
     const LAST_OF_0_1: u8 = 6;
     match bytes {
@@ -129,4 +129,19 @@ pub(super) fn nested<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     DEPTH.set(DEPTH.get() + 1);
     let _level = Level;
     T::deserialize(from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::required_features;
+    use crate::service::kv::{Asker, ChangesRequest, HashKvRequest, PutRequest, Request};
+
+    #[test]
+    fn what_came_after_release_0_1_needs_a_feature() {
+        let put = Request::Put(PutRequest::new("a", "b"));
+        let last = Request::HashKv(HashKvRequest::default());
+        let next = Request::Changes(ChangesRequest::default());
+        let requests = [put.encode(), last.encode(), next.encode(), put.encode_for(&Asker::Node)];
+        assert_eq!(requests.map(|it| required_features(&it) != 0), [false, false, true, true]);
+    }
 }

@@ -37,6 +37,7 @@ pub use auth::{
     Users,
 };
 pub use backup::{BackupError, BackupReader, BackupWriter};
+pub(crate) use codec::required_features;
 pub use codec::{Malformed, decode};
 pub use command::{
     COMMAND_BYTES_MAX, ChangesRequest, CompactRequest, Compare, CompareResult, CompareTarget,
