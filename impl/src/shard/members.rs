@@ -136,7 +136,11 @@ impl Replica {
             return Err(Unchanged::NotNow.into());
         }
         let first = self.config().towards(goal).map_err(Unchanged::Bad)?;
-        if let Some(old) = first.members().find(|member| ctx.is_too_old(*member)) {
+        // One that has not been heard since this node's start may be removed: it may be lost.
+        let stays = |id| goal.voters.contains(id) || goal.learners.contains(id);
+        let is_old =
+            |id| ctx.is_too_old(id) || (stays(id) && ctx.heirs.may_lack(id, FEATURE_MEMBERS));
+        if let Some(old) = first.members().find(|member| is_old(*member)) {
             return Err(NotChanged::TooOld(old));
         }
         let mut joiners = first.members().filter(|id| self.config().part(*id).is_none());

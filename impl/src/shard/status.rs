@@ -8,7 +8,7 @@ use super::{
 use crate::api::types::{
     Configuration, Flow, GroupCounts, GroupState, GroupStatus, MemberProgress, Queues, Role,
 };
-use roadstead_spec::{GroupId, raft};
+use roadstead_spec::{GroupId, raft, wire::FEATURE_NUMBERS};
 
 impl Shard {
     /// The groups of this shard, ascending.
@@ -162,11 +162,13 @@ impl Replica {
                         .into(),
                 );
             }
+            let is_old = |voter| ctx.heirs.may_lack(voter, FEATURE_NUMBERS);
+            let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
             let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
             return Some(format!(
                 "this node's data folder is an older copy of itself, or new; its member takes part \
-                 again when all others have said how far it was: start node {}; one that runs and \
-                 waits itself cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
+                 again when all others have said how far it was: {verb} node {}; one that runs \
+                 and waits itself cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
                 silent.join(", ")
             ));
         }
