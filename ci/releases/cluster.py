@@ -108,9 +108,9 @@ class Cluster:
         self.processes[node].terminate()
         self.processes.pop(node).communicate(timeout=DEADLINE_SECONDS)
 
-    def attempt(self, *words: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    def attempt(self, *words: object, stdin: str = "", program: Path | None = None) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [self.program, *map(str, words)],
+            [program or self.program, *map(str, words)],
             cwd=self.folder,
             env={"ROADSTEAD_ENDPOINTS": ",".join(self.addresses.values())},
             input=stdin,
@@ -120,8 +120,8 @@ class Cluster:
             check=False,
         )
 
-    def run(self, *words: object, stdin: str = "") -> str:
-        ended = self.attempt(*words, stdin=stdin)
+    def run(self, *words: object, stdin: str = "", program: Path | None = None) -> str:
+        ended = self.attempt(*words, stdin=stdin, program=program)
         if ended.returncode != 0:
             raise RefusedError(f"{words}: {ended.stderr}")
         return ended.stdout.strip()

@@ -17,13 +17,22 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from build import RELEASES, program
+from build import RELEASES, ROOT, program
 from cluster import Cluster, RefusedError, until
 
 GROUPS = (1, 2, 3)
 # Short logs, so that a node that was away gets a snapshot from the other release.
-TABLES = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 2\n[etcd]\ndefault_group = 1\n"
+TABLES = """[limits]
+snapshot_entries = 100
+snapshot_keep_entries = 2
+[etcd]
+default_group = 1
+[[route]]
+prefix = "/orders/"
+group = 2
+"""
 WRITES_PER_MIX = 60
+FIXTURE, BACKUP = ROOT / "impl/tests/released/data/0.2.0.tar.gz", "./plain.backup"
 
 
 class Load:
@@ -58,7 +67,7 @@ def expect_refusal(what: str, attempt: Callable[[], object]) -> None:
     try:
         attempt()
     except RefusedError as error:
-        if "upgrade it" not in str(error):
+        if "upgrade" not in str(error):
             raise
     else:
         sys.exit(f"{what} was taken, though a member runs release 0.1")
@@ -70,9 +79,11 @@ def upgrade(release: str, new: Path, folder: Path) -> None:
         cluster.configure(TABLES)
         for node in cluster.addresses:
             cluster.start(node)
-        for group in GROUPS:
+        subprocess.run(["tar", "-xzf", FIXTURE, BACKUP], cwd=folder, check=True)
+        for group in (*GROUPS, 4):
             cluster.run("group", "add", group, "--members", "1,2,3", "--consensus-protocol", "raft")
         grant = partial(cluster.http, 1, "/v3/lease/grant", {"TTL": 600})
+        command = partial(cluster.run, program=new)
         load = Load(cluster, [old, new])
         load.goes_on()
         for node in cluster.addresses:
@@ -84,15 +95,23 @@ def upgrade(release: str, new: Path, folder: Path) -> None:
                 cluster.kill(node)
             cluster.start(node, new)
             load.goes_on()
-            if node == 1:
-                # A restart of the old release, and one of the new that does not meet all its peers.
+            if node < 3:
+                # A restart of the old release, and of the new one while it cannot meet all its peers.
                 cluster.kill(3)
-                cluster.stop(1)
-                cluster.start(1, new)
+                for upgraded in range(1, node + 1):
+                    cluster.stop(upgraded)
+                    cluster.start(upgraded, new)
                 load.goes_on()
+            for _ in range(10):
+                # Nodes of 0.1 do not say how keys are routed, and may answer first.
+                command("kv", "put", "/orders/1", "routed")
+            if json.loads(command("kv", "get", "/orders/1", "--group", 1, "--json"))["kvs"]:
+                sys.exit("a routed key went to group 1")
             if node < 3 and release == "0.1.0":
                 expect_refusal("a lease", grant)
-            if node == 1:
+                expect_refusal("a restore", partial(command, "kv", "restore", BACKUP, "--group", 4))
+                expect_refusal("a change of members", partial(command, "group", "members", 3, "demote", 2))
+            if node < 3:
                 cluster.start(3, old)
                 load.goes_on()
         load.stop()

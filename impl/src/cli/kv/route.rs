@@ -145,7 +145,15 @@ impl At<'_> {
             Ok(routed) => Place::Group(routed.group),
             // The ranges are well formed, so there is only one reason for this.
             Err(error) if error.code() == Some(ErrorCode::BadRequest) => Place::Several(error),
-            Err(_) => Place::Group(DEFAULT_GROUP),
+            Err(error) => {
+                if error.code() == Some(ErrorCode::NotFound) {
+                    self.output.warn(&format!(
+                        "no endpoint says how keys are routed, as with release 0.1; group \
+                         {DEFAULT_GROUP} is used, and --group names another"
+                    ));
+                }
+                Place::Group(DEFAULT_GROUP)
+            }
         })
     }
 
@@ -172,7 +180,8 @@ impl At<'_> {
         }
     }
 
-    /// Asks all nodes at once, since one may not answer. An error: why nobody answers.
+    /// Asks all nodes at once, since one may not answer. That a node lacks the path counts only when
+    /// no other has it, or the group would depend on who is faster. An error: why nobody answers.
     async fn first_answer<T: DeserializeOwned + Send + 'static>(
         &self,
         admin: &Admin,
@@ -183,19 +192,18 @@ impl At<'_> {
             let (admin, path) = (admin.clone(), path.to_owned());
             questions.spawn(async move { admin.get::<T>(&endpoint, &path).await });
         }
-        let mut reasons = Vec::new();
+        let (mut reasons, mut lacking) = (Vec::new(), None);
         while let Some(answered) = questions.join_next().await {
             match answered {
                 Ok(Ok(answer)) => return Ok(Ok(answer)),
                 Ok(Err(error)) => match error.code() {
-                    Some(ErrorCode::NotFound | ErrorCode::NoSuchGroup | ErrorCode::BadRequest) => {
-                        return Ok(Err(error));
-                    }
+                    Some(ErrorCode::NoSuchGroup | ErrorCode::BadRequest) => return Ok(Err(error)),
+                    Some(ErrorCode::NotFound) => lacking = Some(error),
                     _ => reasons.push(error.to_string()),
                 },
                 Err(_) => {}
             }
         }
-        Err(reasons)
+        lacking.map(Err).ok_or(reasons)
     }
 }
