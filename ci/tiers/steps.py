@@ -124,7 +124,13 @@ ALWAYS = [
         beside=True,
     ),
     Step("build", "the README's two commands build, and share their dependencies", "ci/build", 25),
-    Step("lints", "clippy finds nothing", "cargo clippy --workspace --all-targets -- -D warnings", 10),
+    Step(
+        "lints",
+        "clippy finds nothing",
+        "cargo clippy --workspace --all-targets --target-dir target/lints -- -D warnings",
+        30,
+        beside=True,
+    ),
     Step(
         "model-quick",
         "the model's quick configuration holds",
@@ -144,9 +150,9 @@ ALWAYS = [
     Step("tests", "the README's test command", readme_tests(), 20, BUILT),
     Step("nemesis-short", "fault injection on real nodes", nemesis(DEBUG, "--minutes 0.3"), 5, BUILT),
     Step(
-        "etcdctl",
-        "etcdctl sees the same from a node as from etcd",
-        f"ROADSTEAD={DEBUG}/roadstead ci/programs/run etcdctl-3.5",
+        "program",
+        "Traefik sees the same from a node as from etcd",
+        f"ROADSTEAD={DEBUG}/roadstead ci/programs/run traefik",
         5,
         BUILT,
     ),
