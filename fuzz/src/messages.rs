@@ -112,10 +112,10 @@ macro_rules! round_trip {
                 .encode(&Route { incarnation, ..ROUTE }, &mut frame)
                 .expect("what was read can be written");
             let (again, bytes) = parts(&frame);
-            assert_eq!(
-                (again.index, <$type>::decode(&again, bytes)),
-                (header.index, Ok((incarnation, value)))
-            );
+            assert_eq!(<$type>::decode(&again, bytes), Ok((incarnation, value)));
+            // Receivers of these two read the body alone.
+            let is_unread = matches!(header.message_type, MessageType::Pbft | MessageType::Members);
+            assert!(is_unread || again.index == header.index);
             return;
         }
     };
