@@ -9,7 +9,7 @@
 //! What a start checks, in this order ([`open`]): the lock and the identity of the folder, the
 //! journal before fjall touches it ([`journal`]), the witness against the database, the digest of
 //! all terms and votes, and every log item of every group. A folder of an earlier format is
-//! migrated on the way ([`migration`]).
+//! migrated on the way (`migration.rs`).
 
 mod advice;
 pub mod check;
