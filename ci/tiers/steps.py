@@ -212,7 +212,7 @@ PARTS = {
             f"ROADSTEAD={DEBUG}/roadstead ci/programs/run",
             15,
             BUILT,
-            pieces=each(f"ROADSTEAD={DEBUG}/roadstead ci/programs/run {{}}", "ci/programs/run --list"),
+            pieces=each(f"ROADSTEAD={DEBUG}/roadstead ci/programs/run {{}}", "ls ci/programs/sessions"),
         ),
         Step(
             "services",
