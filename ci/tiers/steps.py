@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -41,7 +42,7 @@ def lines(command: str) -> list[str]:
 
 def each(template: str, listing: str) -> Callable[[], list[str]]:
     """One piece for each line that a command prints."""
-    return lambda: [template.format(line) for line in lines(listing)]
+    return lambda: [template.format(shlex.quote(line)) for line in lines(listing)]
 
 
 def light(name: str, about: str, command: str, needs: tuple[str, ...] = (), beside: bool = False) -> Step:
@@ -178,7 +179,7 @@ PARTS = {
             45,
             ("tools",),
             beside=True,
-            pieces=each('tla/check mutants "{}"', "sed -n 's/^== //p' tla/mutants"),
+            pieces=each("tla/check mutants {}", "sed -n 's/^== //p' tla/mutants"),
         ),
         light("no-std", "the protocol core brings no std", f"cargo build {APART} ci/no-std/Cargo.toml"),
         light(
