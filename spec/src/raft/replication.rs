@@ -140,8 +140,16 @@ impl<R: Rules> Step<'_, R> {
         }
     }
 
+    fn may_replicate(&self) -> bool {
+        let id = self.state.id;
+        self.state.as_leader().is_some_and(|leader| R::may_replicate(self.config(), id, leader))
+    }
+
     /// Sends to every peer; with `force` at least an empty message.
     pub(super) fn replicate_to_all(&mut self, force: bool) {
+        if !self.may_replicate() {
+            return;
+        }
         let State { hard, log, commit, role: Role::Leader(leader), .. } = &mut *self.state else {
             return;
         };
@@ -159,6 +167,9 @@ impl<R: Rules> Step<'_, R> {
     }
 
     fn replicate_to(&mut self, to: NodeId, force: bool) {
+        if !self.may_replicate() {
+            return;
+        }
         let State { hard, log, commit, role: Role::Leader(leader), .. } = &mut *self.state else {
             return;
         };

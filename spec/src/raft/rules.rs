@@ -331,6 +331,13 @@ pub trait Rules {
 
     // Replication, leader.
 
+    /// Whether a leader may send appends: only in a term that it cannot forget. One that needed
+    /// votes made its term durable before it asked for them. One that elected itself has not, and
+    /// after a crash would lead the term again, with other entries than its learners hold.
+    fn may_replicate(config: &Config, id: NodeId, leader: &Leader) -> bool {
+        leader.durable >= leader.opened_at || !Self::elects(config, &NodeSet::of(id))
+    }
+
     /// How far a new leader's own log counts as durable: nothing is known until its first write
     /// returns. Dissertation §10.2.1.
     fn durable_at_start(_log: &LogShape) -> Index {
