@@ -10,7 +10,7 @@ use roadstead_spec::{
         body::{
             Bundle, ClientRequest, ClientResponse, Forward, ForwardResponse, Members, NoSpace,
             NotTaken, Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer, SnapshotChunk,
-            encode_raft, incarnation_of, pack_entries, unpack_entries,
+            encode_raft_with, incarnation_of, pack_entries, unpack_entries,
         },
         next_frame,
     },
@@ -54,7 +54,8 @@ fn raft(header: &ExtendedHeader, body: &[u8]) {
     let route = Route { incarnation: decoded.incarnation, ..ROUTE };
     let payloads = spans.iter().map(|span| (span.kind, &body[span.range.clone()]));
     let mut frame = Vec::new();
-    encode_raft(&route, &decoded.message, payloads, &limits, &mut frame)
+    let summary = decoded.summary.as_ref();
+    encode_raft_with(summary, &route, &decoded.message, payloads, &limits, &mut frame)
         .expect("what was read can be written");
     let (again, bytes) = parts(&frame);
     assert_eq!(
@@ -113,8 +114,11 @@ macro_rules! round_trip {
                 .expect("what was read can be written");
             let (again, bytes) = parts(&frame);
             assert_eq!(<$type>::decode(&again, bytes), Ok((incarnation, value)));
-            // Receivers of these two read the body alone.
-            let is_unread = matches!(header.message_type, MessageType::Pbft | MessageType::Members);
+            // Receivers of these read the body alone.
+            let is_unread = matches!(
+                header.message_type,
+                MessageType::Pbft | MessageType::Members | MessageType::Diverged
+            );
             assert!(is_unread || again.index == header.index);
             return;
         }
@@ -123,6 +127,7 @@ macro_rules! round_trip {
 
 fn between_nodes(header: &ExtendedHeader, body: &[u8]) {
     round_trip!(Forward<'_>, header, body);
+    round_trip!(roadstead_spec::history::Summary, header, body);
     round_trip!(ForwardResponse<'_>, header, body);
     round_trip!(PbftBody<'_>, header, body);
     round_trip!(Members, header, body);

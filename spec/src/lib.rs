@@ -24,6 +24,8 @@ extern crate alloc;
 
 pub mod balance;
 pub mod dispatch;
+pub mod fence;
+pub mod history;
 pub mod id;
 pub mod invariants;
 pub mod lease;

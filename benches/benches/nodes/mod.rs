@@ -363,6 +363,7 @@ fn register(store: &mut Store, change: Change) {
 
 fn opening(record: GroupRecord) -> OpenGroup {
     let empty = Recovered {
+        history: Default::default(),
         hard: Default::default(),
         base: Default::default(),
         runs: Vec::new(),

@@ -324,6 +324,7 @@ pub(super) fn new_group(group: GroupId, plan: &Plan) -> NewGroup {
 
 fn fresh(record: GroupRecord) -> OpenedGroup {
     let log = Recovered {
+        history: Default::default(),
         hard: Default::default(),
         base: Default::default(),
         runs: Vec::new(),

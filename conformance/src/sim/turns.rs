@@ -116,6 +116,9 @@ impl Cluster {
             | Lifecycle::Invited(..)
             | Lifecycle::Removed(_)
             | Lifecycle::Left(..)
+            | Lifecycle::Diverged(..)
+            | Lifecycle::Lost(..)
+            | Lifecycle::Stores(..)
             | Lifecycle::Addresses(_) => {}
         }
     }

@@ -56,6 +56,7 @@ pub use sync::{SyncTicket, Synced};
 pub use thread::{
     ANSWER_BYTES_MAX, ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX,
 };
+pub(crate) use transaction::read_state;
 
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.

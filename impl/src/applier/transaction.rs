@@ -112,6 +112,16 @@ impl Overlay {
 
 type Overlaid<'a> = Peekable<btree_map::Range<'a, Bytes, Option<Bytes>>>;
 
+/// Shows `read` what a group's state machine would see in this view of the state database.
+pub(crate) fn read_state<T>(
+    view: &dyn Read,
+    local: crate::store::Local,
+    epoch: super::StateEpoch,
+    read: impl FnOnce(&dyn StateRead) -> T,
+) -> T {
+    read(&View::new(view, &Keys::new(crate::store::prefix::state_data(local, epoch.0))))
+}
+
 /// Reads of one group's data.
 pub(super) struct View<'a> {
     read: &'a dyn Read,

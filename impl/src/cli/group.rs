@@ -227,11 +227,14 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
     let outcomes = block_on(async {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &spec.members)?;
-        refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
-        spec.is_new = is_new(&admin, &members, spec.id).await;
+        let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
+        // The members of a pbft group never change, so it cannot have moved to a silent node.
+        let may_move = spec.consensus_protocol.as_deref() == Some("raft");
+        spec.is_new = (is_nowhere || !may_move) && is_new(&admin, &members, spec.id).await;
         let mut outcomes = Vec::new();
         for (node, endpoint) in members {
             let outcome = match add_on(&admin, &endpoint, &spec).await {
+                Ok(_) if waits(&admin, &endpoint, spec.id).await => Outcome::done(node, WAITS),
                 Ok(_) => Outcome::done(node, "added"),
                 Err(error) if is_there(&admin, &endpoint, &spec, &error).await => {
                     Outcome::done(node, "was there already")
@@ -243,6 +246,15 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         Ok(outcomes)
     })?;
     finish(output, &format!("group {}", spec.id), outcomes)
+}
+
+const WAITS: &str = "added; this node has lost data once and may have had the group, so it asks the \
+                     other members first; `roadstead status` says for whom it waits";
+
+/// Whether a member that was just added takes no part yet.
+async fn waits(admin: &Admin, endpoint: &HostPort, id: i64) -> bool {
+    let status = admin.get::<GroupStatus>(endpoint, &format!("/v1/groups/{id}")).await;
+    status.is_ok_and(|status| status.state == GroupState::Recovering)
 }
 
 /// A node of release 0.1 does not know `is_new`, and needs no such word: it begins every group that
@@ -261,18 +273,27 @@ async fn add_on(
 }
 
 /// A group may have moved to other nodes than a client's endpoints. Its id is not free then.
+/// Returns whether all other nodes have said that they do not have it.
 async fn refuse_if_elsewhere(
     admin: &Admin,
     mut nodes: BTreeMap<u32, HostPort>,
     members: &[(u32, HostPort)],
     id: i64,
     output: Output,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
+    // An endpoint that has lost its disk may know only some of the nodes.
+    for status in ask_each::<NodeStatus>(admin, &nodes, "/v1/status").await.said.into_values() {
+        for peer in status.peers {
+            if let Ok(address) = peer.addr.parse() {
+                nodes.entry(peer.id).or_insert(address);
+            }
+        }
+    }
     nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
     let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
     let Some(node) = copies.said.keys().next() else {
         output.warn_of_silent(&copies.silent, &format!("another group {id} there is not noticed"));
-        return Ok(());
+        return Ok(copies.silent.is_empty());
     };
     Err(Failure::refused(format!(
         "group {id} exists on node {node}; reach it with --endpoints {}, or choose another id",

@@ -5,12 +5,11 @@ use super::{
     handle::{Command, Observation},
     open,
     options::{Data, GroupError, GroupOptions},
-    outdated::{DOUBTED, Heard},
 };
 use crate::{
     api::types::{Alarm, AlarmKind, NodeStatus, PeerState, PeerStatus, StorageStatus},
     applier::GroupKey,
-    config::HeaderPolicy,
+    config::{HeaderPolicy, Protocol},
     port::LinkState,
     shard::{Input, Operation, Rejection, ReplyTo, Request, Response},
     state_machine::StateMachine,
@@ -43,6 +42,8 @@ pub(super) struct Waiting {
     pub(super) changes: BTreeMap<u64, Change>,
     /// Groups that are added: told when they are open.
     pub(super) added: BTreeMap<GroupId, (Incarnation, Added)>,
+    /// Groups whose data is to be set aside when the thread for that takes more work.
+    pub(super) set_aside: Vec<(GroupKey, GroupId)>,
     /// Snapshots that somebody asked for: told when the log is compacted behind them.
     snapshots: Vec<(GroupId, oneshot::Sender<Result<Index, GroupError>>)>,
 }
@@ -52,6 +53,16 @@ pub(super) enum Change {
     Peer(NodeId),
     /// This folder is an older copy: peers are told so from now on.
     Forgot,
+    /// Raft groups have believed that: this peer is shown this start from now on.
+    Fenced {
+        peer: NodeId,
+        boot: u64,
+    },
+    /// A group begins again without the data under `old`.
+    Reset {
+        old: GroupKey,
+        group: Box<OpenedGroup>,
+    },
     Add {
         record: GroupRecord,
         machine: Option<Box<dyn StateMachine>>,
@@ -139,7 +150,13 @@ impl EventLoop {
         });
     }
 
-    fn add(&mut self, options: GroupOptions, machine: Option<Box<dyn StateMachine>>, reply: Added) {
+    fn add(
+        &mut self,
+        mut options: GroupOptions,
+        machine: Option<Box<dyn StateMachine>>,
+        reply: Added,
+    ) {
+        options.is_new &= options.protocol == Protocol::Pbft || self.can_know_that_a_group_is_new();
         let machine = machine.or_else(|| self.parts.options.services.make(&options.service));
         let Some(mut machine) = machine else {
             let known = self.parts.options.services.names();
@@ -220,8 +237,14 @@ impl EventLoop {
                 let lives = self.parts.registry.lives();
                 self.parts.port.begin_again(lives.boot, lives.starts);
             }
+            Some(Change::Fenced { peer, boot }) => self.show(peer, boot),
+            Some(Change::Reset { old, group }) => {
+                self.parts.shard.destroy(old);
+                self.waiting.opening.remove(&group.record.group);
+                self.open_recovered(*group);
+            }
             Some(Change::Add { record, machine, is_new }) => {
-                let forgot = self.parts.registry.lives().forgot && !is_new;
+                let forgot = self.parts.registry.lives().may_have_held(record.protocol) && !is_new;
                 self.open_group(open::fresh(record, forgot), machine);
             }
             Some(Change::Open(group)) => self.open_group(*group, None),
@@ -290,43 +313,6 @@ impl EventLoop {
         }
         self.refused.remove(&peer);
         true
-    }
-
-    /// A peer knows a later life of this data folder: it was replaced by an older copy of itself.
-    /// Every group stops taking part until all its other members have said how far it may have been
-    /// (`spec::raft`, `recovery.rs`); when that is durable, the node introduces itself anew.
-    pub(super) fn outdated(&mut self, peer: NodeId, met: u64, boot: u64) {
-        if boot != self.parts.registry.lives().boot || !self.waiting.opening.is_empty() {
-            return; // dealt with already, or too early: the peer is dialled again
-        }
-        let liars = self.parts.registry.groups().map(|it| it.protocol.liars(it.members.len()));
-        let met = match self.outdated.hear(peer, met, liars.max().unwrap_or(0)) {
-            Heard::TooFew => return self.parts.shard.stop_raft_groups_of(peer, DOUBTED),
-            Heard::OlderThan(met) => met,
-            Heard::Again => {
-                return tracing::error!(
-                    %peer,
-                    "another process runs with a copy of this node's data folder; stop one of the \
-                     two"
-                );
-            }
-        };
-        tracing::error!(
-            %peer, met, boot,
-            "this data folder is an older copy of the one that the peer knows: votes and \
-             acknowledged entries may be missing; each group asks all its other members, and takes \
-             part again when they have answered"
-        );
-        let seats = self.parts.registry.plan_forgotten_seats();
-        self.submit_changes(seats);
-        let change = self.parts.registry.plan_forgot(met, open::seed());
-        let ticket = self.submit_change(change);
-        self.waiting.changes.insert(ticket, Change::Forgot);
-        let now = self.now();
-        self.parts.shard.recover(now);
-        for log in self.unclaimed.values_mut().filter_map(|group| group.log.as_mut().ok()) {
-            log.hard = log.hard.forgotten();
-        }
     }
 
     fn status(&self) -> NodeStatus {

@@ -3,15 +3,15 @@
 
 use super::{
     control::Waiting,
+    fence::Told,
     handle::Command,
     open::{self, millis},
     options::{NodeOptions, StartError},
-    outdated::Outdated,
     threads::{Errands, LogReads},
     workers::{Applying, Durability},
 };
 use crate::{
-    applier::{Done, Job},
+    applier::{Done, GroupKey, Job},
     budget::Budget,
     launcher::Fatal,
     port::{Port, PortEvent},
@@ -44,6 +44,7 @@ pub(crate) enum Internal {
     Done(Vec<Done>),
     LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
     Room(Room),
+    SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
     Fatal(String),
 }
 
@@ -67,6 +68,8 @@ pub(crate) struct Parts {
     pub(crate) errands: Errands,
     /// Each reads a whole state, so other errands do not wait for them.
     pub(crate) digests: Errands,
+    /// For what they answer to the loop itself.
+    pub(crate) internal: mpsc::UnboundedSender<Internal>,
     pub(crate) state: Arc<dyn crate::store::engine::Engine>,
     /// For errands.
     pub(crate) reader: LogReader,
@@ -129,8 +132,8 @@ pub(crate) struct EventLoop {
     pub(super) has_cause: bool,
     /// Since when the disk runs full.
     pub(super) short_since: Option<Instant>,
-    /// Peers that took this node's folder for an older copy.
-    pub(super) outdated: Outdated,
+    /// What other nodes have said of this node's folder.
+    pub(super) told: Told,
 }
 
 /// The node ends.
@@ -160,7 +163,7 @@ impl EventLoop {
             fatal: None,
             has_cause: false,
             short_since: None,
-            outdated: Outdated::default(),
+            told: Told::default(),
         }
     }
 
@@ -302,6 +305,9 @@ impl EventLoop {
         }
         internal.drain(..).for_each(|message| self.take_internal(message));
         port.drain(..).for_each(|event| self.take_port(event));
+        for (key, group) in std::mem::take(&mut self.waiting.set_aside) {
+            self.set_aside(key, group);
+        }
         self.turn();
     }
 

@@ -33,6 +33,9 @@ impl EventLoop {
                 self.inbox.push(Input::Done(done));
             }
             Internal::Room(room) => self.room_changed(room),
+            Internal::SetAside { key, group, written } => {
+                self.begin_without_data(key, group, written.map(Some))
+            }
             Internal::LogRead { read, entries } => {
                 self.inbox.push(Input::LogRead { read, entries })
             }
@@ -96,7 +99,10 @@ impl EventLoop {
             } => self.inbox.push(Input::AnswersLost(peer)),
             PortEvent::PeerDown { via: Via::Accepted(conn), .. }
             | PortEvent::ClientGone { conn } => self.inbox.push(Input::Gone(conn)),
-            PortEvent::Outdated { peer, met, boot } => self.outdated(peer, met, boot),
+            PortEvent::Outdated { peer, loss, boot, is_refusal } => {
+                self.outdated(peer, loss, boot, is_refusal)
+            }
+            PortEvent::Found { peer, address, is_proven } => self.found(peer, address, is_proven),
             // Version 0 knows no store ids, and what it asks must be answered.
             PortEvent::PeerFrames { peer, via, conn, version: Version::Legacy, frames, .. } => {
                 self.inbox.push(match via {

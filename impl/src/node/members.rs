@@ -75,6 +75,17 @@ impl EventLoop {
         Ok(())
     }
 
+    /// Remembers the data folders of nodes of which none is known yet.
+    pub(super) fn learn_stores(&mut self, stores: &[(NodeId, StoreId)]) {
+        let own = self.parts.options.node;
+        for &(node, store) in stores.iter().filter(|(node, _)| *node != own) {
+            if let Some(change) = self.parts.registry.plan_told(node, store) {
+                self.submit_change(change);
+                self.use_store(node);
+            }
+        }
+    }
+
     /// The port refuses any other data folder than the one that is remembered of a node, and
     /// invitations name it.
     pub(super) fn use_store(&mut self, node: NodeId) {
@@ -158,7 +169,10 @@ impl EventLoop {
     pub(super) fn use_addresses(&mut self) {
         let parts = &mut self.parts;
         let addresses = Vec::from_iter(parts.registry.addresses().clone());
-        for (node, Address { host_port, .. }) in &addresses {
+        for (node, address @ Address { host_port, .. }) in &addresses {
+            if *node == parts.options.node {
+                parts.port.set_address(address.clone());
+            }
             parts.shard.set_address(*node, host_port.clone());
             if *node == parts.options.node || parts.options.peers.get(node) == host_port.as_ref() {
                 continue;

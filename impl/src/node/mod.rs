@@ -8,6 +8,7 @@ mod changes;
 mod control;
 mod dumps;
 mod event_loop;
+mod fence;
 mod files;
 mod handle;
 mod inputs;
@@ -15,8 +16,8 @@ mod inspect;
 mod members;
 mod open;
 mod options;
-mod outdated;
 mod outputs;
+mod set_aside;
 mod threads;
 mod workers;
 

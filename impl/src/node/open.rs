@@ -28,8 +28,8 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId, pbft,
     raft::HardState,
     wire::{
-        self, ClusterId, FEATURE_LANES, FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER,
-        StoreId,
+        self, ClusterId, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS, FEATURE_NUMBERS,
+        FEATURE_TRANSFER, StoreId,
         negotiation::{Local, Policy},
     },
 };
@@ -91,7 +91,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         source,
     })?;
 
-    let log_reads = LogReads::start(store.reader.clone(), internal_sender)
+    let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
         .map_err(|source| StartError::System { what: "the thread that reads the logs", source })?;
     let errands = |name| {
         Errands::start(name)
@@ -116,6 +116,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         log_reads,
         errands,
         digests,
+        internal: internal_sender,
         state: store.state,
         reader: store.reader,
         port,
@@ -427,6 +428,7 @@ pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {
 pub(super) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
     let log = Recovered {
         configs: Default::default(),
+        history: Default::default(),
         hard,
         base: Default::default(),
         runs: Vec::new(),
@@ -482,7 +484,11 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
             store: StoreId(store),
             boot,
             starts,
-            features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS,
+            features: FEATURE_LANES
+                | FEATURE_TRANSFER
+                | FEATURE_NUMBERS
+                | FEATURE_MEMBERS
+                | FEATURE_HISTORY,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

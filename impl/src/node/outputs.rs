@@ -122,6 +122,9 @@ impl EventLoop {
             Lifecycle::Invited(group, life, invitation) => self.invited(group, life, invitation),
             Lifecycle::Removed(group) => drop(self.followed.remove(&group)),
             Lifecycle::Left(group, hard) => self.left(group, hard),
+            Lifecycle::Diverged(key, group) => self.waiting.set_aside.push((key, group)),
+            Lifecycle::Lost(group, leader) => self.lost(group, leader),
+            Lifecycle::Stores(stores) => self.learn_stores(&stores),
             Lifecycle::Addresses(addresses) => drop(self.learn_addresses(addresses)),
             Lifecycle::Destroyed(key) => {
                 tracing::info!(local = %key.local, "the data of a removed group is deleted")

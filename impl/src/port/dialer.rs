@@ -80,11 +80,13 @@ async fn attempt(
         Ok(stream) => stream,
         Err(reason) => return count(inner, reason),
     };
-    let local = inner.local.get();
+    let local = inner.local_for(peer.node);
     let local = Local { features: lane.offered_by(local.features), ..local };
     let nonce = inner.rng.borrow_mut().random();
+    let own = (lane == Lane::Control).then(|| inner.address.borrow().clone());
+    let (now, limits) = (inner.now(), inner.session_limits());
     let (session, first) =
-        Session::dial(inner.now(), local, inner.session_limits(), peer.node, peer.known(), nonce);
+        Session::dial_from(own, now, local, limits, (peer.node, peer.known()), nonce);
     Task::run(Rc::clone(inner), stream, session, first, Origin::Dialled(Rc::clone(peer))).await
 }
 

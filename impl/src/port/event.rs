@@ -3,6 +3,8 @@
 use super::close::CloseReason;
 use bytes::Bytes;
 use roadstead_spec::NodeId;
+use roadstead_spec::wire::body::Address;
+use roadstead_spec::wire::negotiation::Loss;
 use roadstead_spec::wire::{Header, Lane, Start, StoreId, Version};
 use std::fmt;
 use tokio::sync::mpsc;
@@ -72,14 +74,25 @@ pub enum PortEvent {
         /// Why.
         reason: CloseReason,
     },
-    /// A peer refuses this node's data folder as an older copy of the one that it met before.
+    /// A node says that this node's data folder is not the one that it met before.
     Outdated {
-        /// Which peer.
+        /// Which node.
         peer: NodeId,
-        /// The count of starts in which it met this node last.
-        met: u64,
+        /// What it says.
+        loss: Loss,
         /// The count of starts that it was told.
         boot: u64,
+        /// Whether it was dialled, and refused this node. Otherwise it has dialled and said so.
+        is_refusal: bool,
+    },
+    /// A node that remembers this one has dialled it. It need not be among the peers.
+    Found {
+        /// Which node.
+        peer: NodeId,
+        /// Where it says that it listens.
+        address: Address,
+        /// Whether its certificate says that it is that node.
+        is_proven: bool,
     },
     /// All whole frames of one socket read.
     PeerFrames {
@@ -140,7 +153,8 @@ impl Outlets {
             PortEvent::PeerFrames { .. }
             | PortEvent::PeerUp { .. }
             | PortEvent::PeerDown { .. }
-            | PortEvent::Outdated { .. } => &self.control,
+            | PortEvent::Outdated { .. }
+            | PortEvent::Found { .. } => &self.control,
             // Version 0 matches answers by order, so its requests keep theirs.
             PortEvent::ClientFrames { frames, .. }
                 if is_extended(frames) && Lane::of_bytes(event.body_bytes()) == Lane::Bulk =>
@@ -166,6 +180,7 @@ impl PortEvent {
             Self::PeerUp { .. }
             | Self::PeerDown { .. }
             | Self::Outdated { .. }
+            | Self::Found { .. }
             | Self::ClientGone { .. } => 0,
         }
     }

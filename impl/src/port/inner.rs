@@ -15,7 +15,7 @@ use crate::tls::{Demands, NodeTls};
 use rand::rngs::StdRng;
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::{Known, Local};
-use roadstead_spec::wire::{FEATURE_LANES, Lane};
+use roadstead_spec::wire::{FEATURE_LANES, Lane, Starts, body::Address};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -31,6 +31,10 @@ use tokio::time::Instant;
 pub(crate) struct Inner {
     pub(crate) local_addr: SocketAddr,
     pub(crate) local: Cell<Local>,
+    /// Peers that are told other starts, see [`super::Port::begin_again_with`].
+    pub(crate) told: RefCell<BTreeMap<NodeId, (u64, Starts)>>,
+    /// Where peers that have forgotten this node find it.
+    pub(crate) address: RefCell<Address>,
     pub(crate) timers: PortTimers,
     pub(crate) limits: PortLimits,
     pub(crate) tls: Option<NodeTls>,
@@ -66,6 +70,8 @@ impl Inner {
         Self {
             local_addr: parts.local_addr,
             local: Cell::new(options.local),
+            told: RefCell::default(),
+            address: Address { version: 0, host_port: Some(parts.local_addr.to_string()) }.into(),
             timers: options.timers,
             limits: options.limits,
             tls: options.tls.clone(),
@@ -99,6 +105,16 @@ impl Inner {
             read: self.timers.read,
             silence: self.timers.silence,
         }
+    }
+
+    /// Who this node is, as it tells that node.
+    pub(crate) fn local_for(&self, node: NodeId) -> Local {
+        let local = self.local.get();
+        self.told.borrow().get(&node).map_or(local, |&(boot, starts)| Local {
+            boot,
+            starts,
+            ..local
+        })
     }
 
     /// What is asked of each kind of connection.

@@ -4,6 +4,7 @@
 use super::close::CloseReason;
 use super::connection::Connection;
 use super::event::{ConnId, Frame, PortEvent, Via};
+use super::evidence;
 use super::inner::Inner;
 use super::peer::{Links, Peer};
 use super::session::{Remote, Session, Turn};
@@ -14,7 +15,6 @@ use super::uploads::UPLOAD_BYTES_MIN;
 use crate::tls::Proof;
 use bytes::{BufMut, Bytes, BytesMut};
 use roadstead_spec::NodeId;
-use roadstead_spec::wire::negotiation::Refusal;
 use roadstead_spec::wire::{Lane, Version};
 use std::io;
 use std::pin::pin;
@@ -38,7 +38,7 @@ const GOODBYE_MAX: Duration = Duration::from_secs(5);
 /// Who opened the connection.
 pub(crate) enum Origin {
     /// The other end, which has proven this much.
-    Accepted { conn: ConnId, slot: ConnectionSlot, proof: Proof },
+    Accepted { conn: ConnId, slot: ConnectionSlot, proof: Proof, remote: std::net::IpAddr },
     /// We did, to this peer.
     Dialled(Rc<Peer>),
 }
@@ -134,6 +134,14 @@ impl Task {
             }
             if self.is_answered_in_tls(&buffer) {
                 return CloseReason::TlsOnly;
+            }
+            if let State::Negotiating(Origin::Accepted { proof, remote, .. }) = &self.state {
+                for event in evidence::of_offer(&inner, &mut self.session, &buffer, proof, *remote)
+                {
+                    if let Err(reason) = self.tell(event).await {
+                        return reason;
+                    }
+                }
             }
             let turn = self.session.on_bytes(inner.now(), &mut buffer, |node| inner.known(node));
             if !turn.frames.is_empty() {
@@ -363,7 +371,9 @@ impl Task {
                 inner.note_client_traffic(&connection);
                 Some(PortEvent::ClientGone { conn })
             }
-            State::Negotiating(Origin::Dialled(peer)) => outdated(&peer, session.boot(), &reason),
+            State::Negotiating(Origin::Dialled(peer)) => {
+                evidence::of_refusal(peer.node, session.boot(), &reason)
+            }
             State::Negotiating(_) | State::Over => None,
         };
         inner.count_closed(&reason);
@@ -384,16 +394,6 @@ fn reserve(buffer: &mut BytesMut, lacking: usize, room: usize) -> usize {
         buffer.reserve(lacking.max(room));
     }
     (buffer.capacity() - buffer.len()).min(lacking.max(room))
-}
-
-/// The node must know if the peer takes its data folder for an older copy.
-const fn outdated(peer: &Peer, boot: u64, reason: &CloseReason) -> Option<PortEvent> {
-    match reason {
-        CloseReason::Refused(Refusal::Outdated { met }) => {
-            Some(PortEvent::Outdated { peer: peer.node, met: *met, boot })
-        }
-        _ => None,
-    }
 }
 
 /// Whether bytes that wait are worth a last effort: the words of a refusal, or answers when we

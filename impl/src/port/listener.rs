@@ -138,7 +138,8 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
         },
         Ok(Traffic::Frames) => {
             let session = Session::accept(accepted_at, inner.local.get(), inner.session_limits());
-            let origin = Origin::Accepted { conn: inner.next_conn(), slot, proof };
+            let origin =
+                Origin::Accepted { conn: inner.next_conn(), slot, proof, remote: remote.ip() };
             let reason =
                 Task::run(Rc::clone(&inner), stream, session, Turn::default(), origin).await;
             return inner.log_accepted(remote, &reason);

@@ -20,6 +20,7 @@ mod close;
 mod connection;
 mod dialer;
 mod event;
+mod evidence;
 mod inner;
 mod link;
 mod listener;
@@ -267,6 +268,17 @@ impl Port {
     /// This node introduces itself as in another start of its data folder from now on.
     pub fn begin_again(&self, boot: u64, starts: Starts) {
         self.inner.local.set(Local { boot, starts, ..self.inner.local.get() });
+        self.inner.told.borrow_mut().clear();
+    }
+
+    /// The same towards one peer.
+    pub fn begin_again_with(&self, peer: NodeId, boot: u64, starts: Starts) {
+        self.inner.told.borrow_mut().insert(peer, (boot, starts));
+    }
+
+    /// This node's own address was set at run time: peers that have forgotten it are told that one.
+    pub fn set_address(&self, address: roadstead_spec::wire::body::Address) {
+        self.inner.address.replace(address);
     }
 
     /// Everything that the port can report about itself.

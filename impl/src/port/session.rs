@@ -10,7 +10,7 @@ use super::event::{Frame, PeerIdentity};
 use super::silence::{Due, Silence};
 use bytes::{Buf, BytesMut};
 use roadstead_spec::wire::negotiation::{
-    Acceptor, Dialer, Identity, Known, Link, Local, Refusal, Target,
+    Acceptor, Dialer, Identity, Known, Link, Local, Recollection, Refusal, Target,
 };
 use roadstead_spec::wire::{
     ExtendedHeader, FEATURE_LANES, FEATURE_PIECES, FrameSpan, Header, Lane, LegacyRequest, Limits,
@@ -138,11 +138,29 @@ impl Session {
         known: Known,
         nonce: u64,
     ) -> (Self, Turn) {
+        Self::dial_from(None, now, local, limits, (peer, known), nonce)
+    }
+
+    /// The same of a node at `address`, which also tells the peer what it remembers of it.
+    pub fn dial_from(
+        address: Option<roadstead_spec::wire::body::Address>,
+        now: Duration,
+        local: Local,
+        limits: SessionLimits,
+        (peer, known): (NodeId, Known),
+        nonce: u64,
+    ) -> (Self, Turn) {
         let mut turn = Turn::default();
         let (store, start) =
             if let Known::Peer { store, start } = known { (store, start) } else { (None, None) };
+        let recollection = store.zip(address).map(|(store, address)| Recollection {
+            store,
+            start: start.unwrap_or_default(),
+            address,
+        });
+        let target = Target { node: Some(peer), store, start };
         let dialer =
-            Dialer::start(local, Target { node: Some(peer), store, start }, nonce, &mut turn.write);
+            Dialer::start_with(recollection.as_ref(), local.into(), target, nonce, &mut turn.write);
         let mut session = Self::new(now, Phase::Dialing { dialer, peer }, local, limits);
         session.settle_dialer(now, &mut turn);
         (session, turn)
@@ -189,6 +207,13 @@ impl Session {
             self.phase = Phase::Over;
         }
         turn
+    }
+
+    /// An accepted connection whose offer is not answered yet is answered as `local`.
+    pub fn answer_as(&mut self, local: Local) {
+        if let Phase::Accepting(acceptor @ Acceptor::Listening { .. }) = &mut self.phase {
+            (*acceptor, self.local) = (Acceptor::new(local), local);
+        }
     }
 
     /// In which start of its data folder this node introduces itself.

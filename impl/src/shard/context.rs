@@ -116,6 +116,8 @@ pub(crate) struct Context {
     pub(crate) may_lie: BTreeSet<NodeId>,
     /// The data folders of other nodes, for invitations.
     pub(crate) stores: BTreeMap<NodeId, StoreId>,
+    /// Peers that have answered an append of this node.
+    pub(crate) counted: BTreeSet<NodeId>,
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
     /// Requests that wait for another member's answer.
@@ -161,6 +163,7 @@ impl Context {
             links: BTreeSet::new(),
             may_lie: BTreeSet::new(),
             stores: BTreeMap::new(),
+            counted: BTreeSet::new(),
             legacy: Links::default(),
             forwarded: Forwards::default(),
             answers: Answers::default(),

@@ -19,6 +19,7 @@ use crate::{
 use roadstead_spec::{
     GroupId, Index, NodeId, Term,
     dispatch::Unroutable,
+    history::Summary,
     raft::{Event, Message},
     trace::Dispatched,
     wire::{
@@ -251,6 +252,9 @@ impl Replica {
             MessageType::InstallSnapshot if !self.talks_to(ctx, from) => Ok(()),
             MessageType::InstallSnapshot => {
                 let (_, chunk, configs) = SnapshotChunk::decode(header, &frame.body)?;
+                if !self.has_compared(ctx, from, chunk.term) {
+                    return Ok(()); // it is sent again, behind a heartbeat
+                }
                 let items = frame.body.slice_ref(chunk.items);
                 let transfer = TransferId { sender: from, number: chunk.transfer };
                 let (term, at) = (chunk.term, chunk.at);
@@ -266,6 +270,11 @@ impl Replica {
             MessageType::NoSpace => {
                 let (_, complaint) = NoSpace::decode(header, &frame.body)?;
                 ctx.complained(from, complaint);
+                Ok(())
+            }
+            MessageType::Diverged => {
+                let (_, summary) = Summary::decode(header, &frame.body)?;
+                self.diverged(ctx, from, &summary);
                 Ok(())
             }
             _ => self.message(ctx, from, header, frame),
@@ -286,6 +295,9 @@ impl Replica {
             matches!(&body.message, Message::AppendEntries { slice, .. } if !slice.is_empty());
         if self.outbox.is_congested() || (brings_entries && ctx.backlog == Backlog::Full) {
             ctx.counters.dropped += 1; // as a network may; the disk is far behind
+            return Ok(());
+        }
+        if !self.shares_history(ctx, from, &body.message, body.summary) {
             return Ok(());
         }
         self.follow_message(ctx, from, &body.message);

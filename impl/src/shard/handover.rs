@@ -67,7 +67,12 @@ impl Heirs {
     /// Whether the peer understands that it is to lead. To an older release the word would be a
     /// frame that ends the connection.
     fn understands(&self, peer: NodeId) -> bool {
-        self.features.get(&peer).is_some_and(|features| features & FEATURE_TRANSFER != 0)
+        self.has(peer, FEATURE_TRANSFER)
+    }
+
+    /// Whether the peer's last hello had a feature.
+    pub(crate) fn has(&self, peer: NodeId, feature: u64) -> bool {
+        self.features.get(&peer).is_some_and(|features| features & feature != 0)
     }
 
     /// Whether the peer's last hello was without a feature.

@@ -294,12 +294,20 @@ pub enum Lifecycle {
     Destroyed(GroupKey),
     /// Its leader asks this node to create it.
     Invited(GroupId, Incarnation, Invitation),
-    /// This node is no member of it any more.
+    /// This node serves it no more: it is no member, or its history is disputed.
     Removed(GroupId),
     /// That was long ago: it is closed, and all of it but this may be deleted.
     Left(GroupId, HardState),
+    /// It has stopped because its history is not the group's. Its data is to be set aside, and it
+    /// is to be [closed](super::Shard::close) and opened without any.
+    Diverged(GroupKey, GroupId),
+    /// It lacks entries that it has acknowledged to this leader, and recovers. Other groups may
+    /// have lost data with it.
+    Lost(GroupId, NodeId),
     /// A peer says where nodes are.
     Addresses(Vec<(NodeId, Address)>),
+    /// A leader says which data folders its members have.
+    Stores(Vec<(NodeId, roadstead_spec::wire::StoreId)>),
 }
 
 impl Outputs {

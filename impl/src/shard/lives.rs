@@ -11,7 +11,7 @@ use roadstead_spec::{
     raft::{Goal, Unchanged},
     trace::Dispatched,
     wire::{
-        ExtendedHeader, StoreId,
+        ExtendedHeader, FEATURE_HISTORY, StoreId,
         body::{Address, Members, Route},
     },
 };
@@ -55,7 +55,8 @@ impl Shard {
             Phase::Running(Running::Pbft(_)) => return Err(NotChanged::Fixed),
             _ => return Err(NotChanged::NotHere),
         };
-        if replica.config().is_quorum(|id| replica.runs_at(&self.ctx, id)) {
+        let has_quorum = replica.config().is_quorum(|id| replica.runs_at(&self.ctx, id));
+        if has_quorum && replica.disputed_by().is_none() {
             return Err(NotChanged::HasQuorum);
         }
         if replica.outbox.pending() > 0 {
@@ -67,13 +68,25 @@ impl Shard {
         let append = Some(Append { first: log.last(), entries });
         let (base, runs, last) = (log.base(), log.runs().to_vec(), log.last());
         let (configs, kept) = (log.configs().clone(), Kept::default());
+        let history = replica.histories.own.clone();
         let opened = OpenedGroup {
             record: slot.record.clone(),
             state_epoch: replica.epoch.0,
-            log: Ok(Recovered { hard, base, runs, last, configs, kept }),
+            log: Ok(Recovered { hard, base, runs, last, configs, history, kept }),
             size: replica.size.clone(),
         };
         Ok((Write::Persist { hard: Some(hard), truncate_from: None, append }, opened))
+    }
+
+    /// Takes a group out that is to be opened again under other keys, in the same life. Its data
+    /// stays until [`Shard::destroy`].
+    pub fn close(&mut self, now: Millis, group: GroupId) {
+        self.ctx.now = now;
+        let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
+        self.ctx.records.dispatched(|| Dispatched::Leave { group, incarnation });
+        if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
+            slot.remove(&mut self.ctx);
+        }
     }
 
     /// From now on members of this life of a group are stopped when they send something.
@@ -113,20 +126,34 @@ impl Shard {
     pub(super) fn announce_to_all(&mut self) {
         let timeout = self.ctx.options.timers.election_timeout.as_millis() as u64;
         self.announcement_due = self.ctx.now.plus(ANNOUNCE_EVERY_ELECTION_TIMEOUTS * timeout);
+        self.announced = self.ctx.counted.len();
         self.ctx.links.clone().into_iter().for_each(|peer| self.announce(peer));
     }
 
-    /// Tells a peer the addresses that were set at run time, and which lives are superseded. It
-    /// would not ask a survivor that it knows as a learner, or not at all.
+    /// Tells a peer the addresses that were set at run time, and which lives are superseded: it
+    /// would not ask a survivor that it knows as a learner, or not at all. And it learns whose data
+    /// folders count, so that it refuses an empty one of a member that it has never met.
     pub(super) fn announce(&mut self, to: NodeId) {
         for (group, life) in self.superseded.clone() {
             self.tell_if_superseded(to, group, life);
         }
+        let (from, group) = (self.ctx.options.node, GroupId::DEFAULT);
+        let route = Route { from, to, group, incarnation: Incarnation::default() };
         if !self.addresses.is_empty() {
-            let (from, group) = (self.ctx.options.node, GroupId::DEFAULT);
-            let route = Route { from, to, group, incarnation: Incarnation::default() };
             self.ctx.send_members(&route, &Members::Addresses(self.addresses.clone()));
         }
+        let counts = |(node, _): &(NodeId, _)| *node != to && self.ctx.counted.contains(node);
+        let stores = Vec::from_iter(self.ctx.stores.clone().into_iter().filter(counts));
+        if !stores.is_empty() && self.ctx.heirs.has(to, FEATURE_HISTORY) {
+            self.ctx.send_members(&route, &Members::Stores(stores));
+        }
+    }
+
+    /// Whether a peer is a member of a Raft group of this node, which believes it anyway.
+    fn is_raft_member(&self, peer: NodeId) -> bool {
+        self.slots.iter().flatten().any(|slot| {
+            matches!(&slot.phase, Phase::Running(Running::Raft(it)) if it.config().part(peer).is_some())
+        })
     }
 
     pub(super) fn members_frame(&mut self, from: NodeId, header: &ExtendedHeader, body: &[u8]) {
@@ -137,6 +164,12 @@ impl Shard {
             Ok((_, Members::Addresses(_))) if !self.ctx.may_lie.is_empty() => {}
             Ok((_, Members::Addresses(all))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Addresses(all))
+            }
+            Ok((_, Members::Stores(stores))) => {
+                let has_news = stores.iter().any(|(node, _)| !self.ctx.stores.contains_key(node));
+                if has_news && (!self.ctx.may_lie.contains(&from) || self.is_raft_member(from)) {
+                    self.ctx.out.lifecycle.push(Lifecycle::Stores(stores));
+                }
             }
             Ok((incarnation, Members::Invite(invitation))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));

@@ -182,7 +182,7 @@ impl Member for Replica {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        self.state.leader()
+        self.state.leader().filter(|_| self.disputed_by().is_none())
     }
 
     fn is_busy(&self) -> bool {

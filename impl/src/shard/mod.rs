@@ -15,6 +15,7 @@ mod ending;
 mod forwards;
 mod frames;
 mod handover;
+mod histories;
 mod io;
 mod judge;
 mod large;
@@ -54,7 +55,7 @@ pub use timers::Millis;
 
 use crate::{
     applier::{Done, GroupKey, Job, JobName, Outcome, QueryId, Work},
-    store::{Backlog, entry::Entry, prefix::Local, space::Room, submission::Completion},
+    store::{Backlog, Protocol, entry::Entry, prefix::Local, space::Room, submission::Completion},
     trace::Dump,
 };
 use context::Context;
@@ -94,6 +95,8 @@ pub struct Shard {
     /// What peers get when they connect.
     addresses: Vec<(NodeId, Address)>,
     announcement_due: Millis,
+    /// How many data folders the last announcement named.
+    announced: usize,
 }
 
 /// When the state database is synced.
@@ -127,6 +130,7 @@ impl Shard {
             superseded: BTreeSet::new(),
             addresses: Vec::new(),
             announcement_due: Millis(0),
+            announced: 0,
         }
     }
 
@@ -178,20 +182,15 @@ impl Shard {
         }
     }
 
-    /// The data folder turned out to hold less than these groups acknowledged: each of them asks
-    /// its other members.
-    pub fn recover(&mut self, now: Millis) {
+    /// The data folder may hold less than the groups of these protocols have acknowledged: each of
+    /// them takes part in nothing until it has asked its other members.
+    pub fn fence(&mut self, now: Millis, is_fenced: impl Fn(Protocol) -> bool) {
         self.ctx.now = now;
-        self.for_each(|replica, ctx| replica.recover(ctx));
-    }
-
-    /// Stops the Raft groups that trust this peer, until the next start.
-    pub fn stop_raft_groups_of(&mut self, peer: NodeId, reason: &str) {
-        for slot in self.slots.iter_mut().flatten() {
-            if matches!(slot.running(), Some(Running::Raft(it)) if it.talks_to(&self.ctx, peer)) {
-                slot.fail(&mut self.ctx, reason.to_owned());
-            }
+        for slot in self.slots.iter_mut().flatten().filter(|it| is_fenced(it.record.protocol)) {
+            slot.fence(&mut self.ctx);
         }
+        // Stops those that cannot recover.
+        self.for_each(|_, _| {});
     }
 
     /// Deletes the data of a removed group; [`Lifecycle::Destroyed`] reports when the last of it is
@@ -225,6 +224,9 @@ impl Shard {
         }
         if now >= self.next_tick {
             self.tick();
+        }
+        if now >= self.announcement_due || self.ctx.counted.len() > self.announced {
+            self.announce_to_all();
         }
         self.go_on_ending();
         self.maybe_checkpoint();
@@ -564,9 +566,6 @@ impl Shard {
         });
         self.give_back();
         self.close_removed();
-        if self.ctx.now >= self.announcement_due {
-            self.announce_to_all();
-        }
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;

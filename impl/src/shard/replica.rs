@@ -3,6 +3,7 @@
 
 use super::{
     context::Context,
+    histories::Histories,
     io::{LogRead, ReadFor, Request},
     judge::Judge,
     members::Removed,
@@ -19,7 +20,7 @@ use crate::{
     applier::{GroupKey, StateEpoch, Work},
     store::{
         LogSize,
-        entry::{Entry, EntryKind},
+        entry::{self, Entry, EntryKind},
         prefix::Local,
         submission::{self, Submission},
     },
@@ -60,6 +61,7 @@ pub(crate) struct Replica {
     pub(crate) key: GroupKey,
     pub(crate) params: Params,
     pub(crate) state: State,
+    pub(crate) histories: Histories,
     pub(crate) outbox: Outbox,
     pub(crate) tail: Tail,
     /// Of the whole log, on disk and on its way there.
@@ -134,6 +136,7 @@ impl Replica {
         }
         self.execute(ctx, actions, payloads);
         if let Some(peer) = answered {
+            ctx.counted.insert(peer);
             self.pump_appends(ctx, peer);
         }
     }
@@ -238,6 +241,7 @@ impl Replica {
                     at,
                     keep_suffix,
                     configs,
+                    history: self.histories.install(hard.term, at, keep_suffix),
                     state_epoch: state_epoch.0,
                 }
             }
@@ -303,12 +307,13 @@ impl Replica {
             _ => entries.push(Entry {
                 term: self.state.hard.term,
                 kind: EntryKind::Noop,
-                payload: Bytes::new(),
+                payload: self.opening(ctx, first),
             }),
         }
         if append.origin != Origin::Noop {
             ctx.large.note_busy(ctx.now, self.local);
         }
+        entry::openings(first, &entries).for_each(|opening| self.histories.own.push(opening));
         let before = self.tail.bytes();
         for (entry, index) in entries.iter().zip(first.0..) {
             self.tail.push(Index(index), entry.clone());
@@ -322,6 +327,7 @@ impl Replica {
         let before = self.tail.bytes();
         self.tail.truncate_from(from);
         self.size.truncate(from);
+        self.histories.own.truncate_from(from);
         ctx.tail_bytes = ctx.tail_bytes.saturating_sub(before) + self.tail.bytes();
         let lost = self.writes.take_from(from);
         self.settle_unknown(

@@ -4,6 +4,7 @@
 use super::{
     context::{Context, encoded},
     forwards::Forwarded,
+    histories::DISPUTED,
     io::{Operation, ReplyTo, Request},
     judge::Judge,
     large::{LargeWrites, let_in},
@@ -65,6 +66,9 @@ impl Replica {
     pub(crate) fn request(&mut self, ctx: &mut Context, request: Request) {
         if let Some(rejection) = self.rejection_if_removed(ctx, request.reply) {
             return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
+        }
+        if self.disputed_by().is_some() {
+            return ctx.reply(self.group, request.reply, Response::Rejected(DISPUTED));
         }
         let is_stale =
             matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });

@@ -12,12 +12,13 @@ use super::{
 use crate::{store::entry::Entry, trace};
 use roadstead_spec::{
     Index, NodeId, Term,
+    history::Summary,
     outbox::{Released, Ticket},
     raft::{Flow, Message, Round, Slice},
     trace::{Content, Fact},
     wire::{
-        FEATURE_NUMBERS, Lane, Limits,
-        body::{EntryKind, PAYLOAD_HEADER_BYTES, Route, encode_raft},
+        BODY_OVERHEAD_BYTES_MAX, FEATURE_NUMBERS, FRAME_BYTES_MAX, Lane, Limits,
+        body::{EntryKind, PAYLOAD_HEADER_BYTES, Route, encode_raft_with},
     },
 };
 use std::collections::VecDeque;
@@ -155,7 +156,8 @@ impl Replica {
                 ctx.counters.messages_sent += 1;
                 let route = self.route(ctx, to);
                 note_sent(&route, ctx, &message, after, Content::none);
-                put(&route, lane, ctx, &message, self.state.commit, []);
+                let summary = self.summary_with(ctx, to, &message);
+                put(&route, lane, ctx, (&message, summary), self.state.commit, []);
             }
         }
     }
@@ -252,7 +254,7 @@ impl Replica {
         let (now, later) = append.split(from.prev().plus(count as u64));
         later.into_iter().for_each(|later| appends.waiting.push_front(later));
         let lane = appends.way.send(now.slice.last, bytes);
-        send_append(&self.route(ctx, to), lane, ctx, now, entries);
+        send_append(self, to, lane, ctx, now, entries);
         true
     }
 
@@ -292,7 +294,7 @@ impl Replica {
             } else {
                 let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
                 let lane = appends.way.send(now.slice.last, bytes);
-                send_append(&self.route(ctx, to), lane, ctx, now, entries.iter());
+                send_append(self, to, lane, ctx, now, entries.iter());
             }
         }
         self.pump_appends(ctx, to);
@@ -309,14 +311,15 @@ fn put<'a>(
     route: &Route,
     lane: Lane,
     ctx: &mut Context,
-    message: &Message,
+    (message, summary): (&Message, Option<Summary>),
     commit: Index,
     payloads: impl IntoIterator<Item = (EntryKind, &'a [u8])>,
 ) {
     if ctx.legacy.carries(route.group, route.to) {
         ctx.legacy.ask_message(ctx.now, (route.from, route.to), message, commit, payloads);
     } else {
-        encoded(encode_raft(
+        encoded(encode_raft_with(
+            summary.as_ref(),
             route,
             message,
             payloads,
@@ -329,14 +332,17 @@ fn put<'a>(
 /// Builds one or more frames: each carries as many entries as fit, and at least one. Both halves of
 /// a split are valid messages, sent in order.
 fn send_append<'a>(
-    route: &Route,
+    replica: &Replica,
+    to: NodeId,
     lane: Lane,
     ctx: &mut Context,
     append: Waiting,
     entries: impl Iterator<Item = &'a Entry> + Clone,
 ) {
     let Waiting { term, mut slice, commit, round, after } = append;
-    let bytes_max = ctx.options.limits.max_frame_bytes;
+    let route = &replica.route(ctx, to);
+    let room = FRAME_BYTES_MAX - BODY_OVERHEAD_BYTES_MAX;
+    let bytes_max = ctx.options.limits.max_frame_bytes.min(room as usize);
     let mut entries = entries.take(slice.entries() as usize);
     loop {
         let mut bytes = 0;
@@ -359,7 +365,8 @@ fn send_append<'a>(
         note_sent(route, ctx, &message, after, || {
             trace::content(first, entries.clone().take(count))
         });
-        put(route, lane, ctx, &message, commit, payloads);
+        let summary = replica.summary_with(ctx, to, &message);
+        put(route, lane, ctx, (&message, summary), commit, payloads);
         let Some(later) = later else { return };
         entries.by_ref().take(fitting).for_each(drop);
         slice = later;

@@ -2,6 +2,7 @@
 
 use super::{
     context::Context,
+    histories::Histories,
     io::Lifecycle,
     judge::Judge,
     member::Member,
@@ -159,6 +160,15 @@ impl Slot {
         };
     }
 
+    /// The data folder may hold less than this member has acknowledged, and has stored that.
+    pub(crate) fn fence(&mut self, ctx: &mut Context) {
+        match &mut self.phase {
+            Phase::Opening(opening) => opening.recovered.hard = opening.recovered.hard.forgotten(),
+            Phase::Running(running) => running.member_mut().recover(ctx),
+            Phase::Failed(_) | Phase::Removing => {}
+        }
+    }
+
     /// Stops the group for good.
     pub(crate) fn fail(&mut self, ctx: &mut Context, reason: String) {
         if let Phase::Running(running) = &mut self.phase {
@@ -226,7 +236,7 @@ fn replica(
     applied: EntryId,
 ) -> Result<Replica, String> {
     let Opening {
-        recovered: Recovered { hard, base, runs, last, configs, .. },
+        recovered: Recovered { hard, base, runs, last, configs, history, .. },
         size,
         epoch,
         judge,
@@ -240,6 +250,7 @@ fn replica(
         group: record.group,
         local: record.local,
         key,
+        histories: Histories::new(history),
         outbox: Outbox::new(applied.index),
         tail: Tail::behind(state.log.last()),
         size,

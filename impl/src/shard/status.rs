@@ -105,15 +105,18 @@ impl Replica {
     pub(crate) fn fill(&self, status: &mut GroupStatus, ctx: &super::context::Context) {
         let state = &self.state;
         let installing = state.log.base().index > self.apply.applied.index;
-        let recovering = installing || matches!(state.role, raft::Role::Recovering(_));
+        let is_disputed = self.disputed_by().is_some();
+        let recovering =
+            installing || is_disputed || matches!(state.role, raft::Role::Recovering(_));
         status.state = if recovering { GroupState::Recovering } else { GroupState::Running };
         status.role = match &state.role {
+            _ if is_disputed => Role::None,
             raft::Role::Follower { .. } => Role::Follower,
             raft::Role::PreCandidate { .. } | raft::Role::Candidate { .. } => Role::Candidate,
             raft::Role::Leader(_) => Role::Leader,
             raft::Role::Recovering(_) => Role::None,
         };
-        status.leader = state.leader().map(|leader| leader.0);
+        status.leader = state.leader().filter(|_| !is_disputed).map(|leader| leader.0);
         status.epoch = state.hard.term.0;
         status.first = state.log.base().index.next().0;
         status.last = state.log.last().0;
@@ -152,6 +155,9 @@ impl Replica {
 
     /// Why the group takes no writes just now, and what to do.
     fn unavailable(&self, ctx: &super::context::Context) -> Option<String> {
+        if let Some(peer) = self.disputed_by() {
+            return Some(self.explain_dispute(peer));
+        }
         if let raft::Role::Recovering(recovering) = &self.state.role {
             let silent = recovering.silent(&self.params, self.state.id);
             if silent.is_empty() {

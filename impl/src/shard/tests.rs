@@ -174,6 +174,7 @@ fn opening(group: i32) -> OpenGroup {
         genesis: String::new(),
     };
     let recovered = Recovered {
+        history: Default::default(),
         hard: Default::default(),
         base: Default::default(),
         runs: Vec::new(),

@@ -1,7 +1,7 @@
 //! A log entry with its bytes, as it is stored, sent and applied.
 
 use bytes::Bytes;
-use roadstead_spec::Term;
+use roadstead_spec::{EntryId, Index, Term, history::Opening};
 
 /// What an entry's payload means; stored as it is sent.
 pub use roadstead_spec::wire::body::EntryKind;
@@ -14,6 +14,14 @@ pub struct Entry {
     pub term: Term,
     /// What the payload means.
     pub kind: EntryKind,
-    /// The command; empty for a no-op.
+    /// What its kind says; for most entries a command.
     pub payload: Bytes,
+}
+
+/// The openings of terms among entries that begin at index `first`.
+pub(crate) fn openings(first: Index, entries: &[Entry]) -> impl Iterator<Item = Opening> {
+    let noops = entries.iter().zip(first.0..).filter(|(entry, _)| entry.kind == EntryKind::Noop);
+    noops.filter_map(|(entry, index)| {
+        Opening::from_payload(EntryId { term: entry.term, index: Index(index) }, &entry.payload)
+    })
 }

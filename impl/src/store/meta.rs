@@ -12,21 +12,25 @@ use super::{
 use bytes::Bytes;
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId,
+    history::History,
     raft::{Configs, HardState},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::ops::ControlFlow;
 
 /// Where a group's log begins and under which epoch its state data lies.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct SnapshotMeta {
     /// The entry before the log's first.
     pub(crate) base: EntryId,
     /// Raised by every installed snapshot.
     pub(crate) state_epoch: u64,
     /// The configuration at the base and those in the log, so that recovery need not look for them.
-    #[serde(deserialize_with = "record::or_default", skip_serializing_if = "Configs::is_empty")]
+    #[serde(deserialize_with = "record::or_default")]
     pub(crate) configs: Configs,
+    /// The openings of its terms, also of those before the base.
+    #[serde(deserialize_with = "record::or_default")]
+    pub(crate) history: History,
 }
 
 #[derive(Deserialize)]
@@ -131,10 +135,12 @@ pub(crate) fn put_snapshot(
     snapshot: &SnapshotMeta,
 ) -> Result<(), RecordError> {
     let key = key_of(prefix::snapshot_meta(local));
-    if snapshot.configs.is_empty() {
-        return put(batch, key, snapshot);
+    let SnapshotMeta { base, state_epoch, configs, history } = snapshot;
+    let fields = (base, state_epoch, configs, history);
+    if configs.is_empty() {
+        return put(batch, key, &fields);
     }
-    let value = record::encode_as(record::WITH_MEMBERS, &key, snapshot)?;
+    let value = record::encode_as(record::WITH_MEMBERS, &key, &fields)?;
     batch.put(Space::Meta, key, value);
     Ok(())
 }
@@ -179,6 +185,7 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
                     base: EntryId::default(),
                     state_epoch: FIRST_EPOCH,
                     configs: Configs::NONE,
+                    history: History::default(),
                 },
             )
         }
@@ -200,7 +207,7 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
         }
         Change::Addresses(addresses) => put(batch, addresses_key(), addresses),
         Change::Peer { node, met } => put(batch, peer_key(*node), met),
-        Change::Forgot(lives) => put_lives(batch, lives),
+        Change::Forgot { lives, .. } => put_lives(batch, lives),
     }
 }
 

@@ -342,7 +342,7 @@ impl Store {
             recovered.failed,
             recovered.removed,
             mark,
-            lives.forgot,
+            lives,
         );
         let storage = Storage { rounds, witness };
         let failed = recovered.opened.iter().filter(|group| group.log.is_err()).count();

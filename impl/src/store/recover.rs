@@ -18,6 +18,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_spec::{
     EntryId, Index,
+    history::History,
     raft::{Configs, HardState, Run},
 };
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
@@ -60,6 +61,8 @@ pub struct Recovered {
     pub last: Index,
     /// The configuration at the base, and those in the log.
     pub configs: Configs,
+    /// The openings of its terms.
+    pub history: History,
     /// What the protocol kept beside that, see [`super::submission::Write::Keep`].
     pub kept: Kept,
 }
@@ -151,9 +154,15 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
         let mut size = LogSize::default();
         let log = match (hard, log) {
             (Ok(hard), Ok(log)) => {
-                let configs = snapshot.map(|it| it.configs).unwrap_or_default();
+                let (configs, mut history) =
+                    snapshot.map(|it| (it.configs, it.history)).unwrap_or_default();
+                // Release 0.2 may have had the folder meanwhile. It cuts a log, and not this.
+                history.retain(|it| {
+                    it.index <= log.base().index || log.term_of(it.index) == Some(it.term)
+                });
                 let recovered = Recovered {
                     configs: configs.clone(),
+                    history: history.clone(),
                     hard,
                     base: log.base(),
                     runs: log.runs().to_vec(),
@@ -161,9 +170,9 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
                     kept: Kept::default(),
                 };
                 log.sizes().for_each(|(first, bytes)| size.append(first, bytes));
-                found
-                    .healthy
-                    .insert(local, Group::new(record.incarnation, hard, state_epoch, log, configs));
+                let group =
+                    Group::new(record.incarnation, hard, state_epoch, log, configs, history);
+                found.healthy.insert(local, group);
                 Ok(recovered)
             }
             (Err(why), _) | (_, Err(why)) => Err(GroupDamage { group: record.group, why }),

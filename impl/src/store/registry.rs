@@ -12,6 +12,7 @@ pub use members::Ended;
 use super::{
     ledger::{Clash, Prefixes},
     prefix::Local,
+    record,
 };
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
@@ -19,7 +20,7 @@ use roadstead_spec::{
     wire::{Start, Starts, StoreId, body::Address},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most groups that one node ever holds, removed ones included in the count of local numbers:
 /// `1..=LOCAL_MAX`.
@@ -158,10 +159,15 @@ pub enum Change {
         /// What is remembered.
         met: Met,
     },
-    /// This folder turned out to be an older copy of itself: it may have forgotten votes and
-    /// entries of every group. All of them must ask the other members before they take part again,
-    /// and so must every group that is ever created here.
-    Forgot(Lives),
+    /// This folder turned out to be an older copy, or another folder than its peers know: it may
+    /// have forgotten votes and entries of its groups. They must ask the other members before they
+    /// take part again, and so must those that are ever created here.
+    Forgot {
+        /// What the folder knows of itself from now on.
+        lives: Lives,
+        /// Groups that do not believe it yet.
+        spared: BTreeSet<Local>,
+    },
 }
 
 /// A peer as it was met last.
@@ -185,9 +191,17 @@ pub struct Lives {
     /// Whether it ever turned out to be an older copy: then a group that it does not hold may be
     /// one that it has forgotten.
     pub forgot: bool,
+    /// Whether a peer has ever said so. That is enough for Raft groups, and not for PBFT's.
+    #[serde(deserialize_with = "record::or_default")]
+    pub fenced: bool,
 }
 
 impl Lives {
+    /// Whether the folder may have held a group of this protocol that it does not know of.
+    pub fn may_have_held(&self, protocol: Protocol) -> bool {
+        self.forgot || (self.fenced && protocol == Protocol::Raft)
+    }
+
     /// The next start, behind all that anybody has seen of this folder. `start` is random.
     #[must_use]
     pub fn next(self, start: u64) -> Self {
@@ -412,7 +426,15 @@ impl Registry {
     /// This folder is an older copy of the one that a peer met in start `met`; `start` is random.
     pub fn plan_forgot(&mut self, met: u64, start: u64) -> Change {
         self.lives = self.lives.forgot(met, start);
-        Change::Forgot(self.lives)
+        Change::Forgot { lives: self.lives, spared: BTreeSet::new() }
+    }
+
+    /// The same for Raft groups alone. The folder keeps its starts, by which other peers can tell
+    /// whether it is true.
+    pub fn plan_fence(&mut self) -> Change {
+        self.lives.fenced = true;
+        let others = self.groups().filter(|it| it.protocol != Protocol::Raft);
+        Change::Forgot { lives: self.lives, spared: others.map(|it| it.local).collect() }
     }
 
     /// What the folder knows of its own starts.
@@ -465,7 +487,7 @@ impl Change {
             | Self::Join { record, .. }
             | Self::NewLife { record, .. } => record.local,
             Self::Remove { local, .. } => *local,
-            Self::Peer { .. } | Self::Forgot(_) | Self::Seat { .. } | Self::Addresses(_) => {
+            Self::Peer { .. } | Self::Forgot { .. } | Self::Seat { .. } | Self::Addresses(_) => {
                 Local::NODE
             }
         }

@@ -3,12 +3,12 @@
 
 use super::{
     engine::{Batch, Durability, Engine},
-    entry::EntryKind,
+    entry::{self, EntryKind},
     log::GroupLog,
     log_error::Misuse,
     meta,
     prefix::Local,
-    registry::{Change, FIRST_EPOCH, GroupRecord},
+    registry::{Change, FIRST_EPOCH, GroupRecord, Lives},
     stats::StorageStats,
     storage::StorageError,
     submission::{Append, Completion, Submission, Write},
@@ -16,6 +16,7 @@ use super::{
 };
 use roadstead_spec::{
     EntryId, Incarnation, Index,
+    history::History,
     raft::{Config, Configs, HardState},
 };
 use std::{
@@ -32,6 +33,7 @@ pub(crate) struct Group {
     pub(crate) state_epoch: u64,
     pub(crate) log: GroupLog,
     configs: Configs,
+    history: History,
     dirty: Dirty,
 }
 
@@ -69,8 +71,8 @@ pub(crate) struct Rounds {
     removed: Vec<GroupLog>,
     /// Fingerprints of groups whose log does not verify: they can be removed, nothing else.
     failed: BTreeMap<Local, u64>,
-    /// Whether the folder ever turned out to be an older copy, see [`Change::Forgot`].
-    forgot: bool,
+    /// Which groups the folder may have forgotten, see [`Change::Forgot`].
+    lives: Lives,
     stats: Arc<StorageStats>,
 }
 
@@ -81,8 +83,9 @@ impl Group {
         state_epoch: u64,
         log: GroupLog,
         configs: Configs,
+        history: History,
     ) -> Self {
-        Self { incarnation, hard, state_epoch, log, configs, dirty: Dirty::default() }
+        Self { incarnation, hard, state_epoch, log, configs, history, dirty: Dirty::default() }
     }
 }
 
@@ -94,7 +97,7 @@ impl Rounds {
         failed: BTreeMap<Local, u64>,
         removed: Vec<GroupLog>,
         mark: Mark,
-        forgot: bool,
+        lives: Lives,
     ) -> Self {
         let leftovers = groups
             .iter()
@@ -109,7 +112,7 @@ impl Rounds {
             leftovers,
             removed,
             failed,
-            forgot,
+            lives,
             stats: Arc::default(),
         }
     }
@@ -165,13 +168,14 @@ impl Rounds {
         match write {
             Write::Persist { hard, truncate_from, append } => {
                 group.follow_configs(truncate_from, append.as_ref());
+                group.follow_history(truncate_from, append.as_ref());
                 truncate_from.map_or(Ok(()), |from| group.log.truncate(from)).map_err(misuse)?;
                 append
                     .map_or(Ok(()), |append| group.log.append(append.first, append.entries))
                     .map_err(misuse)?;
                 group.set_hard(hard);
             }
-            Write::Install { hard, at, keep_suffix, configs, state_epoch } => {
+            Write::Install { hard, at, keep_suffix, configs, history, state_epoch } => {
                 if state_epoch <= group.state_epoch {
                     return Err(misuse(Misuse::Epoch {
                         epoch: state_epoch,
@@ -180,7 +184,7 @@ impl Rounds {
                 }
                 group.log.install(at, keep_suffix).map_err(misuse)?;
                 if !keep_suffix {
-                    group.configs = configs;
+                    (group.configs, group.history) = (configs, history);
                 }
                 group.state_epoch = state_epoch;
                 group.dirty.snapshot_meta = true;
@@ -208,7 +212,9 @@ impl Rounds {
         meta::put_change(batch, &change)?;
         let new = HardState::default();
         match change {
-            Change::Create(record) if self.forgot => self.begin(&record, new.forgotten(), batch)?,
+            Change::Create(record) if self.lives.may_have_held(record.protocol) => {
+                self.begin(&record, new.forgotten(), batch)?
+            }
             Change::Create(record) | Change::Begin(record) => self.begin(&record, new, batch)?,
             Change::Join { record, hard } => self.begin(&record, hard, batch)?,
             Change::NewLife { old, record: GroupRecord { local, incarnation, .. } } => {
@@ -224,10 +230,10 @@ impl Rounds {
                 self.begin(&record, new.forgotten(), batch)?;
             }
             Change::Remove { local, .. } => self.end(local),
-            Change::Forgot(lives) => {
-                self.forgot = true;
+            Change::Forgot { lives, spared } => {
+                self.lives = lives;
                 (self.mark.boot, self.mark.start) = (lives.boot, lives.start);
-                for (local, group) in &mut self.groups {
+                for (local, group) in self.groups.iter_mut().filter(|it| !spared.contains(it.0)) {
                     let hard = group.hard.forgotten();
                     let change = fingerprint_change(*local, group.incarnation, group.hard, hard);
                     self.mark.digest = self.mark.digest.wrapping_add(change);
@@ -251,7 +257,8 @@ impl Rounds {
         // "nothing yet".
         meta::put_hard(batch, record.local, hard)?;
         let log = GroupLog::new(record.local, EntryId::default());
-        let group = Group::new(record.incarnation, hard, FIRST_EPOCH, log, Configs::NONE);
+        let (configs, history) = (Configs::NONE, History::default());
+        let group = Group::new(record.incarnation, hard, FIRST_EPOCH, log, configs, history);
         self.mark.digest = self.mark.digest.wrapping_add(meta::fingerprint(
             record.local,
             record.incarnation,
@@ -293,8 +300,8 @@ impl Rounds {
             if dirty.snapshot_meta {
                 let (base, state_epoch) = (group.log.base(), group.state_epoch);
                 group.configs.compact_to(base.index);
-                let snapshot =
-                    meta::SnapshotMeta { base, state_epoch, configs: group.configs.clone() };
+                let (configs, history) = (group.configs.clone(), group.history.clone());
+                let snapshot = meta::SnapshotMeta { base, state_epoch, configs, history };
                 meta::put_snapshot(batch, local, &snapshot)?;
             }
             if group.log.has_leftovers() {
@@ -335,6 +342,18 @@ impl Group {
             .collect();
         self.dirty.snapshot_meta |= !appended.is_empty();
         self.configs.append(&appended);
+    }
+
+    /// So do openings.
+    fn follow_history(&mut self, truncate_from: Option<Index>, append: Option<&Append>) {
+        if let Some(from) = truncate_from {
+            self.history.truncate_from(from);
+            self.dirty.snapshot_meta = true;
+        }
+        for opening in append.into_iter().flat_map(|it| entry::openings(it.first, &it.entries)) {
+            self.history.push(opening);
+            self.dirty.snapshot_meta = true;
+        }
     }
 
     fn set_hard(&mut self, hard: Option<HardState>) {

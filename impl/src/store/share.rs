@@ -1,7 +1,11 @@
 //! Which submissions go with the next round: a group's large entries are spread over several, so
 //! that the votes and small writes of all others wait for one short sync.
 
-use super::{prefix::Local, submission::Submission};
+use super::{
+    prefix::Local,
+    registry::Change,
+    submission::{Submission, Write},
+};
 use roadstead_spec::wire::Lane;
 use std::collections::BTreeMap;
 
@@ -10,14 +14,17 @@ pub(crate) const GROUP_ROUND_BYTES_MAX: usize = 4 << 20;
 
 /// Moves what the next round writes from `waiting` to `round`, in order, and returns its weight.
 /// Small submissions go at once, unless an earlier one of their group stays: the steps of a group
-/// keep their order.
+/// keep their order. [`Change::Forgot`] is a step of all groups: an earlier term or vote that came
+/// behind it would undo it.
 pub(super) fn take(waiting: &mut Vec<Submission>, round: &mut Vec<Submission>) -> usize {
     let mut large: BTreeMap<Local, Share> = BTreeMap::new();
     let mut taken = 0;
     round.extend(waiting.extract_if(.., |submission| {
         let weight = submission.weight();
         let is_large = Lane::of_bytes(weight) == Lane::Bulk;
+        let is_of_all = matches!(submission.write, Write::Registry(Change::Forgot { .. }));
         let goes = match large.get(&submission.local) {
+            _ if is_of_all && large.values().any(|share| matches!(share, Share::Full)) => false,
             Some(Share::Full) => false,
             Some(Share::Taken(before)) => !is_large || before + weight <= GROUP_ROUND_BYTES_MAX,
             None => true,
@@ -84,6 +91,19 @@ mod tests {
             (vec![1], vec![1]),
             "the largest entry passes alone"
         );
+    }
+
+    #[test]
+    fn a_fence_overtakes_no_step_of_any_group() {
+        let fence = Write::Registry(crate::store::Registry::default().plan_fence());
+        let mut waiting: Vec<_> = (1..=2).map(|ticket| submission(1, ticket, 3 << 20)).collect();
+        waiting.push(Submission { write: fence, ..submission(Local::NODE.0, 3, 0) });
+        let rounds = [(); 2].map(|()| {
+            let mut round = Vec::new();
+            take(&mut waiting, &mut round);
+            Vec::from_iter(round.iter().map(|submission| submission.ticket))
+        });
+        assert_eq!(rounds, [vec![1], vec![2, 3]]);
     }
 
     proptest! {

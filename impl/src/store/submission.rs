@@ -4,6 +4,7 @@ use super::{entry::Entry, prefix::Local, registry::Change};
 use bytes::Bytes;
 use roadstead_spec::{
     EntryId, Incarnation, Index,
+    history::History,
     raft::{Configs, HardState},
 };
 
@@ -45,6 +46,8 @@ pub enum Write {
         keep_suffix: bool,
         /// The configuration at `at`.
         configs: Configs,
+        /// The openings through `at`.
+        history: History,
         /// Epoch of the state database under which the group's data lies from now on; larger than
         /// before.
         state_epoch: u64,

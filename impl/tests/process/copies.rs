@@ -9,6 +9,7 @@ use roadstead::{
     client::Consistency,
     service::kv::{PutRequest, RangeRequest},
 };
+use rustix::process::Signal;
 use std::{fs, path::Path, time::Duration};
 
 fn copy(from: &Path, to: &Path) {
@@ -25,7 +26,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// Puts an earlier copy in the place of a stopped node's folder.
-fn restore(node: &Node, copy: &Path) {
+pub(crate) fn restore(node: &Node, copy: &Path) {
     fs::remove_dir_all(node.data()).unwrap();
     fs::rename(copy, node.data()).unwrap();
 }
@@ -116,6 +117,93 @@ fn an_older_copy_does_not_decide_without_those_who_know_more() {
         .unwrap();
     assert_eq!(found.kvs.len(), 1, "what was acknowledged is there");
     cluster.wait_until_level();
+}
+
+/// Nodes 2 and 3 have never run together.
+#[test]
+fn a_founder_that_never_met_a_member_refuses_its_empty_disk() {
+    let mut cluster = Cluster::new(&[1], "");
+    for other in [3, 2] {
+        cluster.node(other).start();
+        if other == 3 {
+            cluster.node(1).start();
+        }
+        cluster.does("kv put precious data");
+        until("node 1 to lead", || cluster.command("group lead 1 --to 1").0.then_some(()));
+        cluster.does("kv put precious data");
+        cluster.node(other).terminate();
+    }
+    cluster.node(1).kill();
+    fs::remove_dir_all(cluster.node(3).data()).unwrap();
+    cluster.node(3).start();
+    cluster.node(2).start();
+    until("the refusal", || (cluster.nodes[1].peer(3)?["state"] == "refused").then_some(()));
+    until("the fence", || (cluster.nodes[2].group(1)?["state"] == "recovering").then_some(()));
+}
+
+/// Its peers know all starts of such a copy, so only its leader can tell.
+#[test]
+fn a_copy_of_a_running_node_is_noticed_by_its_leader() {
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    cluster.wait_until_level();
+    let follower = cluster.follower(1);
+    let backup = copy_while_running(cluster.node(follower));
+    cluster.does("kv put precious data");
+    cluster.wait_until_level();
+    let node = cluster.node(follower);
+    node.kill();
+    restore(node, &backup);
+    node.start();
+    until("the notice", || node.log().contains("made while the node ran").then_some(()));
+    cluster.wait_until_level();
+}
+
+/// The folder as a snapshot of the machine has it.
+pub(crate) fn copy_while_running(node: &mut Node) -> std::path::PathBuf {
+    let backup = node.folder.join("backup");
+    node.process().signal(Signal::STOP);
+    copy(&node.data(), &backup);
+    node.process().signal(Signal::CONT);
+    backup
+}
+
+/// Node 4 shares only a pbft group with the copy, and is the only one that can tell it.
+#[test]
+fn one_word_fences_raft_groups_beside_a_pbft_group_and_over_a_restart() {
+    let mut cluster = Cluster::pbft(&[2], "");
+    for node in &cluster.nodes[..3] {
+        let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
+        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
+    }
+    cluster.start_all();
+    cluster.does("kv put early data --group 1");
+    cluster.node(2).kill();
+    cluster.node(3).terminate();
+    let backup = cluster.node(3).folder.join("backup");
+    copy(&cluster.node(3).data(), &backup);
+    cluster.node(3).start();
+    cluster.does("kv put precious data --group 1");
+    // Node 4 sends the pbft group's messages only when it has stored whom it has met.
+    cluster.does("kv put met yes --group 2");
+
+    cluster.node(1).kill();
+    cluster.node(3).kill();
+    restore(cluster.node(3), &backup);
+    cluster.node(3).start();
+    let state = |cluster: &Cluster, group| Some(cluster.nodes[2].group(group)?["state"].clone());
+    until("the link", || (cluster.nodes[2].peer(4)?["state"] == "connected").then_some(()));
+    assert_eq!([1, 2].map(|it| state(&cluster, it).unwrap()), ["recovering", "running"]);
+    cluster.node(4).kill();
+    cluster.node(3).kill();
+    cluster.node(3).start();
+    cluster.node(2).start();
+    until("the member to wait for node 1 alone", || {
+        cluster.nodes[2].group(1)?["unavailable"].as_str()?.contains("start node 1;").then_some(())
+    });
+
+    cluster.node(1).start();
+    until("the recovery", || (state(&cluster, 1)? == "running").then_some(()));
+    assert_eq!(cluster.does("kv get precious --group 1 --value-only").trim(), "data");
 }
 
 #[test]

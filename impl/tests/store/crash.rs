@@ -113,6 +113,7 @@ impl Model {
         }
         let last = Index(self.last());
         Recovered {
+            history: Default::default(),
             hard: self.hard,
             base: self.base,
             runs,

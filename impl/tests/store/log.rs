@@ -119,6 +119,7 @@ impl Model {
                 self.epoch += 1;
                 (self.base, self.entries, self.hard) = (at, Vec::new(), hard(at.term.0, 3));
                 Write::Install {
+                    history: Default::default(),
                     hard: self.hard,
                     at,
                     keep_suffix: false,
@@ -130,6 +131,7 @@ impl Model {
                 let index = self.compact(keep);
                 self.epoch += 1;
                 Write::Install {
+                    history: Default::default(),
                     hard: self.hard,
                     at: self.id_of(index),
                     keep_suffix: true,
@@ -173,6 +175,7 @@ impl Model {
     fn check_recovered(&self, store: &Store, record: &GroupRecord) {
         let group = store.groups.iter().find(|group| group.record == *record).unwrap();
         let expected = Recovered {
+            history: Default::default(),
             hard: self.hard,
             base: self.base,
             runs: self.runs(),
@@ -281,6 +284,7 @@ fn a_large_compaction_is_spread_over_rounds() {
     let mut store = storage.open().unwrap();
     let base = EntryId { term: Term(1), index: Index(3000) };
     let empty = Recovered {
+        history: Default::default(),
         hard: HardState::default(),
         base,
         runs: Vec::new(),
@@ -316,6 +320,7 @@ fn a_gap_is_refused() {
         Write::Compact { through: Index(1) },
         Write::Persist { hard: None, truncate_from: Some(Index(0)), append: None },
         Write::Install {
+            history: Default::default(),
             hard: hard(1, 1),
             at: EntryId { term: Term(1), index: Index(9) },
             keep_suffix: false,
@@ -323,6 +328,7 @@ fn a_gap_is_refused() {
             configs: Default::default(),
         },
         Write::Install {
+            history: Default::default(),
             hard: hard(1, 1),
             at: EntryId { term: Term(1), index: Index(9) },
             keep_suffix: true,

@@ -139,6 +139,8 @@ message_types! {
     TimeoutNow = 108, Request, "timeout_now";
     /// Invitations, removals and addresses.
     Members = 109, Request, "members";
+    /// The member that was asked has another history of the group.
+    Diverged = 110, Response, "diverged";
 }
 
 /// Highest number that version 0 knows.

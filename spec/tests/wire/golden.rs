@@ -2,20 +2,23 @@
 //! it needs a new header version or a feature bit of the hello, a line in `docs/wire.md` and one in
 //! the changelog.
 
+use roadstead_spec::history::{History, Opening, Rank, Summary};
 use roadstead_spec::pbft::{Certificate, ChainDigest, Change, Message as Pbft, Position};
 use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
-    Checkpoint, ClientRequest, ClientResponse, Consistency, Entries, EntryKind, Fetch, Forward,
-    ForwardResponse, Invitation, LeaderHint, Members, NoSpace, NotTaken, Numbered, Operation,
-    PbftBody, Proposal, RaftBody, Receipt, Rejection, Route, Signature, Signed, SnapshotAnswer,
-    SnapshotChunk, SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft,
-    pack_entries, unpack_entries,
+    Address, Checkpoint, ClientRequest, ClientResponse, Consistency, Entries, EntryKind, Fetch,
+    Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace, NotTaken, Numbered,
+    Operation, PbftBody, Proposal, RaftBody, Receipt, Rejection, Route, Signature, Signed,
+    SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing, StateDigest, StateTransfer, Vote,
+    encode_raft, encode_raft_with, pack_entries, unpack_entries,
 };
-use roadstead_spec::wire::negotiation::{Acceptor, Dialer, FEATURES, Known, Local, Policy, Target};
+use roadstead_spec::wire::negotiation::{
+    Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
+};
 use roadstead_spec::wire::{
     ClusterId, ExtendedHeader, FEATURE_LANES, Header, Lane, LegacyRequest, LegacyResponse, Limits,
-    MessageType, StoreId, Version, encode_alive, encode_piece, next_frame,
+    MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
 };
 use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term};
 use std::collections::BTreeSet;
@@ -300,6 +303,60 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
+/// What members say about their histories, and nodes about each other's folders.
+fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
+    let (from, to, group) = (NodeId(1), NodeId(2), GroupId::new(17).unwrap());
+    let route = Route { from, to, group, incarnation: Incarnation(9) };
+    let mut history = History::default();
+    history.push(Opening { after: id(4, 300), term: Term(7), nonce: *b"anything" });
+    let rank = Rank { is_whole: true, knows_other: true, voters: 3, is_led: false };
+    let summary =
+        Summary { rank, term: Term(7), acknowledged: Index(299), commit: id(7, 301), history };
+    let [mut asked, mut diverged, mut stores, mut offer]: [Vec<u8>; 4] = Default::default();
+
+    let (message, limits) = (Message::Recovery { nonce: 5 }, Limits::default());
+    encode_raft_with(Some(&summary), &route, &message, [], &limits, &mut asked).unwrap();
+    let parts = |frame: &[u8]| {
+        let span = next_frame(Version::Extended, frame, &limits).unwrap().unwrap();
+        (ExtendedHeader::decode(frame).unwrap().0, frame[span.body].to_vec())
+    };
+    let (header, body) = parts(&asked);
+    let read = RaftBody::decode(&header, &body, &limits).unwrap();
+    assert_eq!((read.message, read.summary.as_ref()), (message, Some(&summary)));
+
+    summary.encode(&route, &mut diverged).unwrap();
+    let (header, body) = parts(&diverged);
+    assert_eq!(Summary::decode(&header, &body), Ok((route.incarnation, summary)));
+
+    Members::Stores(invitation().stores).encode(&route, &mut stores).unwrap();
+
+    let local = |node| Local {
+        node,
+        cluster: ClusterId(1),
+        store: StoreId(node.0.into()),
+        boot: 1,
+        starts: Starts::default().begin(11),
+        features: FEATURES,
+        policy: Policy::Auto,
+    };
+    let address = Address { version: 0, host_port: Some("10.0.0.1:7400".into()) };
+    let seen = Recollection { store: StoreId(2), start: Start { boot: 2, number: 12 }, address };
+    let target = Target { node: Some(to), store: None, start: None };
+    Dialer::start_with(Some(&seen), local(from).into(), target, 3, &mut offer);
+    assert_eq!(seen.loss(&local(to)), Some(Loss::OlderCopy { met: 2 }));
+    assert_eq!(
+        Offer::peek(&offer, &local(to)),
+        Some(Offer { node: from, recollection: Some(seen) })
+    );
+    assert_eq!(Offer::peek(&offer, &local(NodeId(3))), None, "it is for another node");
+    vec![
+        ("recovery with a summary", asked),
+        ("diverged", diverged),
+        ("members, stores", stores),
+        ("offer with a recollection", offer),
+    ]
+}
+
 /// One of each kind that members of a pbft group send.
 fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
     let at = |index, branch| Position { index: Index(index), digest: ChainDigest([branch; 32]) };
@@ -464,8 +521,15 @@ fn type_row(it: MessageType) -> String {
 /// `name: hex` a line.
 #[test]
 fn every_message_has_its_golden_bytes() {
-    let frames =
-        [negotiation_frames(), messages(), client_frames(), node_frames(), pbft_frames()].concat();
+    let frames = [
+        negotiation_frames(),
+        messages(),
+        client_frames(),
+        node_frames(),
+        pbft_frames(),
+        history_frames(),
+    ]
+    .concat();
     let found: String = frames
         .iter()
         .map(|(name, frame)| {
@@ -488,9 +552,11 @@ fn every_message_has_its_golden_bytes() {
 /// No version 1 type is without golden bytes.
 #[test]
 fn every_version_1_type_is_in_the_golden_file() {
-    let frames = [messages(), client_frames(), node_frames(), pbft_frames()].concat();
+    let frames =
+        [messages(), client_frames(), node_frames(), pbft_frames(), history_frames()].concat();
     let found: BTreeSet<MessageType> = frames
         .iter()
+        .filter(|(name, _)| !name.starts_with("offer"))
         .map(|(_, frame)| ExtendedHeader::decode(frame).unwrap().0.message_type)
         .collect();
     assert_eq!(found, MessageType::ALL.iter().copied().filter(|it| it.is_extended()).collect());

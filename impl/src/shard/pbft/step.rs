@@ -182,6 +182,7 @@ impl Replica {
         self.keep(ctx);
         self.waits_for_disk.get_or_insert(ctx.now);
         let install = submission::Write::Install {
+            history: Default::default(),
             hard,
             at,
             keep_suffix: false,

@@ -319,15 +319,12 @@ fn a_liar_that_plays_an_old_release_refuses_no_client() {
 }
 
 #[test]
-fn the_word_of_one_peer_stops_only_raft_groups_that_trust_it() {
+fn a_fence_of_raft_groups_leaves_pbft_groups_alone() {
     use super::group::Kind::Raft;
-    // Node 8 may be a member that the folder has forgotten. Node 9 may lie.
-    for (kind, peer, stops) in
-        [(Raft, 2, true), (Raft, 8, true), (Raft, 9, false), (Pbft, 2, false)]
-    {
+    for (kind, state) in [(Raft, GroupState::Recovering), (Pbft, GroupState::Running)] {
         let mut group = Group::new(kind);
-        group.host(PRIMARY).shard.ctx.may_lie.insert(NodeId(9));
-        group.host(PRIMARY).shard.stop_raft_groups_of(NodeId(peer), "doubted");
-        assert_eq!(matches!(group.status(PRIMARY).state, GroupState::Failed { .. }), stops);
+        let shard = &mut group.host(PRIMARY).shard;
+        shard.fence(shard.ctx.now, |protocol| protocol == crate::store::Protocol::Raft);
+        assert_eq!(group.status(PRIMARY).state, state);
     }
 }

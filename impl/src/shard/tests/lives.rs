@@ -151,7 +151,7 @@ fn a_member_that_forgot_takes_no_part(kind: Kind) {
     let mut group = Group::new(kind);
     let (node, away, now) = (group.third, group.follower, group.now);
     group.disconnect(away);
-    group.host(node).shard.recover(now);
+    group.host(node).shard.fence(now, |_| true);
     group.pass(300);
     let status = group.status(node);
     assert!(status.unavailable.as_ref().unwrap().contains("an older copy"));

@@ -40,7 +40,9 @@ impl Registry {
         let seat = match self.tombstones.get(&(new.group, new.incarnation)) {
             Some(Ended::Left(hard)) => Some(*hard),
             Some(Ended::Removed | Ended::Superseded) => None,
-            None if self.lives.forgot => Some(HardState::default().forgotten()),
+            None if self.lives.may_have_held(new.protocol) => {
+                Some(HardState::default().forgotten())
+            }
             None => Some(HardState::default()),
         };
         let record = self.insert(new, seat.is_none())?;
@@ -50,13 +52,23 @@ impl Registry {
         Ok((record.clone(), hard, peers.chain([Change::Join { record, hard }]).collect()))
     }
 
-    /// What is to be remembered of the data folders that an invitation names. A node keeps its
+    /// A leader names a node's data folder; `None` if that is no news, or is not believed.
+    pub fn plan_told(&mut self, node: NodeId, store: StoreId) -> Option<Change> {
+        let (node, met) = self.news(&[(node, store)]).ok()?.pop_first()?;
+        self.peers.insert(node, met);
+        Some(Change::Peer { node, met })
+    }
+
+    /// What is to be remembered of the data folders that a leader names. A node keeps its
     /// store id for good, also with `--replaces`. So of two ids one is of a wiped disk, and nothing
     /// here tells which.
     fn news(&self, stores: &[(NodeId, StoreId)]) -> Result<BTreeMap<NodeId, Met>, RegistryError> {
-        // A false id would lock an honest peer out for good, and an honest peer may have it from a
-        // liar.
-        let believes = self.groups().all(|it| it.protocol.liars(it.members.len()) == 0);
+        // A false id would lock an honest member out of a PBFT group for good, and an honest peer
+        // may have it from a liar.
+        let is_signer = |node| {
+            self.groups()
+                .any(|it| it.protocol.liars(it.members.len()) > 0 && it.members.contains(&node))
+        };
         let never_met = self.peers.values().filter(|it| it.start == Start::default()).count();
         let mut news = BTreeMap::new();
         for &(node, StoreId(told)) in stores {
@@ -64,7 +76,7 @@ impl Registry {
                 Some(known) if known.store != told => {
                     return Err(RegistryError::Disputed { node, known: known.store, told });
                 }
-                None if believes && node.is_valid() => {
+                None if !is_signer(node) && node.is_valid() => {
                     if never_met + news.len() >= TOLD_MAX {
                         return Err(RegistryError::TooManyNodes);
                     }

@@ -32,6 +32,9 @@ pub enum Members {
     Superseded,
     /// Addresses of nodes that were set at run time. The frame's group means nothing.
     Addresses(Vec<(NodeId, Address)>),
+    /// The data folders whose acknowledgements the sender has counted as a leader. The frame's group
+    /// means nothing. Only for nodes with [`super::FEATURE_HISTORY`].
+    Stores(Vec<(NodeId, StoreId)>),
 }
 
 /// All that a node needs to create a group that runs elsewhere.

@@ -6,6 +6,7 @@
 //! out and never on the way in.
 
 mod client;
+mod history;
 mod members;
 mod node;
 mod numbered;
@@ -14,6 +15,7 @@ mod raft;
 mod snapshot;
 
 pub use client::{ClientRequest, ClientResponse, Consistency, LeaderHint, Operation, Rejection};
+pub use history::FEATURE_HISTORY;
 pub use members::{Address, FEATURE_MEMBERS, Invitation, Members};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
 pub use numbered::{FEATURE_NUMBERS, Numbered, Receipt};
@@ -23,7 +25,7 @@ pub use pbft::{
 };
 pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
-    header_of,
+    encode_raft_with, header_of,
 };
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 

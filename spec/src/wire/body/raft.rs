@@ -1,7 +1,8 @@
 //! The messages of the Raft core.
 //!
 //! ```text
-//! incarnation u64 | postcard of raft::Message
+//! incarnation u64 | perhaps 0xff and postcard of history::Summary
+//!                 | postcard of raft::Message
 //!                 | per entry of an AppendEntries: kind u8, length u32, bytes
 //! ```
 //!
@@ -21,6 +22,7 @@
 //! | TimeoutNow | its term | the leader's last index | 0 |
 
 use super::{INCARNATION_BYTES, Route, agree, get, in_frame, put};
+use crate::history::Summary;
 use crate::raft::{Config, Configs, Message, Run, Slice};
 use crate::wire::bytes::{Reader, Short};
 use crate::wire::error::{BodyError, WireError};
@@ -34,7 +36,8 @@ use core::ops::Range;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum EntryKind {
-    /// The empty entry at the start of a leader's term; never given to a state machine.
+    /// The entry at the start of a leader's term, empty or with a [`crate::history::Opening`];
+    /// never given to a state machine.
     Noop = 0,
     /// A command of the group's state machine.
     Command = 1,
@@ -124,11 +127,24 @@ pub fn encode_raft<'a>(
     limits: &Limits,
     out: &mut Vec<u8>,
 ) -> Result<(), WireError> {
+    encode_raft_with(None, route, message, payloads, limits, out)
+}
+
+/// The same with a summary of the sender's history, for a peer with [`super::FEATURE_HISTORY`].
+pub fn encode_raft_with<'a>(
+    summary: Option<&Summary>,
+    route: &Route,
+    message: &Message,
+    payloads: impl IntoIterator<Item = (EntryKind, &'a [u8])>,
+    limits: &Limits,
+    out: &mut Vec<u8>,
+) -> Result<(), WireError> {
     let header = header_of(route, message);
     header.encode(out, |body| {
         let start = body.len();
         let write = |body: &mut Vec<u8>| {
             body.extend_from_slice(&route.incarnation.0.to_le_bytes());
+            summary.map_or(Ok(()), |summary| put(&(SUMMARY, summary), body))?;
             put_message(message, body)?;
             let count = put_payloads(payloads, limits, body)?;
             check_slice(message, count)?;
@@ -141,6 +157,8 @@ pub fn encode_raft<'a>(
 /// The numbers of two variants of [`Message`].
 const APPEND_ENTRIES: u8 = 4;
 const RECOVERY_RESPONSE: u8 = 9;
+/// Stands before a summary; no variant has this number.
+const SUMMARY: u8 = 0xff;
 
 /// Configurations travel as payloads only, and a roster only if there is one: so groups whose
 /// members never changed send what releases before [`super::FEATURE_MEMBERS`] read.
@@ -155,6 +173,12 @@ fn put_message(message: &Message, body: &mut Vec<u8>) -> Result<(), BodyError> {
         }
         _ => put(message, body),
     }
+}
+
+fn take_summary(bytes: &[u8]) -> Result<(Option<Summary>, &[u8]), BodyError> {
+    let Some((&SUMMARY, rest)) = bytes.split_first() else { return Ok((None, bytes)) };
+    let (summary, rest) = postcard::take_from_bytes::<Summary>(rest)?;
+    Ok((Some(summary.checked()?), rest))
 }
 
 /// The message, still without its configurations, and its payloads.
@@ -197,6 +221,8 @@ pub struct RaftBody {
     pub incarnation: Incarnation,
     /// The message.
     pub message: Message,
+    /// What the sender says of its history.
+    pub summary: Option<Summary>,
     /// Where the payloads begin in the body.
     payloads_at: usize,
 }
@@ -225,13 +251,14 @@ impl RaftBody {
         in_frame(header, || {
             let incarnation = Incarnation(Reader::new(body).u64()?);
             let message = body.get(INCARNATION_BYTES..).unwrap_or_default();
+            let (summary, message) = take_summary(message)?;
             let (mut message, payloads) = take_message(message)?;
             check_range(&message)?;
             check_header(header, &message)?;
             let count = read_payloads(&mut message, payloads, limits)?;
             check_slice(&message, count)?;
             check_size(body.len(), count, limits)?;
-            Ok(Self { incarnation, message, payloads_at: body.len() - payloads.len() })
+            Ok(Self { incarnation, message, summary, payloads_at: body.len() - payloads.len() })
         })
     }
 

@@ -1,6 +1,9 @@
 //! The end that opens the connection.
 
-use super::{Caller, Link, Policy, Refusal, RefusalCode, VERSION, negotiation_limits, recognise};
+use super::{
+    Caller, Link, Policy, Recollection, Refusal, RefusalCode, VERSION, negotiation_limits,
+    recognise,
+};
 use crate::NodeId;
 use crate::wire::error::WireError;
 use crate::wire::frame::next_frame;
@@ -41,7 +44,17 @@ impl Dialer {
     /// Opens the negotiation: appends the offer to `out`. A node under [`Policy::Legacy`] is done
     /// at once and sends nothing. `nonce` is random, drawn for this connection.
     pub fn start(caller: impl Into<Caller>, target: Target, nonce: u64, out: &mut Vec<u8>) -> Self {
-        let caller = caller.into();
+        Self::start_with(None, caller.into(), target, nonce, out)
+    }
+
+    /// The same, and the offer says what this node remembers of the other.
+    pub fn start_with(
+        recollection: Option<&Recollection>,
+        caller: Caller,
+        target: Target,
+        nonce: u64,
+        out: &mut Vec<u8>,
+    ) -> Self {
         if matches!(caller, Caller::Node(local) if local.policy == Policy::Legacy) {
             return Self::Done(Ok(Link::Legacy));
         }
@@ -59,8 +72,13 @@ impl Dialer {
         caller
             .hello(HelloKind::Offer, (lowest_offered(&caller), VERSION), nonce)
             .encode(&mut hello);
-        let entry = Entry::plain(0, ValueType::Custom, &hello);
-        match header.encode(out, |body| entry.encode(flags::OFFER, body)) {
+        let mut values = [hello].into_iter().chain(recollection.map(Recollection::encode));
+        let entries = |body: &mut Vec<u8>| {
+            values.try_for_each(|it| {
+                Entry::plain(0, ValueType::Custom, &it).encode(flags::OFFER, body)
+            })
+        };
+        match header.encode(out, entries) {
             Ok(()) => Self::Offered { caller, target, nonce },
             Err(LegacyError::Frame(error)) => Self::Done(Err(error.into())),
             Err(_) => Self::Done(Err(Refusal::Contradiction("the offer does not fit a frame"))),

@@ -21,10 +21,12 @@
 
 mod acceptor;
 mod dialer;
+mod recollection;
 mod refusal;
 
 pub use acceptor::Acceptor;
 pub use dialer::{Dialer, Target};
+pub use recollection::{Loss, Offer, Recollection};
 pub use refusal::{Refusal, RefusalCode};
 
 use super::header::{Limits, Version};

@@ -1,0 +1,183 @@
+//! A group begins on node 1 alone and grows. Then node 1 forgets that, and could lead alone again.
+//! Its file names no peers.
+
+use crate::{
+    admin,
+    cluster::{Cluster, roadstead, until},
+    copies::{copy_while_running, replace_disk, restore},
+};
+use std::fs;
+
+const ADD: &str = "group add 9 --members 1 --consensus-protocol raft";
+const IN_FILE: &str = "[[group]]\nid = 9\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
+
+impl Cluster {
+    /// Three running nodes. `extra` is added to the file of node 1.
+    fn with_founder(extra: &str) -> Self {
+        let mut cluster = Self::new(&[], "");
+        let file = fs::read_to_string(cluster.nodes[0].config()).unwrap();
+        let alone = file.split("[[peer]]").next().unwrap();
+        fs::write(cluster.nodes[0].config(), alone.to_owned() + extra).unwrap();
+        for node in &mut cluster.nodes {
+            node.start();
+            node.wait_until_up();
+        }
+        cluster.groups.push(9);
+        cluster
+    }
+
+    /// Runs a command against one node; what it prints, if it succeeds.
+    fn at(&self, node: u32, line: &str) -> Option<String> {
+        let words = line.split(' ').chain(["--endpoints", self.endpoint(node), "--timeout", "2"]);
+        let output = roadstead(&Vec::from_iter(words));
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap().trim().to_owned())
+    }
+
+    fn put_at(&self, node: u32, key: &str, value: &str) {
+        until("a write", || self.at(node, &format!("kv put {key} {value} --group 9")));
+    }
+
+    fn grow_to(&self, others: &[u32]) {
+        for id in others {
+            self.at(1, &format!("node address {id} {}", self.endpoint(*id))).unwrap();
+            self.does(&format!("group members 9 add {id} --wait"));
+        }
+        self.put_at(1, "key", "group");
+    }
+
+    /// What node 1 itself has.
+    fn stale(&self) -> Option<String> {
+        self.at(1, "kv get key --group 9 --consistency stale --value-only")
+    }
+
+    fn wait_until_the_founder_agrees(&self) {
+        until("the group's value", || self.stale().filter(|value| value == "group"));
+        self.wait_until_level();
+    }
+
+    fn wait_until_fenced(&self) {
+        until("the fence", || (self.nodes[0].group(9)?["state"] == "recovering").then_some(()));
+        assert_eq!(self.stale(), None);
+        let ready = admin::text(self.endpoint(1), "/readyz");
+        assert!(ready.unwrap_err().to_string().starts_with("HTTP/1.1 503"));
+    }
+}
+
+#[test]
+fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
+    let mut cluster = Cluster::with_founder("");
+    cluster.at(1, ADD).unwrap();
+    cluster.grow_to(&[2, 3]);
+    cluster.kill_all();
+    replace_disk(cluster.node(1));
+    let added = cluster.at(1, ADD).unwrap();
+    assert!(added.contains("may have had the group"), "{added}");
+    cluster.wait_until_fenced();
+
+    cluster.node(2).start();
+    cluster.node(3).start();
+    cluster.wait_until_the_founder_agrees();
+    assert!(!cluster.node(1).data().join("set-aside").exists());
+}
+
+#[test]
+fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
+    let mut cluster = Cluster::with_founder(IN_FILE);
+    cluster.grow_to(&[2, 3]);
+    cluster.node(1).kill();
+    fs::remove_dir_all(cluster.node(1).data()).unwrap();
+    cluster.node(1).start();
+    let id = until("the advice", || {
+        let log = cluster.nodes[0].log();
+        Some(log.split("start it with `--replaces ").nth(1)?.get(..32)?.to_owned())
+    });
+    cluster.wait_until_fenced();
+    cluster.node(1).terminate();
+    cluster.node(2).kill();
+    cluster.node(3).kill();
+    cluster.node(1).start();
+    cluster.wait_until_fenced();
+
+    cluster.node(1).kill();
+    fs::remove_dir_all(cluster.node(1).data()).unwrap();
+    cluster.node(1).start_with(&["--replaces", &id]);
+    cluster.node(2).start();
+    cluster.node(3).start();
+    cluster.wait_until_the_founder_agrees();
+}
+
+/// Node 1 has written alone from a copy, and nothing but its history gives it away.
+fn diverged(others: &[u32]) -> Cluster {
+    let mut cluster = Cluster::with_founder(IN_FILE);
+    for id in others {
+        cluster.at(1, &format!("node address {id} {}", cluster.endpoint(*id))).unwrap();
+    }
+    cluster.put_at(1, "key", "early");
+    let backup = copy_while_running(cluster.node(1));
+    cluster.grow_to(others);
+    // The group's log no longer has the entries at which the two part.
+    for id in others {
+        admin::send(cluster.endpoint(*id), "POST", "/v1/groups/9/snapshot", &().into()).unwrap();
+    }
+    cluster.kill_all();
+    restore(cluster.node(1), &backup);
+    cluster.node(1).start();
+    cluster.put_at(1, "key", "founder");
+    cluster
+}
+
+#[test]
+fn a_second_history_is_set_aside_in_a_backup() {
+    let mut cluster = diverged(&[2, 3]);
+    cluster.node(2).start();
+    cluster.node(3).start();
+    cluster.wait_until_the_founder_agrees();
+
+    let log = cluster.node(1).log();
+    let file =
+        log.split("its data is set aside in ").nth(1).unwrap().split(", and").next().unwrap();
+    let file = cluster.nodes[0].folder.join(file);
+    cluster.does("group add 10 --members 1,2,3 --consensus-protocol raft");
+    cluster.does(&format!("kv restore {} --group 10", file.display()));
+    assert_eq!(cluster.does("kv get key --group 10 --value-only").trim(), "founder");
+}
+
+/// Node 2 cannot be elected without node 1, and is believed all the same.
+#[test]
+fn a_founder_yields_to_the_one_voter_that_it_has_forgotten() {
+    let mut cluster = diverged(&[2]);
+    cluster.node(2).start();
+    until("the group's value", || cluster.stale().filter(|value| value == "group"));
+}
+
+/// Two pairs of three voters have written in turn: node 3 was a copy from before the first write.
+#[test]
+fn members_that_cannot_tell_who_is_right_both_refuse() {
+    let mut cluster = Cluster::start(&[9], "");
+    cluster.wait_until_level();
+    let early = copy_while_running(cluster.node(3));
+    cluster.node(2).kill();
+    cluster.put_at(1, "key", "first");
+    until("the value", || cluster.stale().filter(|value| value == "first"));
+    cluster.node(1).terminate();
+    cluster.node(3).kill();
+    restore(cluster.node(3), &early);
+    cluster.node(2).start();
+    cluster.node(3).start();
+    cluster.put_at(2, "key", "second");
+    let second = "kv get key --group 9 --consistency stale --value-only";
+    until("the value", || cluster.at(2, second).filter(|value| value == "second"));
+    cluster.node(3).kill();
+    until("no leader", || cluster.nodes[1].group(9)?["leader"].is_null().then_some(()));
+
+    cluster.node(1).start();
+    for node in &cluster.nodes[..2] {
+        until("the refusal", || {
+            node.group(9)?["unavailable"].as_str()?.contains("group recover 9").then_some(())
+        });
+        assert_eq!(cluster.at(node.id, second), None);
+    }
+    cluster.node(2).kill();
+    cluster.does("group recover 9 --lost 2,3 --yes");
+    assert_eq!(cluster.does("kv get key --group 9 --value-only").trim(), "first");
+}

@@ -1,0 +1,352 @@
+//! Whether two members of a Raft group hold the same history, and which of them yields if not.
+//!
+//! Raft names an entry by term and index. That holds only while no term is led twice, and a member
+//! that has forgotten a term without knowing it may lead it again. So the entry with which a leader
+//! opens its term carries a random number ([`Opening`]). A member keeps these with its log and its
+//! snapshots ([`History`]), and sends them with what it asks of others ([`Summary`]). The receiver
+//! compares them before the core sees the message.
+//!
+//! Terms that an earlier release led have no opening. What is not known proves nothing, so two
+//! histories that differ only there count as one.
+
+use crate::{
+    EntryId, Index, NodeId, Term,
+    raft::{Flow, Message, Paper, Params, Role, Rules, State, TermAt},
+};
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+use serde::{Deserialize, Serialize};
+
+/// Most openings that a member keeps: the oldest, which tells a group that was founded twice, and
+/// the newest. So many fit into a frame beside the largest entry.
+pub const OPENINGS_MAX: usize = 24;
+
+/// The first entry of a leader's term. It is also that entry's payload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Opening {
+    /// The entry before it.
+    pub after: EntryId,
+    /// The term.
+    pub term: Term,
+    /// Drawn at random by the leader.
+    pub nonce: [u8; 8],
+}
+
+impl Opening {
+    /// The entry itself.
+    pub fn entry(&self) -> EntryId {
+        EntryId { term: self.term, index: self.after.index.next() }
+    }
+
+    /// The payload of its entry.
+    pub fn to_payload(&self) -> Vec<u8> {
+        postcard::to_allocvec(self).unwrap_or_default() // numbers into a vector: it cannot fail
+    }
+
+    /// Reads the payload of the no-op `entry`; `None` if it has no opening.
+    pub fn from_payload(entry: EntryId, payload: &[u8]) -> Option<Self> {
+        postcard::from_bytes::<Self>(payload).ok().filter(|opening| opening.entry() == entry)
+    }
+
+    /// Whether no log can hold both this opening and `entry`.
+    fn excludes(&self, entry: EntryId) -> bool {
+        if entry.index <= self.after.index {
+            !fit(entry, self.after)
+        } else {
+            !fit(entry, self.entry())
+        }
+    }
+}
+
+/// Whether one log can hold both entries: terms never fall along it.
+fn fit(one: EntryId, other: EntryId) -> bool {
+    match one.index.cmp(&other.index) {
+        Ordering::Less => one.term <= other.term,
+        Ordering::Equal => one.term == other.term,
+        Ordering::Greater => one.term >= other.term,
+    }
+}
+
+/// Openings of a log, also of its compacted part, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct History(Vec<Opening>);
+
+impl History {
+    /// Whether no opening is known.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The openings, oldest first.
+    pub fn openings(&self) -> &[Opening] {
+        &self.0
+    }
+
+    /// An opening was appended to the log.
+    pub fn push(&mut self, opening: Opening) {
+        self.0.push(opening);
+        if self.0.len() > OPENINGS_MAX {
+            self.0.remove(1);
+        }
+    }
+
+    /// Keeps the openings whose entries `stay`.
+    pub fn retain(&mut self, stay: impl Fn(EntryId) -> bool) {
+        self.0.retain(|opening| stay(opening.entry()));
+    }
+
+    /// The log's entries from `index` on were deleted.
+    pub fn truncate_from(&mut self, index: Index) {
+        self.retain(|entry| entry.index < index);
+    }
+
+    /// The history of a snapshot of this log that ends with `index`.
+    #[must_use]
+    pub fn through(&self, index: Index) -> Self {
+        let mut history = self.clone();
+        history.truncate_from(index.next());
+        history
+    }
+
+    /// Whether a member with this history and `state` has another history than the one that sent
+    /// `theirs`: a term was opened twice, or one has committed what cannot be in the other's log.
+    pub fn diverges(&self, state: &State, theirs: &Summary) -> bool {
+        let (ours, commit) = (&self.0, committed(state));
+        let is_twice = |opening: &Opening| {
+            let own = ours.iter().rev().find(|own| own.term <= opening.term);
+            own.is_some_and(|own| own.term == opening.term && own != opening)
+        };
+        theirs.history.0.iter().any(is_twice)
+            || !fit(commit, theirs.commit)
+            || self.excludes(commit, &theirs.history, (theirs.term, theirs.commit))
+            || theirs.history.excludes(theirs.commit, self, (state.hard.term, commit))
+    }
+
+    /// Whether an opening of this history excludes an entry that the other member, which is in
+    /// `term`, has committed. Openings count that are committed, or of that term or a later one:
+    /// their leaders must have had the entry (Leader Completeness).
+    fn excludes(&self, commit: EntryId, other: &Self, (term, theirs): (Term, EntryId)) -> bool {
+        let counts = |it: &&Opening| it.after.index < commit.index || it.term >= term;
+        let known = other.committed(theirs).flat_map(|it| [it.after, it.entry()]);
+        known.chain([theirs]).any(|entry| self.0.iter().filter(counts).any(|it| it.excludes(entry)))
+    }
+
+    fn committed(&self, commit: EntryId) -> impl Iterator<Item = &Opening> {
+        self.0.iter().take_while(move |opening| opening.after.index < commit.index)
+    }
+
+    /// All that a member knows of its history, for member `to`.
+    pub fn summary(&self, params: &Params, state: &State, to: NodeId) -> Summary {
+        self.clone().into_summary(params, state, to, committed(state))
+    }
+
+    fn into_summary(self, params: &Params, state: &State, to: NodeId, commit: EntryId) -> Summary {
+        let progress = state.as_leader().and_then(|leader| leader.peers.get(to));
+        Summary {
+            rank: Rank::of(params, state, to),
+            term: state.hard.term,
+            acknowledged: progress.map_or(Index(0), |progress| progress.matched),
+            commit,
+            history: self,
+        }
+    }
+
+    /// What goes with a message to member `to`. An answer needs nothing, since its request was
+    /// compared. A follower that has accepted the whole summary gets only the opening of the entry
+    /// that its log must match.
+    pub fn summary_with(
+        &self,
+        params: &Params,
+        state: &State,
+        to: NodeId,
+        message: &Message,
+    ) -> Option<Summary> {
+        let flow = state.as_leader().and_then(|leader| Some(leader.peers.get(to)?.flow));
+        match (message, flow) {
+            (Message::AppendEntries { slice, .. }, Some(Flow::Replicate { .. })) => {
+                let opening = self.0.iter().rev().find(|it| it.term == slice.prev.term);
+                let history = Self(opening.copied().into_iter().collect());
+                Some(history.into_summary(params, state, to, EntryId::default()))
+            }
+            (
+                Message::AppendEntries { .. }
+                | Message::PreVote { .. }
+                | Message::RequestVote { .. }
+                | Message::Recovery { .. },
+                _,
+            ) => Some(self.summary(params, state, to)),
+            _ => None,
+        }
+    }
+}
+
+fn committed(state: &State) -> EntryId {
+    match state.log.term_at(state.commit) {
+        TermAt::Known(term) => EntryId { term, index: state.commit },
+        TermAt::Compacted | TermAt::Beyond => EntryId::default(),
+    }
+}
+
+/// What a member tells another one of its history.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Summary {
+    /// What speaks for it, should the receiver have another.
+    pub rank: Rank,
+    /// The sender's term.
+    pub term: Term,
+    /// If it leads: how far the receiver has said in this term that its log is durable.
+    pub acknowledged: Index,
+    /// An entry that the sender knows to be committed.
+    pub commit: EntryId,
+    /// Openings of its log.
+    pub history: History,
+}
+
+impl Summary {
+    /// Whether the receiver has lost entries without knowing it, as a copy does that was made while
+    /// its node ran. Only a later term can take acknowledged entries from a log.
+    pub fn shows_loss(&self, receiver: &State) -> bool {
+        self.acknowledged > receiver.log.last()
+            && self.term >= receiver.hard.term
+            && !matches!(receiver.role, Role::Recovering(_))
+    }
+}
+
+/// What speaks for one member's history against another's. An earlier field outweighs a later one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Rank {
+    /// The member does not know of any data that it has lost.
+    pub is_whole: bool,
+    /// The other member is a voter in this history. It once held it, then, and has forgotten it.
+    pub knows_other: bool,
+    /// How many voters this history has.
+    pub voters: u8,
+    /// It has a leader now, so a quorum of them shares it.
+    pub is_led: bool,
+}
+
+impl Rank {
+    /// Of the member with this state, against member `other`.
+    pub fn of(params: &Params, state: &State, other: NodeId) -> Self {
+        let config = params.config(&state.log);
+        Self {
+            is_whole: Paper::may_campaign(state.hard, &state.log),
+            knows_other: config.is_voter(other),
+            voters: config.voters().count().try_into().unwrap_or(u8::MAX),
+            is_led: matches!(state.role, Role::Leader(_) | Role::Follower { heard: true, .. }),
+        }
+    }
+
+    /// What a member of this rank does about one with another history. Two that have both lost
+    /// data keep what they have: an operator may need either.
+    pub fn against(self, theirs: Self) -> Verdict {
+        match self.cmp(&theirs) {
+            _ if !self.is_whole && !theirs.is_whole => Verdict::Undecided,
+            Ordering::Greater => Verdict::Stands,
+            Ordering::Equal => Verdict::Undecided,
+            Ordering::Less => Verdict::Yields,
+        }
+    }
+}
+
+/// What becomes of a member that has met another history. Whichever it is, it takes no message of
+/// the other member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Verdict {
+    /// It goes on.
+    Stands,
+    /// It serves no client for as long as that lasts.
+    Undecided,
+    /// It sets its data aside, and recovers as a member that has lost everything.
+    Yields,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{HardState, Limits, LogShape, Run, recover};
+
+    /// A member whose log has these terms, each with so many entries and this nonce.
+    fn member(terms: &[(u64, u64, u8)], commit: u64) -> (History, State) {
+        let (mut history, mut runs, mut last) =
+            (History::default(), Vec::new(), EntryId::default());
+        for &(term, entries, nonce) in terms {
+            let term = Term(term);
+            if nonce != 0 {
+                history.push(Opening { after: last, term, nonce: [nonce; 8] });
+            }
+            runs.push(Run { term, first: last.index.next() });
+            last = EntryId { term, index: last.index.plus(entries) };
+        }
+        let log = LogShape::from_runs(EntryId::default(), runs, last.index).unwrap();
+        (history, recover(NodeId(1), HardState::new(last.term, None), log, Index(commit)).unwrap())
+    }
+
+    /// The answer of either member, which must be the same.
+    fn diverge(one: &(History, State), other: &(History, State)) -> bool {
+        let params = Params::new(&[NodeId(1)], Limits::default()).unwrap();
+        let [ours, theirs] = [(one, other), (other, one)].map(|(asked, asker)| {
+            asked.0.diverges(&asked.1, &asker.0.summary(&params, &asker.1, NodeId(1)))
+        });
+        assert_eq!(ours, theirs);
+        ours
+    }
+
+    #[test]
+    fn what_raft_itself_brings_about_is_one_history() {
+        let leader = member(&[(1, 4, 1), (3, 3, 3)], 7);
+        for (other, what) in [
+            (member(&[], 0), "an empty log"),
+            (member(&[(1, 2, 1)], 2), "a log that is behind"),
+            (member(&[(1, 9, 1)], 4), "a deposed leader's own entries"),
+            (member(&[(1, 4, 1), (2, 5, 2)], 3), "a term that committed nothing"),
+            (member(&[(1, 4, 0), (3, 3, 0)], 7), "the log of an earlier release"),
+        ] {
+            assert!(!diverge(&leader, &other), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_term_that_was_led_twice_and_commits_that_do_not_fit_are_two_histories() {
+        let group = member(&[(1, 7, 1), (3, 3, 3)], 10);
+        for (other, what) in [
+            (member(&[(1, 7, 9)], 0), "founded again"),
+            (member(&[(1, 7, 1), (3, 3, 9)], 7), "a term led again"),
+            (member(&[(1, 4, 1), (2, 2, 2)], 6), "a term that the group never had"),
+            (member(&[(1, 4, 1), (2, 2, 0)], 6), "the same, led by an earlier release"),
+            (member(&[(1, 4, 1), (5, 20, 5)], 24), "a later term, and a longer log"),
+            (member(&[(1, 8, 1)], 8), "more of a term than the group has"),
+            (member(&[(1, 7, 1), (4, 1, 4)], 7), "a leader that lacks committed entries"),
+        ] {
+            assert!(diverge(&group, &other), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_long_history_keeps_its_first_opening() {
+        let terms = Vec::from_iter((1..100).map(|term| (term, 1, 1)));
+        let old = member(&terms, 99);
+        assert_eq!(old.0.openings().len(), OPENINGS_MAX);
+        assert!(diverge(&old, &member(&[(1, 1, 9)], 1)));
+        assert!(!diverge(&old, &member(&terms[..40], 40)));
+    }
+
+    #[test]
+    fn at_most_one_of_two_members_stands_and_then_the_other_yields() {
+        let ranks = Vec::from_iter((0..16_u8).map(|bits| Rank {
+            is_whole: bits & 1 != 0,
+            knows_other: bits & 2 != 0,
+            voters: bits & 4,
+            is_led: bits & 8 != 0,
+        }));
+        for (one, other) in ranks.iter().flat_map(|one| ranks.iter().map(move |it| (*one, *it))) {
+            let expected = match one.against(other) {
+                Verdict::Stands => Verdict::Yields,
+                Verdict::Undecided => Verdict::Undecided,
+                Verdict::Yields => Verdict::Stands,
+            };
+            assert_eq!(other.against(one), expected, "{one:?} and {other:?}");
+        }
+    }
+}
