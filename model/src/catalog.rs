@@ -41,6 +41,7 @@ const MODELS: &[Register] = &[
     crate::checkpoint::register,
     crate::sessions::register,
     crate::clients::register,
+    crate::histories::register,
 ];
 
 /// All models with their configurations, walks and mutants.

@@ -14,6 +14,7 @@ pub mod clients;
 pub mod composed;
 pub mod dispatcher;
 pub mod engine;
+pub mod histories;
 pub mod lease;
 mod model;
 pub mod negotiation;

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/model.md");
-const MODELS: [(&str, &str); 10] = [
+const MODELS: [(&str, &str); 11] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -21,6 +21,7 @@ const MODELS: [(&str, &str); 10] = [
     ("checkpoint", "## Checkpoints"),
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
+    ("histories", "## Two histories"),
 ];
 
 /// Goal: the document lists every invariant of a model, in its words, and no other. Method: the
