@@ -3,7 +3,7 @@
 //! simulation.
 
 use bytes::Bytes;
-use std::{fmt::Debug, ops::ControlFlow, ops::Range};
+use std::{fmt::Debug, ops::ControlFlow, ops::Range, time::Duration};
 
 /// A keyspace, shared by all groups: keys begin with a prefix that [`super::prefix`] allocates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -98,6 +98,12 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
     fn reclaim(&self, spare: u64) -> Result<(), EngineError> {
         let _ = spare;
         Ok(())
+    }
+    /// How long data has been waiting to go from memory into tables, counted from the first call
+    /// that saw it wait. Commits wait when too much does. What stands between a node and its
+    /// databases passes it on.
+    fn flush_wait(&self) -> Duration {
+        Duration::ZERO
     }
     /// A consistent view that later commits do not change.
     fn snapshot(&self) -> Box<dyn Read + Send + Sync>;

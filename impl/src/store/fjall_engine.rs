@@ -1,4 +1,4 @@
-//! fjall 3 as an [`Engine`]: a thin adapter. It decides nothing but sizes.
+//! fjall 3 as an [`Engine`]: a thin adapter. It decides sizes, and when commits wait.
 //!
 //! A node has two databases, each with a journal of its own: the log database (Meta, Log), synced
 //! once per round, and the state database (State), synced only before a log is compacted. What
@@ -6,6 +6,11 @@
 //! memtables are filled after the sync succeeded; a failed write or sync poisons the database, and
 //! every later commit fails. All changes of one batch carry one sequence number, and among changes
 //! of one key the later one replaces the earlier in the memtable.
+//!
+//! Its workers have one queue of 1,000 messages. Each commit into a full memtable adds "rotate",
+//! and the worker that rotates waits for room to add "flush". So a worker that was busy for 1,000
+//! such commits may wait for itself for good. Here no commit goes into a full memtable
+//! ([`FjallEngine::make_room`]), and the queue gets a few messages per memtable.
 
 use super::{
     engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
@@ -35,7 +40,8 @@ pub enum Kind {
 }
 
 // Sizes for about 100 MB per node. A memtable lives twice while it is flushed (active and sealed);
-// the block cache is filled by reads only.
+// the block cache is filled by reads only. fjall stores a memtable's size with its keyspace: a
+// number here must never exceed the one with which a folder was made.
 
 /// Log memtable: three seconds of 100,000 writes of 100 B per second; what the followers ask for is
 /// nearly always still in it.
@@ -45,6 +51,9 @@ const LOG_MEMTABLE_BYTES: u64 = 32 << 20;
 const META_MEMTABLE_BYTES: u64 = 8 << 20;
 /// State memtable: with the log's the two large ones.
 const STATE_MEMTABLE_BYTES: u64 = 32 << 20;
+/// Full memtables of a keyspace that wait for their flush, beside the active one. At four fjall
+/// would make commits wait itself, but would not notice that its worker has failed.
+const SEALED_MAX: usize = 3;
 /// Cache of the log database: reads are sequential and rare (slow peers), so only index blocks
 /// profit.
 const LOG_CACHE_BYTES: u64 = 4 << 20;
@@ -77,6 +86,9 @@ pub struct FjallEngine {
     place: PathBuf,
     /// When a keyspace's live data was measured last, and did not fit.
     did_not_fit: Mutex<Option<Instant>>,
+    /// Per keyspace, the id of the oldest memtable that waits for its flush, and when it was seen
+    /// first.
+    unflushed: Mutex<[Option<(u64, Instant)>; 2]>,
 }
 
 #[derive(Clone)]
@@ -112,12 +124,29 @@ impl FjallEngine {
             Ok((database, spaces))
         })();
         let (database, spaces) = opened.map_err(|source| error("open", place, source))?;
-        Ok(Self { database, spaces, place: place.to_owned(), did_not_fit: Mutex::default() })
+        let (did_not_fit, unflushed) = Default::default();
+        Ok(Self { database, spaces, place: place.to_owned(), did_not_fit, unflushed })
     }
 
     /// Bytes on disk, journals included.
     pub fn disk_bytes(&self) -> Result<u64, EngineError> {
         self.database.disk_space().map_err(|source| error("measure", &self.place, source))
+    }
+
+    /// Rotates full memtables, if fjall's worker has not got to it, and waits while too many are
+    /// not flushed. That bounds memory, whatever the worker does.
+    fn make_room(&self) -> Result<(), fjall::Error> {
+        for (keyspace, bytes_max) in self.spaces.with_sizes() {
+            while keyspace.tree.active_memtable().size() > bytes_max {
+                if keyspace.sealed_memtable_count() < SEALED_MAX {
+                    keyspace.rotate_memtable()?;
+                } else {
+                    self.database.persist(PersistMode::Buffer)?; // fails if the worker has
+                    std::thread::sleep(FLUSH_LOOK);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn view(&self) -> View {
@@ -178,9 +207,16 @@ impl Cause {
 
 impl Spaces {
     fn all(&self) -> impl Iterator<Item = &Keyspace> {
+        self.with_sizes().map(|(keyspace, _)| keyspace)
+    }
+
+    /// Each with the size of its memtable.
+    fn with_sizes(&self) -> impl Iterator<Item = (&Keyspace, u64)> {
         match self {
-            Self::Log { meta, log } => [Some(meta), Some(log)],
-            Self::State(state) => [Some(state), None],
+            Self::Log { meta, log } => {
+                [Some((meta, META_MEMTABLE_BYTES)), Some((log, LOG_MEMTABLE_BYTES))]
+            }
+            Self::State(state) => [Some((state, STATE_MEMTABLE_BYTES)), None],
         }
         .into_iter()
         .flatten()
@@ -217,7 +253,9 @@ impl Engine for FjallEngine {
                 }
             }
         }
-        write.commit().map_err(|source| error("commit", &self.place, source))
+        self.make_room()
+            .and_then(|()| write.commit())
+            .map_err(|source| error("commit", &self.place, source))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
@@ -230,6 +268,18 @@ impl Engine for FjallEngine {
         self.flush(spare)
             .and_then(|()| self.compact(spare))
             .map_err(|source| error("reclaim of disk space", &self.place, source))
+    }
+
+    fn flush_wait(&self) -> Duration {
+        let mut unflushed = self.unflushed.lock().unwrap_or_else(PoisonError::into_inner);
+        for (keyspace, seen) in self.spaces.all().zip(unflushed.iter_mut()) {
+            // Memtables are numbered as they are begun.
+            let sealed = keyspace.sealed_memtable_count() as u64;
+            let oldest = keyspace.tree.active_memtable().id().wrapping_sub(sealed);
+            let since = seen.filter(|(id, _)| *id == oldest).map_or_else(Instant::now, |it| it.1);
+            *seen = (sealed > 0).then_some((oldest, since));
+        }
+        unflushed.iter().flatten().map(|(_, since)| since.elapsed()).max().unwrap_or_default()
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
@@ -249,7 +299,7 @@ impl FjallEngine {
         if !is_of_use || self.spaces.all().map(in_memory).sum::<u64>() > spare {
             return Ok(());
         }
-        for keyspace in self.spaces.all() {
+        for keyspace in self.spaces.all().filter(|it| it.sealed_memtable_count() < SEALED_MAX) {
             keyspace.rotate_memtable()?;
         }
         let begun = Instant::now();
@@ -401,6 +451,59 @@ mod tests {
             assert!(cause.to_string().starts_with(expected), "{cause}");
         }
         assert!(Cause::of(&refused(io::ErrorKind::NotFound), || 0).is_none());
+    }
+
+    /// Commits more than the memory for Meta holds while its flush hangs. When the commits have
+    /// come to wait, `meanwhile` is called, and the flush goes on.
+    fn behind_a_slow_flush(meanwhile: impl FnOnce(&Keyspace)) -> Result<(), EngineError> {
+        const VALUE_BYTES: u64 = 4 << 10;
+        let folder = tempfile::tempdir().unwrap();
+        let engine = FjallEngine::open(folder.path(), Kind::Log).unwrap();
+        let meta = engine.spaces.get(Space::Meta, folder.path()).unwrap();
+        let until = |what: &str, holds: &dyn Fn() -> bool| {
+            let begun = Instant::now();
+            while !holds() {
+                assert!(begun.elapsed() < Duration::from_secs(60), "waited in vain for {what}");
+                std::thread::sleep(FLUSH_LOOK);
+            }
+        };
+        std::thread::scope(|threads| {
+            let flush = meta.tree.get_flush_lock();
+            let commits = threads.spawn(|| {
+                let value = Bytes::from(vec![7; VALUE_BYTES as usize]);
+                (0..META_MEMTABLE_BYTES * 9 / 2 / VALUE_BYTES).try_for_each(|key| {
+                    let mut batch = Batch::default();
+                    batch.put(Space::Meta, key.to_be_bytes().to_vec(), value.clone());
+                    engine.commit(batch, Durability::Buffered)
+                })
+            });
+            let active = || meta.tree.active_memtable().size();
+            let is_full =
+                || meta.sealed_memtable_count() == SEALED_MAX && active() > META_MEMTABLE_BYTES;
+            until("full memtables", &|| is_full() || commits.is_finished());
+            let waited = engine.flush_wait();
+            until("a longer wait", &|| engine.flush_wait() > waited + FLUSH_LOOK * 10);
+            assert!(!commits.is_finished() && active() < META_MEMTABLE_BYTES + 2 * VALUE_BYTES);
+            meanwhile(meta);
+            drop(flush);
+            commits.join().unwrap()
+        })?;
+        until("all flushes", &|| engine.flush_wait().is_zero());
+        Ok(())
+    }
+
+    /// Goal: thousands of commits during one flush fill neither the worker's queue nor the memory.
+    #[test]
+    fn commits_wait_for_a_slow_flush_and_flushes_go_on() {
+        behind_a_slow_flush(|_| ()).unwrap();
+    }
+
+    #[test]
+    fn a_commit_that_waits_for_a_flush_fails_with_it() {
+        let failed = behind_a_slow_flush(|meta| {
+            std::fs::remove_dir(meta.path().join("tables")).unwrap();
+        });
+        assert!(matches!(failed, Err(EngineError { what: "commit", .. })), "{failed:?}");
     }
 
     /// Goal: a full disk gets back what deleted data took, and never at the price of more room than
