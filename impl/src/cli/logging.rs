@@ -1,14 +1,18 @@
 //! The log of a node: levels, form, where it goes.
 
-use std::{env, io::IsTerminal};
+use std::{env, io::IsTerminal, sync::OnceLock};
 
-use tracing::level_filters::LevelFilter;
+use tracing::{Level, level_filters::LevelFilter};
 use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 use crate::config::{LogConfig, LogFormat, LogLevel};
 
 /// Says more finely than a level what is written, for example `info,roadstead::port=debug`.
 const FILTER_VARIABLE: &str = "ROADSTEAD_LOG";
+/// The crates below the databases. They write through `log`.
+const DATABASE_CRATES: [&str; 2] = ["fjall", "lsm_tree"];
+/// The target under which their lines come out.
+const DATABASE: &str = "database";
 
 /// Sends the process's log to stderr. A second call changes nothing: the first one may have written
 /// already.
@@ -22,7 +26,11 @@ pub(super) fn init(config: LogConfig) {
     };
     let writer =
         || fmt::layer().with_writer(std::io::stderr).with_ansi(std::io::stderr().is_terminal());
-    let registry = tracing_subscriber::registry().with(filter(level));
+    let targets = filter(level);
+    let databases = Databases::of(&targets);
+    let targets = targets.with_target(DATABASE, databases.finest());
+    databases.install();
+    let registry = tracing_subscriber::registry().with(targets);
     let _ = match config.format {
         LogFormat::Text => registry.with(writer()).try_init(),
         LogFormat::Json => registry.with(writer().json().flatten_event(true)).try_init(),
@@ -45,6 +53,87 @@ fn filter(level: LevelFilter) -> Targets {
                  info,roadstead::port=debug"
             );
             Targets::new().with_default(level)
+        }
+    }
+}
+
+/// Passes on what fjall and lsm-tree say: why a flush has failed is said nowhere else. Other crates
+/// are not heard; some write what clients send.
+struct Databases(Targets);
+
+impl Databases {
+    /// Warnings and errors, unless the filter names these crates.
+    fn of(filter: &Targets) -> Self {
+        let quiet = filter.default_level().unwrap_or(LevelFilter::OFF).min(LevelFilter::WARN);
+        let is_named = |target: &str| DATABASE_CRATES.iter().any(|it| target.starts_with(it));
+        let named = filter.iter().filter(|(target, _)| is_named(target));
+        let quiet = Targets::new().with_targets(DATABASE_CRATES.map(|name| (name, quiet)));
+        Self(quiet.with_targets(named))
+    }
+
+    fn finest(&self) -> LevelFilter {
+        self.0.iter().map(|(_, level)| level).max().unwrap_or(LevelFilter::OFF)
+    }
+
+    fn install(self) {
+        static LOGGER: OnceLock<Databases> = OnceLock::new();
+        // Their commits write at the finest level, and must not pay for what nobody reads.
+        let finest = log::Level::iter().filter(|it| level_of(*it) <= self.finest()).last();
+        if log::set_logger(LOGGER.get_or_init(|| self)).is_ok() {
+            log::set_max_level(finest.map_or(log::LevelFilter::Off, |it| it.to_level_filter()));
+        }
+    }
+}
+
+impl log::Log for Databases {
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        self.0.would_enable(metadata.target(), &level_of(metadata.level()))
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        let (module, text) = (record.target(), record.args());
+        match record.level() {
+            _ if !self.enabled(record.metadata()) => {}
+            log::Level::Error => tracing::error!(target: DATABASE, module, "{text}"),
+            log::Level::Warn => tracing::warn!(target: DATABASE, module, "{text}"),
+            log::Level::Info => tracing::info!(target: DATABASE, module, "{text}"),
+            // A release build has nothing finer.
+            _ => tracing::debug!(target: DATABASE, module, "{text}"),
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+const fn level_of(level: log::Level) -> Level {
+    match level {
+        log::Level::Error => Level::ERROR,
+        log::Level::Warn => Level::WARN,
+        log::Level::Info => Level::INFO,
+        log::Level::Debug => Level::DEBUG,
+        log::Level::Trace => Level::TRACE,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn databases_are_quiet_unless_they_are_named() {
+        for (filter, target, finest) in [
+            ("debug", "fjall::db", Some(Level::WARN)),
+            ("error", "lsm_tree::tree", Some(Level::ERROR)),
+            ("off", "fjall", None),
+            ("info,fjall=trace", "fjall::db", Some(Level::TRACE)),
+            ("info,fjall::db=debug", "fjall::flush", Some(Level::WARN)),
+            ("info,fjall=off", "fjall::db", None),
+            ("trace,tungstenite=trace", "tungstenite", None),
+        ] {
+            let Databases(heard) = Databases::of(&filter.parse().unwrap());
+            let levels = log::Level::iter().map(level_of);
+            let found = levels.filter(|level| heard.would_enable(target, level)).last();
+            assert_eq!(found, finest, "{target} with {filter}");
         }
     }
 }

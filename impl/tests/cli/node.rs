@@ -303,3 +303,18 @@ fn another_nodes_folder_ends_with_2() {
     assert_eq!(code, Some(2), "{log}");
     assert!(Path::new(&node.config).exists() && log.contains("node"), "{log}");
 }
+
+/// Goal: what the database says only through the crate `log` reaches the operator. Method: a stray
+/// file among its tables; the error that it returns does not name the file.
+#[test]
+fn the_log_has_the_cause_that_only_the_database_knows() {
+    let node = node(GROUP);
+    let mut child = node.start(&[]);
+    assert_eq!(stdout(&node.kv(&["put", "hello", "world"])), "OK\n");
+    terminate(&child);
+    child.wait().unwrap();
+    assert!(!log(child).contains("database:"), "a database that works says nothing");
+    fs::write(node.config.with_file_name("data/state/keyspaces/1/tables/stray"), "").unwrap();
+    let (_, log) = node.refused(&[]);
+    assert!(log.contains("ERROR") && log.contains("invalid table file name \"stray\""), "{log}");
+}
