@@ -8,9 +8,9 @@ use roadstead_spec::{
     wire::{
         BodyError, ExtendedHeader, Header, Limits, MessageType, Version, WireError,
         body::{
-            Bundle, ClientRequest, ClientResponse, Forward, ForwardResponse, Members, NoSpace,
-            NotTaken, Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer, SnapshotChunk,
-            encode_raft_with, incarnation_of, pack_entries, unpack_entries,
+            Bundle, ClientRequest, ClientResponse, Comparison, Forward, ForwardResponse, Members,
+            NoSpace, NotTaken, Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer,
+            SnapshotChunk, encode_raft_with, incarnation_of, pack_entries, unpack_entries,
         },
         next_frame,
     },
@@ -117,7 +117,10 @@ macro_rules! round_trip {
             // Receivers of these read the body alone.
             let is_unread = matches!(
                 header.message_type,
-                MessageType::Pbft | MessageType::Members | MessageType::Diverged
+                MessageType::Pbft
+                    | MessageType::Members
+                    | MessageType::Diverged
+                    | MessageType::Comparison
             );
             assert!(is_unread || again.index == header.index);
             return;
@@ -131,6 +134,7 @@ fn between_nodes(header: &ExtendedHeader, body: &[u8]) {
     round_trip!(ForwardResponse<'_>, header, body);
     round_trip!(PbftBody<'_>, header, body);
     round_trip!(Members, header, body);
+    round_trip!(Comparison, header, body);
     if let Ok(entries) = unpack_entries(body) {
         let parts = entries.into_iter().map(|it| (it.view, it.kind, &body[it.payload]));
         assert_eq!(pack_entries(parts), body);

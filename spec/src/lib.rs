@@ -11,6 +11,7 @@
 //! - [`outbox`]: the one interpreter of durability gates.
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
 //! - [`balance`]: who should lead which group.
+//! - [`corruption`]: who is outvoted when the states of members differ.
 //! - [`dispatch`]: which group a frame belongs to.
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
 //! - [`sessions`]: which commands were executed before.
@@ -23,6 +24,7 @@
 extern crate alloc;
 
 pub mod balance;
+pub mod corruption;
 pub mod dispatch;
 pub mod fence;
 pub mod history;

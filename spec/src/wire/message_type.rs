@@ -141,6 +141,8 @@ message_types! {
     Members = 109, Request, "members";
     /// The member that was asked has another history of the group.
     Diverged = 110, Response, "diverged";
+    /// Members of a Raft group compare the digests of their states.
+    Comparison = 113, Request, "comparison";
 }
 
 /// Highest number that version 0 knows.

@@ -31,7 +31,7 @@ pub mod negotiation;
 mod piece;
 mod sniff;
 
-pub use body::{FEATURE_HISTORY, FEATURE_MEMBERS, FEATURE_NUMBERS};
+pub use body::{FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_MEMBERS, FEATURE_NUMBERS};
 pub use correlator::{AnswerQueue, CorrelationError, Correlator, Place};
 pub use error::{BodyError, WireError};
 pub use frame::{FrameSpan, announced_frame, bytes_wanted, next_frame};

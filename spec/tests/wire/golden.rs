@@ -7,11 +7,11 @@ use roadstead_spec::pbft::{Certificate, ChainDigest, Change, Message as Pbft, Po
 use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
-    Address, Checkpoint, ClientRequest, ClientResponse, Consistency, Entries, EntryKind, Fetch,
-    Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace, NotTaken, Numbered,
-    Operation, PbftBody, Proposal, RaftBody, Receipt, Rejection, Route, Signature, Signed,
-    SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing, StateDigest, StateTransfer, Vote,
-    encode_raft, encode_raft_with, pack_entries, unpack_entries,
+    Address, Checkpoint, ClientRequest, ClientResponse, Comparison, Consistency, DigestRequest,
+    Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace,
+    NotTaken, Numbered, Operation, PbftBody, Proposal, RaftBody, Receipt, Rejection, Route,
+    Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing, StateDigest,
+    StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries, unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
@@ -295,6 +295,12 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("timeout_now", raft(Message::TimeoutNow { term: Term(7), last: id(4, 300) }, &[])),
         ("members, invite", frame!(Members, Members::Invite(invitation()), encode, there)),
         ("members, removed", frame!(Members, Members::Removed(id(4, 300)), encode, there)),
+        ("comparison, want", frame!(Comparison, Comparison::Want, encode, there)),
+        ("comparison, ask", frame!(Comparison, Comparison::Ask(digest_request()), encode, there)),
+        (
+            "comparison, tell",
+            frame!(Comparison, Comparison::Tell { round: 9, digest: Some([7; 32]) }, encode, there),
+        ),
         ("alive", encoded(|out| encode_alive(NodeId(1), NodeId(2), out).unwrap())),
         (
             "answer_piece",
@@ -355,6 +361,11 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("members, stores", stores),
         ("offer with a recollection", offer),
     ]
+}
+
+fn digest_request() -> DigestRequest {
+    let members = vec![NodeId(1), NodeId(2)];
+    DigestRequest { round: 9, at: Index(300), from: b"key".to_vec(), members }
 }
 
 /// One of each kind that members of a pbft group send.

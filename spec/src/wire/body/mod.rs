@@ -6,6 +6,7 @@
 //! out and never on the way in.
 
 mod client;
+mod comparison;
 mod history;
 mod members;
 mod node;
@@ -15,6 +16,7 @@ mod raft;
 mod snapshot;
 
 pub use client::{ClientRequest, ClientResponse, Consistency, LeaderHint, Operation, Rejection};
+pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
 pub use history::FEATURE_HISTORY;
 pub use members::{Address, FEATURE_MEMBERS, Invitation, Members};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
