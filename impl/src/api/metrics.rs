@@ -5,7 +5,7 @@
 
 use super::process::Process;
 use crate::{
-    api::types::{AlarmKind, GroupState, GroupStatus, PeerState, Role},
+    api::types::{AlarmKind, GroupState, GroupStatus, NamedAlarm, PeerState, Role},
     node::Observation,
     store::stats::{BOUNDS_US, Histogram, StorageStats},
 };
@@ -22,12 +22,14 @@ use std::{
 /// The exposition of one moment.
 pub(super) fn encode(
     observation: &Observation,
+    named_alarms: &[NamedAlarm],
     process: Option<Process>,
 ) -> Result<String, fmt::Error> {
     let mut all = Registry::default();
     process.iter().for_each(|process| of_process(&mut all, process));
     let registry = all.sub_registry_with_prefix("roadstead");
     node(registry, observation);
+    alarms(registry, observation, named_alarms);
     peers(registry, observation);
     storage(registry, &observation.storage);
     groups(registry, &observation.groups);
@@ -199,6 +201,7 @@ fn node(registry: &mut Registry, observation: &Observation) {
         ("busy", "Requests answered busy, since a queue was full", counters.busy),
         ("no_space", "Writes refused for lack of disk space", counters.no_space),
         ("elections", "Elections begun by groups of this node", counters.elections),
+        ("comparisons", "Slices of states compared with other members", counters.comparisons),
         ("frames_received", "Frames of peers given to a group", counters.frames_received),
         ("messages_sent", "Messages of groups sent to peers", counters.messages_sent),
         (
@@ -241,11 +244,6 @@ fn node(registry: &mut Registry, observation: &Observation) {
     for (name, help, value) in sizes {
         one(registry, Kind::Gauge, name, help, value as f64);
     }
-    let alarms = AlarmKind::ALL
-        .map(|kind| (kind, observation.status.alarms.iter().any(|alarm| alarm.kind == kind)));
-    many(registry, Kind::Gauge, ("alarm", "1 while the alarm lasts"), &alarms, |(kind, lasts)| {
-        (vec![("alarm", kind.name().to_owned())], f64::from(u8::from(*lasts)))
-    });
     let connections = &observation.port.connections;
     let kinds = [
         ("client", connections.clients),
@@ -268,6 +266,22 @@ fn node(registry: &mut Registry, observation: &Observation) {
         &closed,
         |(reason, count)| (vec![("reason", (**reason).to_owned())], **count as f64),
     );
+}
+
+fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlarm]) {
+    let raised = observation.status.alarms.iter().map(|alarm| alarm.kind.name());
+    let raised: Vec<&str> = raised.chain(named.iter().map(|alarm| alarm.kind.as_str())).collect();
+    let kinds = AlarmKind::ALL.map(AlarmKind::name).into_iter();
+    let kinds: Vec<&str> = kinds.chain([NamedAlarm::CORRUPT, NamedAlarm::FLUSH_STALLED]).collect();
+    many(registry, Kind::Gauge, ("alarm", "1 while the alarm lasts"), &kinds, |kind| {
+        (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(raised.contains(kind))))
+    });
+    let corrupt = named.iter().filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
+    let about = ("group_corrupt", "1 for a member whose state differs from that of others");
+    many(registry, Kind::Gauge, about, corrupt, |alarm| {
+        let group = alarm.group.unwrap_or_default();
+        (vec![("group", group.to_string()), ("member", alarm.node.to_string())], 1.0)
+    });
 }
 
 fn peers(registry: &mut Registry, observation: &Observation) {

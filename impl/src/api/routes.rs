@@ -105,7 +105,8 @@ async fn in_time(request: Request, next: Next) -> Response {
 
 async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
     let status = admin.handle.status().await.ok_or_else(ApiError::ending)?;
-    Ok(Json(StatusAnswer { status, data_format: Some(FORMAT) }))
+    let named_alarms = admin.handle.named_alarms().await;
+    Ok(Json(StatusAnswer { status, data_format: Some(FORMAT), named_alarms }))
 }
 
 async fn groups(State(admin): State<Admin>) -> Answer<GroupList> {
@@ -230,7 +231,7 @@ async fn lead(
 async fn exposition(State(admin): State<Admin>) -> Result<impl IntoResponse, ApiError> {
     let observation = admin.handle.observe().await.ok_or_else(ApiError::ending)?;
     let process = Process::read(); // what /proc says comes from memory
-    let text = metrics::encode(&observation, process)
+    let text = metrics::encode(&observation, &admin.handle.named_alarms().await, process)
         .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
     Ok((
         [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")],

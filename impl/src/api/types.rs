@@ -8,8 +8,10 @@
 //! do not know; released nodes refuse unknown fields of a request. So what is new goes into a new
 //! field, and a request leaves that out while it has its default.
 
+mod alarms;
 mod members;
 
+pub use alarms::NamedAlarm;
 pub use members::{Configuration, MembersChange, NodeAddress};
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +27,9 @@ pub struct StatusAnswer {
     /// The format in which the node writes its data folder; releases before 0.3 do not say it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_format: Option<u32>,
+    /// The alarms that [`NodeStatus::alarms`] has no kind for.
+    #[serde(default)]
+    pub named_alarms: Vec<NamedAlarm>,
 }
 
 impl Deref for StatusAnswer {

@@ -57,6 +57,27 @@ fn split(record: [u8; APPLIED_BYTES]) -> ([u64; 2], u32) {
     ([term, index], u32::from_be_bytes([q, r, s, t]))
 }
 
+/// Behind the key of the applied entry, so it goes with its epoch, and with no snapshot. Release
+/// 0.2 knows no such key, and does not open the group either.
+const CORRUPT: &[u8] = b"corrupt";
+
+/// Says that the data of this epoch was outvoted after an entry.
+pub(super) fn corruption_mark(local: Local, epoch: StateEpoch, at: Index) -> Batch {
+    let (key, mut batch) = (prefix::state_applied(local, epoch.0).key(CORRUPT), Batch::default());
+    batch.put(Space::State, key, at.0.to_be_bytes().to_vec());
+    batch
+}
+
+/// The entry of that mark, if there is one.
+pub(super) fn marked_corrupt(
+    read: &dyn Read,
+    local: Local,
+    epoch: StateEpoch,
+) -> Result<Option<Index>, EngineError> {
+    let mark = read.get(Space::State, &prefix::state_applied(local, epoch.0).key(CORRUPT))?;
+    Ok(mark.map(|at| Index(at.first_chunk().copied().map_or(0, u64::from_be_bytes))))
+}
+
 /// A half-open range of keys.
 pub(super) type KeyRange = (Bytes, Bytes);
 

@@ -189,7 +189,10 @@ impl Applier {
                 )
             }
             _ if held.is_some() || self.errands.away.contains_key(&local) => true,
-            Work::SnapshotOpen { .. } | Work::Install { .. } => slow().is_some_and(Group::is_busy),
+            Work::SnapshotOpen { .. }
+            | Work::Install { .. }
+            | Work::Digest(_)
+            | Work::MarkCorrupt { .. } => slow().is_some_and(Group::is_busy),
             Work::Open { .. } | Work::Close | Work::Destroy => {
                 slow().is_some_and(|group| group.is_busy() || !group.queries.is_empty())
             }

@@ -40,6 +40,8 @@ pub(super) struct Group {
     /// `applied` when a checkpoint last reported it.
     pub(super) reported: EntryId,
     pub(super) life: Life,
+    /// After which entry the data was found to differ from that of a quorum.
+    pub(super) corrupt_at: Option<Index>,
     pub(super) staging: Option<Staging>,
     pub(super) executed: Executed,
     /// What its machine says of itself.
@@ -105,6 +107,7 @@ impl Group {
             is_slow: machine.is_slow(),
             queries: VecDeque::new(),
             life: Life::Running(machine),
+            corrupt_at: None,
             staging: None,
             executed: Executed::default(),
             keys: Keys::new(prefix::state_data(key.local, epoch.0)),
@@ -126,6 +129,9 @@ impl Group {
             self.epoch_max = self.epoch_max.max(StateEpoch(highest));
         }
         self.applied = data::applied(read, local, self.epoch)?;
+        if let Some(at) = data::marked_corrupt(read, local, self.epoch).map_err(unreadable)? {
+            return Err(self.corrupt(at));
+        }
         if self.applied.index < log_base {
             return Err(Failure::StateLost { applied: self.applied, log_base });
         }
@@ -157,6 +163,12 @@ impl Group {
             Life::Running(_) => None,
             Life::Failed(failure) => Some(failure),
         }
+    }
+
+    /// Notes that the data is marked as corrupt; what the group is to fail with.
+    pub(super) fn corrupt(&mut self, at: Index) -> Failure {
+        self.corrupt_at = Some(at);
+        Failure::Unreadable(format!("it differs from that of a quorum after entry {at}"))
     }
 
     /// Stops the group: the machine goes, the data stays as it was committed.

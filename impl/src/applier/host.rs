@@ -10,6 +10,7 @@ use super::{
     TURN_COST_MAX,
     clock::Clock,
     data,
+    digest::Reading,
     errands::Errands,
     failure::Failure,
     group::{Buffers, Group},
@@ -46,6 +47,8 @@ pub struct Applier {
     pub(super) busy: Vec<Local>,
     pub(super) queries: Queries,
     pub(super) errands: Errands,
+    /// For another thread, if there are threads.
+    pub(super) readings: Vec<Reading>,
     checkpoints: usize,
     pub(super) clock: Clock,
 }
@@ -75,6 +78,7 @@ impl Applier {
             busy: Vec::new(),
             queries: Queries::default(),
             errands: Errands::default(),
+            readings: Vec::new(),
             checkpoints: 0,
             clock: Clock::default(),
         }
@@ -182,6 +186,8 @@ impl Applier {
             Work::StageChunk { transfer, chunk } => self.stage_chunk(key, transfer, &chunk),
             Work::StageAbort { transfer } => self.stage_abort(key, transfer),
             Work::Install { epoch } => self.install(key, epoch)?,
+            Work::Digest(request) => self.digest(key, request)?,
+            Work::MarkCorrupt { at } => self.mark_corrupt(key, at)?,
             Work::Close => {
                 self.close(key)?;
                 self.answer(key, Outcome::Closed);
@@ -257,12 +263,13 @@ impl Applier {
     ) -> Result<(), EngineError> {
         self.close(key)?;
         let group = Group::open(key, epoch, machine, log_base, &*self.engine);
-        let outcome = match group.failure() {
-            None => {
+        let outcome = match (group.corrupt_at, group.failure()) {
+            (Some(at), _) => Outcome::Corrupt { at },
+            (None, None) => {
                 self.sweep_other_epochs(&group);
                 Outcome::Opened { applied: group.applied }
             }
-            Some(reason) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
+            (None, Some(reason)) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
         };
         self.groups.insert(key.local, group);
         self.look_at_clock(key.local);

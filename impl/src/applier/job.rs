@@ -2,10 +2,12 @@
 //! caller may count what is in flight.
 
 use bytes::Bytes;
-use roadstead_spec::{EntryId, Incarnation, Index, NodeId, trace::Content};
+use roadstead_spec::{
+    EntryId, Incarnation, Index, NodeId, trace::Content, wire::body::DigestRequest,
+};
 use std::{fmt, time::Duration};
 
-use super::{chunk::Chunk, failure::Failure};
+use super::{chunk::Chunk, digest::SliceDigest, failure::Failure};
 use crate::{
     state_machine::StateMachine,
     store::{entry::Entry, prefix::Local},
@@ -152,6 +154,15 @@ pub enum Work {
         /// What [`Outcome::Staged`] said.
         epoch: StateEpoch,
     },
+    /// Take the digest of a slice of the data, behind all applies that came before and before all
+    /// that come later. Answer: [`Outcome::Digested`].
+    Digest(DigestRequest),
+    /// The data differs from that of a quorum: stop the group, and never open this data again.
+    /// Answer, when that is durable: [`Outcome::Corrupt`].
+    MarkCorrupt {
+        /// Where it was compared.
+        at: Index,
+    },
     /// Drop machine, views and receptions; the data stays. Answer: [`Outcome::Closed`].
     Close,
     /// Close, then delete all the group's data in small pieces. Answer, when the last is gone:
@@ -274,6 +285,18 @@ pub enum Outcome {
         /// Last entry that the snapshot covered.
         applied: EntryId,
     },
+    /// A slice was read.
+    Digested {
+        /// As it was asked.
+        round: u64,
+        /// `None` if the data is at another entry, cannot be read, or too many readings wait.
+        digest: Option<SliceDigest>,
+    },
+    /// The data is marked as corrupt, so the group has stopped, or does not open.
+    Corrupt {
+        /// Where it was compared.
+        at: Index,
+    },
     /// The group is closed.
     Closed,
     /// Nothing of the group is left.
@@ -303,6 +326,8 @@ pub enum JobName {
     Stage(TransferId),
     /// [`Work::Install`].
     Install,
+    /// [`Work::Digest`] or [`Work::MarkCorrupt`].
+    Digest,
     /// [`Work::Destroy`] under another incarnation than the open one.
     Destroy,
 }
@@ -386,6 +411,8 @@ impl fmt::Debug for Work {
             }
             Self::StageAbort { transfer } => write!(f, "StageAbort({transfer})"),
             Self::Install { epoch } => write!(f, "Install(epoch {epoch})"),
+            Self::Digest(request) => write!(f, "Digest(at {})", request.at),
+            Self::MarkCorrupt { at } => write!(f, "MarkCorrupt(at {at})"),
             Self::Close => f.write_str("Close"),
             Self::Destroy => f.write_str("Destroy"),
         }

@@ -45,6 +45,7 @@ mod turns;
 use std::time::Duration;
 
 pub use chunk::Chunk;
+pub use digest::SliceDigest;
 pub(crate) use digest::digest;
 pub use failure::Failure;
 pub use host::Applier;

@@ -1,5 +1,5 @@
 //! The applier on a thread of its own, with a second one that syncs, so that applies go on while
-//! the disk works, and more for [`super::errands`].
+//! the disk works, and more for [`super::errands`] and for digests.
 
 use std::{
     io,
@@ -14,6 +14,7 @@ use std::{
 use super::{
     SLOW_THREADS,
     answers::Answers,
+    digest::Reading,
     errands::{Errand, Returned, SLICE},
     host::Applier,
     job::{Done, Job},
@@ -30,11 +31,14 @@ pub const QUEUED_BATCHES_MAX: usize = 1024;
 pub const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// Jobs of one turn, after which answers leave and queries are asked. One message may exceed it.
 pub const TURN_JOBS_MAX: usize = 1024;
+/// Slices that wait to be read, each with a view; one more goes without a digest.
+const READINGS_MAX: usize = 32;
 
 enum Input {
     Jobs(Vec<Job>),
     Synced(Synced),
     Returned(Box<Returned>),
+    Digested(Done),
     SyncFailed(EngineError),
     Stop,
 }
@@ -83,6 +87,11 @@ impl ApplierThread {
             .spawn(move || sync_all(&tickets, &from_syncer))?;
         let (to_reader, readers) = errand_threads("long-queries", 1, || (), &inbox)?;
         let (to_slow, slow) = errand_threads("slow-machines", SLOW_THREADS, give_way, &inbox)?;
+        let ((to_digests, readings), digested) = (sync_channel(READINGS_MAX), inbox.clone());
+        let digests = Builder::new().name("comparisons".to_owned()).spawn(move || {
+            let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
+            readings.into_iter().try_for_each(read);
+        })?;
         let answers = Answers::new();
         let applier = applier.lending();
         let main = Main {
@@ -91,6 +100,7 @@ impl ApplierThread {
             to_syncer,
             to_reader,
             to_slow,
+            to_digests,
             started: Instant::now(),
             answers: answers.clone(),
         };
@@ -99,7 +109,7 @@ impl ApplierThread {
                 on_fatal(error);
             }
         })?;
-        let threads = [host, syncer].into_iter().chain(readers).chain(slow).collect();
+        let threads = [host, syncer, digests].into_iter().chain(readers).chain(slow).collect();
         Ok(Self { inbox, answers, threads })
     }
 
@@ -188,6 +198,7 @@ struct Main {
     to_syncer: SyncSender<SyncTicket>,
     to_reader: SyncSender<Errand>,
     to_slow: SyncSender<Errand>,
+    to_digests: SyncSender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
     answers: Answers,
@@ -202,6 +213,13 @@ impl Main {
             stopping = self.gather(&mut jobs, &mut done)?;
             self.applier.set_answer_room(self.answers.room(ANSWER_BYTES_MAX));
             done.extend(self.applier.turn(self.started.elapsed(), &mut jobs)?);
+            for reading in self.applier.readings.drain(..) {
+                if let Err(TrySendError::Full(reading) | TrySendError::Disconnected(reading)) =
+                    self.to_digests.try_send(reading)
+                {
+                    done.push(reading.answer(None));
+                }
+            }
             if !done.is_empty() {
                 self.answers.give(done.iter().map(Done::answer_bytes).sum());
                 on_done(done);
@@ -227,6 +245,7 @@ impl Main {
                 Input::Jobs(more) => jobs.extend(more),
                 Input::Synced(synced) => done.extend(self.applier.synced(&synced)),
                 Input::Returned(returned) => self.applier.returned(*returned)?,
+                Input::Digested(digested) => done.push(digested),
                 Input::SyncFailed(error) => return Err(error),
                 Input::Stop => return Ok(true),
             }

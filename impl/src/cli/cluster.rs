@@ -395,7 +395,14 @@ pub(super) mod tests {
         };
         NodeAnswer {
             endpoint: format!("127.0.0.1:{}", 7399 + id).parse().unwrap(),
-            answer: Ok((StatusAnswer { status, data_format: (id == 1).then_some(2) }, list)),
+            answer: Ok((
+                StatusAnswer {
+                    status,
+                    data_format: (id == 1).then_some(2),
+                    named_alarms: Vec::new(),
+                },
+                list,
+            )),
         }
     }
 

@@ -1,11 +1,11 @@
 //! `roadstead status`: is there a leader, is a quorum alive, who is behind, what waits.
 
-use std::fmt::Write;
+use std::{collections::BTreeSet, fmt::Write};
 
 use clap::Args as ClapArgs;
 use serde::Serialize;
 
-use crate::api::types::{PeerState, PeerStatus, StatusAnswer};
+use crate::api::types::{NamedAlarm, PeerState, PeerStatus, StatusAnswer};
 
 use super::{
     admin::Admin,
@@ -22,7 +22,8 @@ Examples:
   roadstead status --endpoints 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400
   roadstead status --all --json | jq '.groups[] | select(.leader == null)'
 
-One endpoint is enough for the groups that it has. A group is healthy if it takes writes.
+One endpoint is enough for the groups that it has. A group is healthy if it takes writes,
+and no members serve different data.
 Exit code 1: a group is not healthy, or an endpoint does not answer and no other has a group.
 Exit code 0 does not say that all nodes run.";
 
@@ -66,15 +67,23 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
             .collect();
         return Err(args.endpoints.nobody(&reasons));
     }
-    let groups = cluster::groups(&answers);
-    let nodes = answers.into_iter().map(NodeReport::from).collect();
-    let report = Report { nodes, groups };
+    let report = Report::of(answers);
     output.value(&report, |report| text(report, args.all))?;
     let healthy = !report.is_inconclusive() && report.groups.iter().all(|group| group.healthy);
     if healthy { Ok(()) } else { Err(Failure::Told) }
 }
 
 impl Report {
+    fn of(answers: Vec<NodeAnswer>) -> Self {
+        let mut groups = cluster::groups(&answers);
+        let nodes: Vec<_> = answers.into_iter().map(NodeReport::from).collect();
+        let split =
+            named_alarms(&nodes).filter(|it| it.kind == NamedAlarm::CORRUPT && !it.outvoted);
+        let split: BTreeSet<i32> = split.filter_map(|alarm| alarm.group).collect();
+        groups.iter_mut().for_each(|group| group.healthy &= !split.contains(&group.id));
+        Self { nodes, groups }
+    }
+
     /// Whether all groups, if there are any, are on nodes that do not answer.
     fn is_inconclusive(&self) -> bool {
         self.groups.is_empty() && self.nodes.iter().any(|node| node.status.is_none())
@@ -230,6 +239,14 @@ fn legacy(peers: &[PeerStatus]) -> String {
     }
 }
 
+/// Several nodes may report the same one; it is shown once.
+fn named_alarms(nodes: &[NodeReport]) -> impl Iterator<Item = &NamedAlarm> {
+    let mut seen = BTreeSet::new();
+    let statuses = nodes.iter().filter_map(|node| node.status.as_ref());
+    let alarms = statuses.flat_map(|status| &status.named_alarms);
+    alarms.filter(move |alarm| seen.insert((alarm.kind.clone(), alarm.node, alarm.group)))
+}
+
 fn problems(report: &Report) -> impl Iterator<Item = String> {
     let silent = report.nodes.iter().filter_map(|node| node.error.clone());
     let refused = report.nodes.iter().filter_map(|node| node.status.as_ref()).flat_map(|status| {
@@ -243,17 +260,20 @@ fn problems(report: &Report) -> impl Iterator<Item = String> {
             format!("node {}, alarm {}: {}", status.node, alarm.kind, alarm.reason)
         })
     });
+    let named = named_alarms(&report.nodes)
+        .map(|alarm| format!("node {}, alarm {}: {}", alarm.node, alarm.kind, alarm.reason));
     let inconclusive = "no node that answers has a group; those of the others may be down";
     silent
         .chain(report.is_inconclusive().then(|| inconclusive.to_owned()))
         .chain(alarms)
+        .chain(named)
         .chain(refused)
         .chain(report.groups.iter().flat_map(|group| group.problems.clone()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{NodeReport, Report, cluster, text};
+    use super::{NamedAlarm, Report, cluster, text};
     use crate::{
         api::types::Role,
         cli::{
@@ -289,8 +309,7 @@ mod tests {
             ),
             NodeAnswer { endpoint, answer: Err(down) },
         ];
-        let groups = cluster::groups(&answers);
-        let report = Report { nodes: answers.into_iter().map(NodeReport::from).collect(), groups };
+        let report = Report::of(answers);
         let expected = "\
 1 of 2 groups healthy, 1 of them without all members
 GROUP  LEADER  ALIVE   TERM  COMMIT  BEHIND                     WAITING
@@ -309,6 +328,21 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
                 .collect::<Vec<_>>()
         };
         assert_eq!(squeeze(&text(&report, false)), squeeze(expected));
+    }
+
+    #[test]
+    fn a_group_whose_members_serve_different_data_is_not_healthy() {
+        for (outvoted, healthy) in [(true, 1), (false, 0)] {
+            let mut answers = [(1, Role::Leader), (2, Role::Follower), (3, Role::Follower)]
+                .map(|(id, role)| node(id, &[1, 2, 3], vec![group(1, role, Some(1), 2, 5)]));
+            for (status, _) in answers.iter_mut().filter_map(|node| node.answer.as_mut().ok()) {
+                let (alarm, reason) = (NamedAlarm::new(NamedAlarm::CORRUPT, 3), "why".to_owned());
+                status.named_alarms.push(NamedAlarm { group: Some(1), outvoted, reason, ..alarm });
+            }
+            let text = text(&Report::of(answers.into()), false);
+            assert!(text.starts_with(&format!("{healthy} of 1 groups healthy")), "{text}");
+            assert_eq!(text.matches("! node 3, alarm corrupt: why\n").count(), 1, "{text}");
+        }
     }
 
     /// Goal: what is wrong is seen among many groups. Method: 40, of which the leader of one

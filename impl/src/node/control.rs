@@ -88,6 +88,7 @@ impl EventLoop {
             Command::Group { group, reply } => drop(reply.send(self.parts.shard.status(group))),
             Command::Groups { reply } => drop(reply.send(self.parts.shard.statuses())),
             Command::Status { reply } => drop(reply.send(self.status())),
+            Command::NamedAlarms { reply } => drop(reply.send(self.named_alarms())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),
             Command::Digest { group, reply } => self.digest(group, reply),
             Command::DataBytes { reply } => self.data_bytes(reply),

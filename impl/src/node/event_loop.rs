@@ -80,6 +80,8 @@ pub(crate) struct Parts {
     pub(crate) space: Option<SpaceWatch>,
     /// `None` in memory.
     pub(crate) reclaimer: Option<Reclaimer>,
+    /// `None` in memory.
+    pub(crate) flushes: Option<super::alarms::FlushWatch>,
     /// Where the run is recorded.
     pub(crate) trace: Option<TraceFile>,
     /// Where the last records go when something is wrong; `None`: nowhere.

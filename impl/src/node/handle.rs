@@ -2,7 +2,7 @@
 
 use super::options::{GroupError, GroupOptions};
 use crate::{
-    api::types::{GroupStatus, LogPage, NodeStatus, StateDigest},
+    api::types::{GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
     port::PortStatus,
     shard::{Counters, Latencies, NotChanged, NotPassedOn, Operation, Rejection, Response},
     state_machine::StateMachine,
@@ -49,6 +49,9 @@ pub(crate) enum Command {
     },
     Status {
         reply: oneshot::Sender<NodeStatus>,
+    },
+    NamedAlarms {
+        reply: oneshot::Sender<Vec<NamedAlarm>>,
     },
     Log {
         group: GroupId,

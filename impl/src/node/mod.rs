@@ -4,6 +4,7 @@
 //! carries out what the turn wants. One thread runs it, together with the port and the HTTP API, on
 //! a current-thread runtime; it never calls a database on disk and never waits for one.
 
+mod alarms;
 mod changes;
 mod control;
 mod dumps;

@@ -2,6 +2,7 @@
 //! accepts anything.
 
 use super::{
+    alarms::FlushWatch,
     event_loop::{EventLoop, Internal, Parts, PortInboxes},
     files,
     handle::{COMMANDS_MAX, Handle},
@@ -28,8 +29,8 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId, pbft,
     raft::HardState,
     wire::{
-        self, ClusterId, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS, FEATURE_NUMBERS,
-        FEATURE_TRANSFER, StoreId,
+        self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
+        FEATURE_NUMBERS, FEATURE_TRANSFER, StoreId,
         negotiation::{Local, Policy},
     },
 };
@@ -67,6 +68,11 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         what: "the thread that gives disk space back",
         source,
     })?;
+
+    let flushes = room.as_ref().map(|_| FlushWatch::spawn(options.node, store.databases()));
+    let flushes = flushes
+        .transpose()
+        .map_err(|source| StartError::System { what: "the thread that watches flushes", source })?;
 
     let applier = Applier::new(Arc::clone(&store.state));
     let applier = if trace.is_some() { applier.traced() } else { applier };
@@ -124,6 +130,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
         lock: store.lock,
         space,
         reclaimer,
+        flushes,
         trace,
         dumps,
     });
@@ -488,7 +495,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | FEATURE_TRANSFER
                 | FEATURE_NUMBERS
                 | FEATURE_MEMBERS
-                | FEATURE_HISTORY,
+                | FEATURE_HISTORY
+                | FEATURE_DIGESTS,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

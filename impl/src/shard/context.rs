@@ -81,6 +81,8 @@ pub struct Counters {
     pub queries: u64,
     /// Elections begun (real ones, not pre-votes).
     pub elections: u64,
+    /// Slices of states that were compared with those of other members.
+    pub comparisons: u64,
 }
 
 /// How long things took since the node started, for metrics. A shard counts whole milliseconds,

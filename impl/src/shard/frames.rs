@@ -56,6 +56,7 @@ impl Shard {
         let decoded = match header.message_type {
             MessageType::Forward => self.forward(peer, &header, &frame, local),
             MessageType::ForwardResponse => self.forward_response(&header, &frame),
+            MessageType::Comparison => self.comparison_frame(peer, &header, &frame.body, local),
             _ => self.group_frame(peer, &header, &frame, local),
         };
         if let Err(error) = decoded {

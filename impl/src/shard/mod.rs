@@ -10,6 +10,7 @@
 
 mod answers;
 mod campaigns;
+mod comparisons;
 mod context;
 mod ending;
 mod forwards;
@@ -88,6 +89,7 @@ pub struct Shard {
     /// Groups that this node led at the last tick.
     leading: u64,
     checkpoint: Checkpoint,
+    comparisons: comparisons::Comparisons,
     clients: Clients,
     ending: Ending,
     /// Lives of groups that this node has recovered.
@@ -125,6 +127,7 @@ impl Shard {
             next_tick: Millis(0),
             leading: 0,
             checkpoint: Checkpoint::default(),
+            comparisons: Default::default(),
             clients: Clients::default(),
             ending: Ending::No,
             superseded: BTreeSet::new(),
@@ -509,6 +512,10 @@ impl Shard {
                     Response::Rejected(Rejection::GroupFailed(reason.to_string())),
                 );
             }
+            Done::Group(key, Outcome::Corrupt { at }) => self.marked_corrupt(key, at),
+            Done::Group(key, Outcome::Digested { round, digest }) => {
+                self.digested(key, round, digest)
+            }
             Done::Group(key, Outcome::Destroyed) => self.destroyed(key),
             Done::Group(key, outcome) => {
                 if let Outcome::Applied { .. } = &outcome {
@@ -564,6 +571,7 @@ impl Shard {
             leading += u64::from(replica.leads());
             long_log |= replica.wants_checkpoint(ctx);
         });
+        self.compare();
         self.give_back();
         self.close_removed();
         self.checkpoint.wanted |= long_log;

@@ -5,7 +5,7 @@ use crate::{
     applier::{GroupKey, Work},
     store::entry::Entry,
 };
-use roadstead_spec::{EntryId, Index};
+use roadstead_spec::{EntryId, Index, wire::body::DigestRequest};
 use std::collections::VecDeque;
 
 /// Committed entries on their way to the state machine.
@@ -23,6 +23,8 @@ pub(crate) struct Progress {
     pub(crate) under_way: VecDeque<(Index, usize, Millis)>,
     /// The sum of those bytes.
     bytes: usize,
+    /// A digest that waits for its entry.
+    digest: Option<Box<DigestRequest>>,
 }
 
 impl Progress {
@@ -45,8 +47,40 @@ impl Progress {
             || self.under_way.front().is_some_and(|(.., since)| ctx.now.since(*since) >= timeout)
     }
 
+    /// Has the applier take a digest when it was given the entry that the request names. If it is
+    /// past that entry, it answers that it cannot.
+    pub(crate) fn digest(&mut self, ctx: &mut Context, key: GroupKey, request: DigestRequest) {
+        self.digest = None;
+        if request.at <= self.given {
+            ctx.out.job(key, Work::Digest(request));
+        } else {
+            self.digest = Some(Box::new(request));
+        }
+    }
+
     /// Gives entries to the applier. It answers commands from `answers_from` on.
     pub(crate) fn give(
+        &mut self,
+        ctx: &mut Context,
+        key: GroupKey,
+        mut entries: Vec<Entry>,
+        answers_from: Option<Index>,
+    ) {
+        let last = self.given.plus(entries.len() as u64);
+        let Some(request) = self.digest.take_if(|request| request.at <= last) else {
+            return self.give_job(ctx, key, entries, answers_from);
+        };
+        let behind = entries.split_off(request.at.0.saturating_sub(self.given.0) as usize);
+        if !entries.is_empty() {
+            self.give_job(ctx, key, entries, answers_from);
+        }
+        ctx.out.job(key, Work::Digest(*request));
+        if !behind.is_empty() {
+            self.give_job(ctx, key, behind, answers_from);
+        }
+    }
+
+    fn give_job(
         &mut self,
         ctx: &mut Context,
         key: GroupKey,

@@ -335,6 +335,8 @@ impl Replica {
             // Queries are answered by the shard; the others end a life that is over.
             Outcome::Answered { .. }
             | Outcome::Behind { .. }
+            | Outcome::Digested { .. }
+            | Outcome::Corrupt { .. }
             | Outcome::Opened { .. }
             | Outcome::Closed
             | Outcome::Destroyed

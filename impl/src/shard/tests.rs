@@ -2,6 +2,7 @@
 //! with a disk that takes longer the more it is given. The tests of one group have a real applier:
 //! see `group`.
 
+mod comparisons;
 mod disks;
 mod group;
 mod handover;

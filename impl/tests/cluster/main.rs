@@ -3,6 +3,7 @@
 #[expect(dead_code, reason = "shared with the tests of processes")]
 #[path = "../process/admin.rs"]
 mod admin;
+mod alarms;
 mod dumps;
 #[path = "../free_port/mod.rs"]
 mod free_port;

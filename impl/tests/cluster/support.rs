@@ -92,6 +92,7 @@ pub(crate) struct Cluster {
     limits: BTreeMap<NodeId, Limits>,
     running: BTreeMap<NodeId, Launcher>,
     data: fn(PathBuf) -> Data,
+    adjust: Box<dyn Fn(&mut NodeOptions)>,
 }
 
 impl Cluster {
@@ -161,6 +162,7 @@ impl Cluster {
             limits: BTreeMap::new(),
             running: BTreeMap::new(),
             data: Data::Folder,
+            adjust: Box::new(|_| ()),
         }
     }
 
@@ -172,7 +174,7 @@ impl Cluster {
             .filter(|(other, _)| **other != id)
             .map(|(other, address)| (*other, address.to_string()))
             .collect();
-        let options = NodeOptions {
+        let mut options = NodeOptions {
             peers,
             cluster: CLUSTER,
             keys: Some(protocols::keys(CLUSTER, &ids, id)),
@@ -188,6 +190,7 @@ impl Cluster {
             data: (self.data)(self.data(id)),
             ..NodeOptions::in_memory(id, self.addresses[&id])
         };
+        (self.adjust)(&mut options);
         let launcher = Launcher::bind(self.addresses[&id], options).await.unwrap();
         self.running.insert(id, launcher);
     }
@@ -195,6 +198,11 @@ impl Cluster {
     /// The header that the node speaks with its peers from its next start on.
     pub(crate) fn set_header(&mut self, id: NodeId, header: HeaderPolicy) {
         self.headers.insert(id, header);
+    }
+
+    /// Changes the options of the nodes that start from now on.
+    pub(crate) fn adjust(&mut self, adjust: impl Fn(&mut NodeOptions) + 'static) {
+        self.adjust = Box::new(adjust);
     }
 
     /// What the node is limited to from its next start on.

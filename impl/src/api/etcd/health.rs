@@ -47,7 +47,7 @@ impl Etcd {
         };
         let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
         let asked = &Asked { timeout, require_leader: false, ..Asked::by_this_node() };
-        let mut alarms = self.alarms(asked).await.into_iter().map(|it| it.alarm().as_str_name());
+        let mut alarms = self.own_alarms(asked).await.into_iter();
         if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {
             return Some(format!("ALARM {alarm}"));
         }

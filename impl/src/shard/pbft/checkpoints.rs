@@ -8,8 +8,8 @@
 use super::{Replica, seal::Statement};
 use crate::{
     applier::{Chunk, TransferId, Work},
-    shard::{context::Context, timers::Millis},
-    store::submission,
+    shard::{comparisons, context::Context, timers::Millis},
+    store::{Protocol, submission},
 };
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -74,19 +74,25 @@ pub(super) struct Checkpoints {
     state_bytes: u64,
     /// An operator asked for one.
     pub(super) asked: bool,
+    /// A member may have restarted since the last one.
+    pub(super) has_lost_member: bool,
     /// Since when the log is twice as long as it should get, and no checkpoint was ordered.
     pub(super) overdue: Option<Millis>,
 }
 
 impl Replica {
-    /// Whether a primary should order a checkpoint: the log is long, or somebody lacks a state.
+    /// Whether a primary should order a checkpoint: the log is long, somebody lacks a state, or
+    /// the states were not compared for long.
     pub(super) fn is_checkpoint_due(&self, ctx: &Context) -> bool {
         let checkpoints = &self.checkpoints;
         let is_busy = !checkpoints.ordered.is_empty() || checkpoints.taking.is_some();
         if is_busy || ctx.now.since(checkpoints.seen) < PAUSE_MS {
             return false;
         }
+        let may_differ = self.entries_since_stable() > 0 || checkpoints.has_lost_member;
+        let pause = comparisons::pause(ctx, checkpoints.state_bytes);
         self.is_log_long(ctx, 1)
+            || (may_differ && ctx.now.since(checkpoints.seen) >= pause)
             || self.is_checkpoint_wanted()
             || checkpoints.asked
             || (ctx.space.is_short() && self.entries_since_stable() > 0)
@@ -138,6 +144,7 @@ impl Replica {
         self.checkpoints.ordered.push_back(ordered);
         self.checkpoints.seen = now;
         self.checkpoints.asked = false;
+        self.checkpoints.has_lost_member = false;
         // One that breaks a digest off brings no compaction nearer.
         if self.checkpoints.taking.is_none() {
             self.checkpoints.overdue = None;
@@ -243,13 +250,24 @@ impl Replica {
         let own = self.checkpoints.votes.of(self.state.id);
         let both = own.zip(self.checkpoints.stable.as_ref());
         if both.is_some_and(|((of, own), stable)| of.at == stable.at && own != stable.state) {
-            self.halt(format!(
-                "the state of this member differs from that of a quorum at entry {}: its state \
-                 machine is not deterministic, or its disk lies; the others go on without it \
-                 (docs/protocols.md, When a member lies)",
-                vote.at.index
-            ));
+            let at = self.checkpoints.stable.as_ref().map_or(vote.at, |stable| stable.at).index;
+            ctx.out.job(self.key, Work::MarkCorrupt { at });
+            self.halt(comparisons::outvoted(self.group, Protocol::Pbft, at));
         }
+    }
+
+    /// The members that have signed another state at this member's last checkpoint, if they are
+    /// more than may lie; none if a quorum has signed the same. `None`: neither is known.
+    pub(in crate::shard) fn contradicted_by(&self) -> Option<(Index, Vec<NodeId>)> {
+        let (of, own) = self.checkpoints.votes.of(self.state.id)?;
+        if self.checkpoints.stable.as_ref().is_some_and(|stable| stable.at == of.at) {
+            return Some((of.at.index, Vec::new()));
+        }
+        let differs = |member: &NodeId| {
+            self.checkpoints.votes.of(*member).is_some_and(|it| it.0 == of && it.1 != own)
+        };
+        let others: Vec<NodeId> = self.others().into_iter().filter(differs).collect();
+        (others.len() >= self.quorums().1).then_some((of.at.index, others))
     }
 
     /// The last entry that may go: a quorum can give the state behind it, and so can this member.

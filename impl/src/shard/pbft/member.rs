@@ -107,6 +107,8 @@ impl Member for Replica {
             Outcome::Proposes { .. }
             | Outcome::Answered { .. }
             | Outcome::Behind { .. }
+            | Outcome::Digested { .. }
+            | Outcome::Corrupt { .. }
             | Outcome::Opened { .. }
             | Outcome::Closed
             | Outcome::Destroyed
@@ -138,7 +140,9 @@ impl Member for Replica {
     fn campaign(&mut self, _: &mut Context) {}
 
     // What was lost is said again when nothing moves.
-    fn unreachable(&mut self, _: &mut Context, _: NodeId) {}
+    fn unreachable(&mut self, _: &mut Context, peer: NodeId) {
+        self.checkpoints.has_lost_member |= self.others().contains(&peer);
+    }
 
     fn bulk_lost(&mut self, _: &mut Context, _: NodeId) {}
 

@@ -27,6 +27,8 @@ pub(super) struct Host {
     pub(super) seal: Seal,
     pub(super) inbox: Vec<Input>,
     pub(super) applier: Applier,
+    /// The applier's database.
+    pub(super) state: MemoryEngine,
     pub(super) log: BTreeMap<Index, Entry>,
     pub(super) disk_stalls: bool,
     pub(super) applier_stalls: bool,
@@ -50,6 +52,7 @@ impl Host {
         let protocol = if kind == Kind::Pbft { Protocol::Pbft } else { Protocol::Raft };
         let record =
             GroupRecord { group: GROUP, members: members.to_vec(), protocol, ..opening(1).record };
+        let state = MemoryEngine::new();
         let mut host = Self {
             seal: Seal::new(&keys, node, &record).unwrap(),
             shard: Shard::new(
@@ -60,7 +63,8 @@ impl Host {
             hard: HardState::default(),
             kept: Kept::default(),
             inbox: Vec::new(),
-            applier: Applier::new(Arc::new(MemoryEngine::new())),
+            applier: Applier::new(Arc::new(state.clone())),
+            state,
             log: BTreeMap::new(),
             disk_stalls: false,
             applier_stalls: false,

@@ -192,7 +192,10 @@ fn checkpoints_do_not_put_off_a_view_change() {
 fn a_primary_that_orders_no_checkpoint_is_asked_and_then_replaced() {
     for (is_deaf, view, least_ms) in [(false, 1, 0), (true, 2, 59_000)] {
         let mut group = short_logs();
-        group.host(PRIMARY).shard.ctx.options.limits = Limits::default();
+        // To this primary the log is not long, and no comparison is due.
+        let options = &mut group.host(PRIMARY).shard.ctx.options;
+        options.limits = Limits::default();
+        options.timers.election_timeout *= 2;
         group.lose(move |sent| {
             is_deaf
                 && (sent.name == "Checkpoint" || (sent.name == "Standing" && sent.to == PRIMARY))
