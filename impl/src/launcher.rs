@@ -6,6 +6,7 @@
 
 use crate::{
     api::types::{GroupStatus, NodeStatus},
+    config::{Browsers, HostName, Origin},
     node::{self, GroupError, GroupOptions, Handle, NodeOptions, StartError},
     shard::{Operation, Rejection, Response},
     state_machine::StateMachine,
@@ -51,7 +52,7 @@ impl Launcher {
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder { options }
+        LauncherBuilder { options, browsers: Browsers::default() }
     }
 
     /// Where the node listens.
@@ -182,9 +183,25 @@ impl Drop for Launcher {
 #[must_use = "no node runs until `bind` is awaited"]
 pub struct LauncherBuilder {
     options: NodeOptions,
+    browsers: Browsers,
 }
 
 impl LauncherBuilder {
+    /// Serves web pages of these origins, and lets them read the answers. Requests of other pages
+    /// are refused on every path, unless the page is the node's own.
+    pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
+        self.browsers.origins.extend(origins);
+        self
+    }
+
+    /// Takes these names as the node's own in the header `Host`, beside IP addresses and
+    /// `localhost`. Without TLS, a request for another name gets no rights from coming over loopback,
+    /// and a page under that name is not served.
+    pub fn allow_hosts(mut self, hosts: impl IntoIterator<Item = HostName>) -> Self {
+        self.browsers.hosts.extend(hosts);
+        self
+    }
+
     /// Opens the data folder and all groups that it holds or the options name, then listens on
     /// `addr`, which replaces [`NodeOptions::listen`].
     ///
@@ -196,7 +213,7 @@ impl LauncherBuilder {
         let (opened, opening) = oneshot::channel();
         let (ended_sender, ended) = oneshot::channel();
         let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
-            let result = run(options, opened);
+            let result = run(options, self.browsers, opened);
             let _ = ended_sender.send(result);
         });
         let thread =
@@ -293,7 +310,11 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 type Opened = Result<(Handle, SocketAddr), StartError>;
 
 /// The node's thread.
-fn run(options: NodeOptions, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
+fn run(
+    options: NodeOptions,
+    browsers: Browsers,
+    opened: oneshot::Sender<Opened>,
+) -> Result<(), Fatal> {
     let span = tracing::info_span!("node", node = options.node.0);
     let _entered = span.enter();
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
@@ -304,7 +325,7 @@ fn run(options: NodeOptions, opened: oneshot::Sender<Opened>) -> Result<(), Fata
         }
     };
     LocalSet::new().block_on(&runtime, async {
-        match node::open(options).await {
+        match node::open(options, browsers).await {
             Err(error) => {
                 let _ = opened.send(Err(error));
                 Ok(())

@@ -12,6 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use roadstead_spec::raft::Unchanged;
+use std::fmt;
 
 /// An answer that is not a success.
 #[derive(Debug)]
@@ -30,6 +31,14 @@ impl ApiError {
     /// The node ends.
     pub(super) fn ending() -> Self {
         Self::new(ErrorCode::Unavailable, "the node is shutting down")
+    }
+}
+
+/// With its hint.
+impl fmt::Display for ApiError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.error)?;
+        self.0.hint.iter().try_for_each(|hint| write!(f, "; {hint}"))
     }
 }
 

@@ -1,16 +1,14 @@
 //! The paths of the admin API that change who belongs where.
 
 use super::{
-    access::Remote,
     error::ApiError,
     routes::{Admin, Answer, changed, group_id},
     types::{ErrorCode, GroupChanged, MembersChange, NodeAddress},
 };
 use crate::config::HostPort;
 use axum::{
-    Extension, Json,
+    Json,
     extract::{Path, State, rejection::JsonRejection},
-    http::HeaderMap,
 };
 use roadstead_spec::{Index, NodeId};
 
@@ -21,12 +19,9 @@ fn bad(why: impl ToString) -> ApiError {
 /// Answers when the goal is committed.
 pub(super) async fn change(
     State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
     Path(id): Path<String>,
     change: Result<Json<MembersChange>, JsonRejection>,
 ) -> Answer<MembersChange> {
-    admin.access.check(remote, &headers)?;
     let change = change.map_err(|rejection| bad(rejection.body_text()))?;
     admin.handle.change_members(group_id(&id)?, Index(change.on), &change.goal()).await?;
     Ok(change)
@@ -34,22 +29,16 @@ pub(super) async fn change(
 
 pub(super) async fn recover(
     State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
     Path(id): Path<String>,
 ) -> Answer<GroupChanged> {
-    admin.access.check(remote, &headers)?;
     let id = group_id(&id)?;
     Ok(Json(changed(id, admin.handle.recover(id).await?)))
 }
 
 pub(super) async fn address(
     State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
     asked: Result<Json<NodeAddress>, JsonRejection>,
 ) -> Answer<NodeAddress> {
-    admin.access.check(remote, &headers)?;
     let asked = asked.map_err(|rejection| bad(rejection.body_text()))?;
     let address = asked.addr.as_deref().map(str::parse::<HostPort>).transpose().map_err(bad)?;
     if !NodeId(asked.node).is_valid() {

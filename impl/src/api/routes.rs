@@ -1,7 +1,8 @@
-//! The paths of the admin API.
+//! The paths of the admin API. Each needs a row in [the table](crate::access), which says who may
+//! ask for it.
 
 use super::{
-    access::{Access, Remote},
+    access::Refusal,
     error::ApiError,
     health, members, metrics, old_commands,
     process::Process,
@@ -16,7 +17,7 @@ use crate::{
     store::format::FORMAT,
 };
 use axum::{
-    Extension, Json, Router,
+    Json, Router,
     extract::{DefaultBodyLimit, Path, Query, Request, State, rejection::JsonRejection},
     http::{HeaderMap, header},
     middleware::{self, Next},
@@ -25,7 +26,7 @@ use axum::{
 };
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
 use serde::Deserialize;
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 /// How long a request may take. Reads are answered at once and changes within some syncs; but a
 /// disk may stall for as long as it likes.
@@ -35,7 +36,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub(super) struct Admin {
     pub(super) handle: Handle,
-    pub(super) access: Arc<Access>,
 }
 
 pub(super) type Answer<T> = Result<Json<T>, ApiError>;
@@ -54,31 +54,12 @@ pub(super) fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/recover", post(members::recover))
         .route("/v1/nodes", post(members::address))
         .route("/metrics", get(exposition))
-        .fallback(|| async {
-            ApiError::new(ErrorCode::NotFound, "no such path")
-                .with_hint("paths are /v1/status, /v1/groups, /metrics, /livez and /readyz")
-        })
-        .method_not_allowed_fallback(|| async {
-            ApiError::new(ErrorCode::MethodNotAllowed, "this path does not know the method")
-        })
+        // Paths of interfaces that this build lacks.
+        .fallback(|| async { Refusal::NoPath })
         .layer(DefaultBodyLimit::max(body_bytes_max))
         .layer(middleware::from_fn(in_time))
-        .layer(middleware::from_fn_with_state(Arc::clone(&admin.access), admitted))
         .with_state(admin)
         .merge(health)
-}
-
-/// Whoever asks after the node's health needs no certificate; all others what is configured.
-async fn admitted(
-    State(access): State<Arc<Access>>,
-    Extension(remote): Extension<Remote>,
-    request: Request,
-    next: Next,
-) -> Response {
-    match access.admit(remote) {
-        Ok(()) => next.run(request).await,
-        Err(error) => error.into_response(),
-    }
 }
 
 /// Nobody waits forever.
@@ -124,11 +105,8 @@ async fn group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<Gro
 
 async fn add_group(
     State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
     spec: Result<Json<GroupSpec>, JsonRejection>,
 ) -> Answer<GroupChanged> {
-    admin.access.check(remote, &headers)?;
     let Json(spec) =
         spec.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
     let draft = GroupDraft {
@@ -148,13 +126,7 @@ async fn add_group(
     Ok(Json(changed(id, incarnation)))
 }
 
-async fn remove_group(
-    State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
-    Path(id): Path<String>,
-) -> Answer<GroupChanged> {
-    admin.access.check(remote, &headers)?;
+async fn remove_group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
     let incarnation = admin.handle.remove_group(id).await?;
     Ok(Json(changed(id, incarnation)))
@@ -189,38 +161,22 @@ async fn log(
     Ok(Json(if old_commands::is_asking(&headers) { old_commands::log(page) } else { page }))
 }
 
-async fn snapshot(
-    State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
-    Path(id): Path<String>,
-) -> Answer<SnapshotTaken> {
-    admin.access.check(remote, &headers)?;
+async fn snapshot(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<SnapshotTaken> {
     let id = group_id(&id)?;
     let through = admin.handle.snapshot(id).await?;
     Ok(Json(SnapshotTaken { id: id.get(), index: through.0 }))
 }
 
-/// It changes nothing, but it reads a whole state: not everybody may ask for that.
-async fn digest(
-    State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
-    Path(id): Path<String>,
-) -> Answer<StateDigest> {
-    admin.access.check(remote, &headers)?;
+async fn digest(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<StateDigest> {
     Ok(Json(admin.handle.digest(group_id(&id)?).await?))
 }
 
 /// Answers when the other node leads.
 async fn lead(
     State(admin): State<Admin>,
-    Extension(remote): Extension<Remote>,
-    headers: HeaderMap,
     Path(id): Path<String>,
     next: Result<Json<NextLeader>, JsonRejection>,
 ) -> Answer<Led> {
-    admin.access.check(remote, &headers)?;
     let id = group_id(&id)?;
     let Json(NextLeader { to }) =
         next.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;

@@ -2,23 +2,22 @@
 //! with gRPC.
 
 #[cfg(feature = "etcd")]
-use super::{access::lacking, etcd};
+use super::etcd;
 use super::{
-    access::{Access, Remote, protected},
+    access::{Access, Claim, Refusal, Remote, Users, share_with},
     routes::{self, Admin},
     services::{self, Visitor},
 };
 use crate::{
     budget::Budget,
+    config::Browsers,
     node::{Handle, NodeOptions},
-    port::{HttpConnection, HttpHandler},
-    tls::{ClientName, Demands, Protection},
+    port::{HttpConnection, HttpHandler, LoginHandler},
+    tls::Protection,
 };
 use axum::{
-    Extension, Router,
-    extract::State,
-    http::{Request, Response},
-    middleware::{self, Next},
+    Router,
+    http::{Method, Request, Response, StatusCode},
     response::IntoResponse,
 };
 use hyper::{body::Incoming, server::conn::http1, service::Service};
@@ -49,19 +48,26 @@ const STREAMS_MAX: u32 = 1024;
 const STREAM_WINDOW: u32 = 128 << 10;
 const CONNECTION_WINDOW: u32 = 80 * STREAM_WINDOW;
 
-/// Serves HTTP connections of the shared port.
-pub(crate) fn serve(handle: &Handle, options: &mut NodeOptions) -> HttpHandler {
-    let (body_bytes_max, read_timeout) =
-        (options.limits.http_body_bytes, options.timers.read_timeout);
-    let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
-    let access = Arc::new(Access::new(options.admin_token.take(), demands));
-    let admin = routes::router(
-        Admin { handle: handle.clone(), access: Arc::clone(&access) },
-        body_bytes_max,
-    );
-    let for_clients = middleware::from_fn_with_state(demands.clients, admitted);
-    let services = services::router(handle, options).layer(for_clients);
-    let front = Front::new(handle, options, (demands, access), admin.merge(services));
+/// Serves HTTP connections of the shared port, and logins of native clients.
+pub(crate) fn serve(
+    handle: &Handle,
+    options: &mut NodeOptions,
+    browsers: Browsers,
+) -> (HttpHandler, LoginHandler) {
+    let front = Front::new(handle, options, browsers);
+    let Access { users, token, demands, .. } = &*front.access;
+    if demands.peers < Protection::Certificate {
+        tokio::task::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
+    }
+    let users = Arc::clone(users);
+    let logins: LoginHandler = Box::new(move |group, consistency, credentials| {
+        let users = Arc::clone(&users);
+        Box::pin(async move { users.native_token(group, consistency, &credentials).await })
+    });
+    (http(front, options.timers.read_timeout), logins)
+}
+
+fn http(front: Front, read_timeout: Duration) -> HttpHandler {
     let mut builder = auto::Builder::new(LocalExecutor);
     builder
         .http1()
@@ -96,8 +102,7 @@ async fn serve_connection(
     let visited = Visited {
         visitor: Visitor::new(front.memory.taker(), slot, leaving.clone()),
         front,
-        remote: Remote { address: remote, protection: proof.protection },
-        client: proof.client,
+        remote: Remote { address: remote, proof },
         #[cfg(feature = "etcd")]
         share,
     };
@@ -126,16 +131,12 @@ async fn serve_connection(
 /// What HTTP requests are given to.
 #[derive(Clone)]
 struct Front {
-    admin: TowerToHyperService<Router>,
+    access: Rc<Access>,
+    routes: TowerToHyperService<Router>,
     /// Of all requests to [`services`].
     memory: Budget,
     #[cfg(feature = "etcd")]
     grpc: etcd::Services,
-    /// What clients of etcd's interface must have proven.
-    #[cfg(feature = "etcd")]
-    demanded: Protection,
-    #[cfg(feature = "etcd")]
-    access: Arc<Access>,
 }
 
 /// The front as one connection sees it.
@@ -143,8 +144,6 @@ struct Visited {
     front: Front,
     remote: Remote,
     visitor: Visitor,
-    /// The user that its certificate names; among the extensions of each request.
-    client: Option<ClientName>,
     /// What it takes of the memory of all calls.
     #[cfg(feature = "etcd")]
     share: etcd::Share,
@@ -155,84 +154,156 @@ type Body = tonic::body::Body;
 #[cfg(not(feature = "etcd"))]
 type Body = axum::body::Body;
 
-impl Front {
-    #[cfg(feature = "etcd")]
-    fn new(
-        handle: &Handle,
-        options: &NodeOptions,
-        (demands, access): (Demands, Arc<Access>),
-        admin: Router,
-    ) -> Self {
-        let etcd = etcd::Etcd::new(handle.clone(), options);
-        let admitted = middleware::from_fn_with_state(demands.clients, admitted);
-        Self {
-            grpc: etcd::Services::new(&etcd),
-            admin: TowerToHyperService::new(admin.merge(etcd::router(etcd).layer(admitted))),
-            memory: services::memory(),
-            demanded: demands.clients,
-            access,
-        }
-    }
+type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>>>;
 
-    #[cfg(not(feature = "etcd"))]
-    fn new(_: &Handle, _: &NodeOptions, _: (Demands, Arc<Access>), admin: Router) -> Self {
-        Self { admin: TowerToHyperService::new(admin), memory: services::memory() }
+impl Front {
+    fn new(handle: &Handle, options: &mut NodeOptions, browsers: Browsers) -> Self {
+        #[cfg(feature = "etcd")]
+        let etcd = etcd::Etcd::new(handle.clone(), options);
+        let users = Arc::new(Users::new(
+            handle,
+            options,
+            #[cfg(feature = "etcd")]
+            &etcd,
+        ));
+        let routes =
+            routes::router(Admin { handle: handle.clone() }, options.limits.http_body_bytes)
+                .merge(services::router(handle, options, Arc::clone(&users)));
+        #[cfg(feature = "etcd")]
+        let routes = routes.merge(etcd::router(etcd.clone()));
+        let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
+        Self {
+            access: Rc::new(Access { token: options.admin_token.take(), demands, browsers, users }),
+            routes: TowerToHyperService::new(routes),
+            memory: services::memory(),
+            #[cfg(feature = "etcd")]
+            grpc: etcd::Services::new(&etcd),
+        }
     }
 }
 
+/// In which form a client expects its answers.
+#[derive(Clone, Copy)]
+enum Interface {
+    #[cfg(feature = "etcd")]
+    Grpc,
+    #[cfg(feature = "etcd")]
+    EtcdJson,
+    Other,
+}
+
 #[cfg(feature = "etcd")]
-impl Visited {
-    fn share_of(&self, request: &Request<Incoming>) -> etcd::Share {
-        let (mut share, path) = (self.share.clone(), request.uri().path());
-        share.is_admin =
-            ["/etcdserverpb.Cluster/", "/v3/cluster/"].iter().any(|it| path.starts_with(it))
-                && self.front.access.check(self.remote, request.headers()).is_ok();
-        share
+impl Interface {
+    fn of(request: &Request<Incoming>) -> Self {
+        if etcd::Services::takes(request) {
+            Self::Grpc
+        } else if request.uri().path().starts_with(etcd::JSON_PREFIX) {
+            Self::EtcdJson
+        } else {
+            Self::Other
+        }
     }
+
+    const fn is_grpc(self) -> bool {
+        matches!(self, Self::Grpc)
+    }
+
+    fn refuse(self, refusal: Refusal) -> Response<Body> {
+        match self {
+            Self::Grpc => etcd::status(refusal).into_http(),
+            Self::EtcdJson => etcd::json(refusal).map(Body::new),
+            Self::Other => refusal.into_response().map(Body::new),
+        }
+    }
+}
+
+#[cfg(not(feature = "etcd"))]
+impl Interface {
+    const fn of(_: &Request<Incoming>) -> Self {
+        Self::Other
+    }
+
+    const fn is_grpc(self) -> bool {
+        false
+    }
+
+    fn refuse(self, refusal: Refusal) -> Response<Body> {
+        refusal.into_response()
+    }
+}
+
+fn at_once(response: Response<Body>) -> Answering {
+    Box::pin(std::future::ready(Ok(response)))
 }
 
 impl Service<Request<Incoming>> for Visited {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>>>;
+    type Future = Answering;
 
-    /// Calls of gRPC go to their service directly: they are what the node is busy with.
-    fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        if let Some(client) = &self.client {
-            request.extensions_mut().insert(client.clone());
-        }
-        #[cfg(feature = "etcd")]
-        if etcd::Services::takes(&request) {
-            let given = self.remote.protection;
-            if given < self.front.demanded {
-                let refused = tonic::Status::unauthenticated(lacking(given, "clients"));
-                return Box::pin(async move { Ok(refused.into_http()) });
-            }
-            let (services, share) = (self.front.grpc.clone(), self.share_of(&request));
-            return Box::pin(async move { Ok(services.call(share, request).await) });
-        }
-        #[cfg(feature = "etcd")]
-        {
-            let share = self.share_of(&request);
-            request.extensions_mut().insert(share);
-        }
-        request.extensions_mut().insert(self.remote);
-        request.extensions_mut().insert(self.visitor.clone());
-        let answer = self.front.admin.call(request);
-        Box::pin(async move { Ok(answer.await?.map(Body::new)) })
+    fn call(&self, request: Request<Incoming>) -> Answering {
+        let interface = Interface::of(&request);
+        let origin = match self.front.access.page(&self.remote, &request) {
+            Ok(None) => return self.guarded(interface, request),
+            Ok(Some(origin)) => origin,
+            Err(refusal) => return at_once(interface.refuse(refusal)),
+        };
+        let answering = if request.method() == Method::OPTIONS {
+            at_once(StatusCode::NO_CONTENT.into_response().map(Body::new))
+        } else {
+            self.guarded(interface, request)
+        };
+        Box::pin(async move {
+            let mut response = answering.await?;
+            share_with(origin, response.headers_mut());
+            Ok(response)
+        })
     }
 }
 
-/// Clients that speak JSON must have proven what all others must.
-async fn admitted(
-    State(demanded): State<Protection>,
-    Extension(remote): Extension<Remote>,
-    request: axum::extract::Request,
-    next: Next,
-) -> axum::response::Response {
-    match protected(remote.protection, demanded, "clients") {
-        Ok(()) => next.run(request).await,
-        Err(error) => error.into_response(),
+impl Visited {
+    /// The one way to the handlers.
+    fn guarded(&self, interface: Interface, request: Request<Incoming>) -> Answering {
+        let claim = match self.front.access.admit(&self.remote, &request, interface.is_grpc()) {
+            Ok(None) => return self.handled(interface, request, None),
+            Ok(Some(claim)) => claim,
+            Err(refusal) => return at_once(interface.refuse(refusal)),
+        };
+        let handled = self.handled(interface, request, Some(&claim));
+        let access = Rc::clone(&self.front.access);
+        Box::pin(async move {
+            match access.authorize(&claim).await {
+                Ok(()) => handled.await,
+                Err(refusal) => Ok(interface.refuse(refusal)),
+            }
+        })
+    }
+
+    /// Nothing happens before the result is awaited. Calls of gRPC go to their service directly: they
+    /// are what the node is busy with.
+    #[cfg_attr(not(feature = "etcd"), expect(unused_variables, reason = "etcd's interface asks"))]
+    fn handled(
+        &self,
+        interface: Interface,
+        mut request: Request<Incoming>,
+        claim: Option<&Claim>,
+    ) -> Answering {
+        if let Some(client) = &self.remote.proof.client {
+            request.extensions_mut().insert(client.clone());
+        }
+        #[cfg(feature = "etcd")]
+        {
+            let mut share = self.share.clone();
+            share.is_admin = claim.is_some();
+            if interface.is_grpc() {
+                let services = self.front.grpc.clone();
+                return Box::pin(async move { Ok(services.call(share, request).await) });
+            }
+            request.extensions_mut().insert(share);
+        }
+        request.extensions_mut().insert(self.visitor.clone());
+        let routes = self.front.routes.clone();
+        Box::pin(async move { Ok(routes.call(request).await?.map(Body::new)) })
     }
 }
 

@@ -499,7 +499,7 @@ pub struct ErrorBody {
 pub enum ErrorCode {
     /// The request itself is wrong.
     BadRequest,
-    /// It changes something, and comes neither from loopback nor with the token.
+    /// The caller may not do this: see `docs/operate/access.md`.
     Forbidden,
     /// No such path.
     NotFound,

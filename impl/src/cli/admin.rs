@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
@@ -38,7 +39,7 @@ pub(super) const UPGRADE: &str = "upgrade the node, and repeat the command";
 pub(super) struct Admin {
     client: Client<Connector, Full<Bytes>>,
     scheme: &'static str,
-    token: Option<HeaderValue>,
+    authorization: Option<HeaderValue>,
     timeout: Duration,
 }
 
@@ -99,27 +100,30 @@ impl Admin {
 
     /// A client that may change something.
     pub(super) fn writer(options: &Writer) -> Result<Self, Failure> {
-        Self::with(options.endpoints.timeout, options.token.as_deref(), options.endpoints.tls()?)
+        let basic = options.user.credentials()?.map(|it| {
+            format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
+        });
+        let authorization = options.token.as_ref().map(|token| format!("Bearer {token}")).or(basic);
+        Self::with(options.endpoints.timeout, authorization.as_deref(), options.endpoints.tls()?)
     }
 
     /// A client that waits so long for each answer.
     pub(super) fn with(
         timeout: Duration,
-        token: Option<&str>,
+        authorization: Option<&str>,
         tls: Option<ClientTls>,
     ) -> Result<Self, Failure> {
         let connector = Connector::new(timeout, tls);
         let scheme = connector.scheme();
         let client = Client::builder(TokioExecutor::new()).build(connector);
-        let token =
-            token.map(|token| HeaderValue::from_str(&format!("Bearer {token}"))).transpose();
-        let mut token = token.map_err(|_| {
+        let authorization = authorization.map(HeaderValue::from_str).transpose();
+        let mut authorization = authorization.map_err(|_| {
             Failure::Usage("--token: only visible ASCII characters can be in a token".to_owned())
         })?;
-        if let Some(token) = &mut token {
-            token.set_sensitive(true);
+        if let Some(value) = &mut authorization {
+            value.set_sensitive(true);
         }
-        Ok(Self { client, scheme, token, timeout })
+        Ok(Self { client, scheme, authorization, timeout })
     }
 
     /// `GET path` of one node.
@@ -244,8 +248,8 @@ impl Admin {
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        if let Some(token) = &self.token {
-            request = request.header(AUTHORIZATION, token);
+        if let Some(value) = &self.authorization {
+            request = request.header(AUTHORIZATION, value);
         }
         let request = request
             .body(Full::new(body))

@@ -11,6 +11,7 @@ use clap::Args;
 
 use crate::{
     GroupId,
+    access::Credentials,
     client::Members,
     config::{HostPort, NotHostPort},
     tls::ClientTls,
@@ -73,14 +74,52 @@ impl FromStr for Endpoint {
     }
 }
 
-/// Options of commands that change something through the admin API.
+/// Options of commands that take an operator.
 #[derive(Args, Clone, Debug)]
 pub(super) struct Writer {
     #[command(flatten)]
     pub(super) endpoints: Endpoints,
-    /// The admin token of the nodes' configuration; needed to change something from another machine
+    /// The admin token of the nodes' configuration; it goes before --user
     #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
     pub(super) token: Option<String>,
+    #[command(flatten)]
+    pub(super) user: User,
+}
+
+/// Who asks, where users are on.
+#[derive(Args, Clone)]
+pub(super) struct User {
+    /// Where users are on: who asks [default: the user that --cert names]
+    #[arg(long, value_name = "NAME[:PASSWORD]", env = "ROADSTEAD_USER", hide_env_values = true)]
+    user: Option<String>,
+    /// The user's password; other users of this machine see arguments, but not the variable
+    #[arg(long, env = "ROADSTEAD_PASSWORD", hide_env_values = true)]
+    password: Option<String>,
+}
+
+impl std::fmt::Debug for User {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("User(..)")
+    }
+}
+
+impl User {
+    /// `None` if no user is named.
+    pub(super) fn credentials(&self) -> Result<Option<Credentials>, Failure> {
+        let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
+        let (user, password) = match (&self.user, &self.password) {
+            (None, None) => return Ok(None),
+            (None, Some(_)) => return usage("--password needs --user NAME"),
+            (Some(user), password) => match (user.split_once(':'), password) {
+                (Some(both), _) => both,
+                (None, Some(password)) => (user.as_str(), password.as_str()),
+                (None, None) => {
+                    return usage("--user needs a password: NAME:PASSWORD, or ROADSTEAD_PASSWORD");
+                }
+            },
+        };
+        Ok(Some(Credentials { user: user.to_owned(), password: password.to_owned() }))
+    }
 }
 
 fn positive_seconds(text: &str) -> Result<Duration, String> {

@@ -7,7 +7,7 @@ use crate::api::types::{EntryKind, LogEntry, LogPage};
 use super::{
     admin::Admin,
     block_on,
-    endpoints::Endpoints,
+    endpoints::Writer,
     failure::Failure,
     output::{Output, lines, table},
 };
@@ -47,7 +47,7 @@ struct Show {
     #[arg(long)]
     to: Option<u64>,
     #[command(flatten)]
-    endpoints: Endpoints,
+    writer: Writer,
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
@@ -57,7 +57,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     {
         return Err(Failure::Usage(format!("--from {from} lies behind --to {to}")));
     }
-    let admin = Admin::reader(&show.endpoints)?;
+    let admin = Admin::writer(&show.writer)?;
     let path = |from: u64, to: u64| format!("/v1/groups/{}/log?from={from}&to={to}", show.group);
     let page = block_on(async {
         let from = match show.from {
@@ -65,13 +65,14 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
             // The answer says where the log ends, so that a page of the newest entries can be asked
             // for.
             None => {
-                let (_, page): (_, LogPage) = admin.get_any(&show.endpoints, &path(1, 1)).await?;
+                let (_, page): (_, LogPage) =
+                    admin.get_any(&show.writer.endpoints, &path(1, 1)).await?;
                 let last = show.to.unwrap_or(page.last).min(page.last);
                 last.saturating_sub(NEWEST_SHOWN - 1).max(1)
             }
         };
         let (_, page): (_, LogPage) =
-            admin.get_any(&show.endpoints, &path(from, show.to.unwrap_or(u64::MAX))).await?;
+            admin.get_any(&show.writer.endpoints, &path(from, show.to.unwrap_or(u64::MAX))).await?;
         Ok(page)
     })?;
     output.value(&page, text)

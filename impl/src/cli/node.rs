@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 
 use crate::{
-    config::{LogConfig, LogFormat, LogLevel, NodeConfig},
+    config::{Browsers, LogConfig, LogFormat, LogLevel, NodeConfig},
     launcher::Launcher,
     node::NodeOptions,
     store::{Expected, Store},
@@ -62,13 +62,13 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if let Some(command) = &args.command {
         return members::node::run(command, output);
     }
-    let config = NodeConfig::load(&args.config.clone().unwrap_or_default());
-    let log = config.as_ref().map(|config| config.log).unwrap_or_default();
+    let config = NodeConfig::load_all(&args.config.clone().unwrap_or_default());
+    let log = config.as_ref().map(|(config, _)| config.log).unwrap_or_default();
     logging::init(LogConfig {
         format: args.log.unwrap_or(log.format),
         level: args.log_level.unwrap_or(log.level),
     });
-    let config = config.map_err(|error| logged(2, &error))?;
+    let (config, browsers) = config.map_err(|error| logged(2, &error))?;
     // What the node writes is for its own user alone, whatever creates the file.
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     if let Some(store) = args.replaces {
@@ -77,7 +77,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
             .map_err(|error| logged(error.exit_code(), &error))?;
     }
     raise_open_files();
-    block_on(serve(config, args))
+    block_on(serve(config, browsers, args))
 }
 
 /// A store id as the `identity` file, the log and the status write it.
@@ -104,11 +104,13 @@ fn logged(exit_code: u8, error: &impl std::fmt::Display) -> Failure {
     Failure::Logged(exit_code)
 }
 
-async fn serve(config: NodeConfig, args: &Args) -> Result<(), Failure> {
+async fn serve(config: NodeConfig, browsers: Browsers, args: &Args) -> Result<(), Failure> {
     let mut stop = Stop::listen()?;
     let (node, listen, deadline) = (config.node, config.listen, config.timers.shutdown);
     let options = NodeOptions { trace: args.trace.clone(), ..NodeOptions::from(config) };
-    let started = Launcher::builder(options).bind(listen).await;
+    let builder = Launcher::builder(options);
+    let started =
+        builder.allow_origins(browsers.origins).allow_hosts(browsers.hosts).bind(listen).await;
     let mut launcher = started.map_err(|error| logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
     let mut stdin_end = end_of_stdin(args.exit_with_stdin);

@@ -8,8 +8,12 @@ use crate::{
     GroupId,
     api::types::{ErrorBody, ErrorCode},
     client::{CallFailure, Client, ClientOptions, Rejected, ServiceClient, VerifyingClient},
+    service::kv::{AuthError, KvError},
 };
-use std::path::{Path, PathBuf};
+use std::{
+    any::Any,
+    path::{Path, PathBuf},
+};
 
 /// A group of a cluster.
 #[derive(clap::Args, Clone, Debug)]
@@ -53,7 +57,7 @@ pub(super) fn client(
     })
 }
 
-impl<E: std::error::Error> From<CallFailure<E>> for Failure {
+impl<E: std::error::Error + 'static> From<CallFailure<E>> for Failure {
     /// The failure's text says what to do; the code tells programs whether to try again.
     fn from(failure: CallFailure<E>) -> Self {
         let code = match &failure {
@@ -74,6 +78,11 @@ impl<E: std::error::Error> From<CallFailure<E>> for Failure {
             | CallFailure::Refused(_)
             | CallFailure::OtherService(_) => ErrorCode::BadRequest,
         };
-        Self::Failed(ErrorBody { error: failure.to_string(), code, hint: None })
+        let lacks_user = matches!(&failure, CallFailure::Refused(why)
+            if (why as &dyn Any).downcast_ref() == Some(&KvError::Auth(AuthError::NoUserName)));
+        let hint = lacks_user.then(|| {
+            "users are on; add --user NAME:PASSWORD, or a user's certificate (--cert, --key)".into()
+        });
+        Self::Failed(ErrorBody { error: failure.to_string(), code, hint })
     }
 }

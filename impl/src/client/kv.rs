@@ -1,18 +1,26 @@
 //! The key-value service, typed.
 
-use super::{CallFailure, Consistency, GroupClient, ServiceClient, VerifyingClient};
+use super::{
+    CallFailure, Consistency, GroupClient, Rejected, ServiceClient, VerifyingClient, login::Login,
+};
+use crate::access::Credentials;
 use crate::service::kv::{
-    CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, ExportRequest,
-    ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse, KeyValue,
-    KvError, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, Response,
+    Asker, AuthError, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse,
+    ExportRequest, ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse,
+    KeyValue, KvError, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, Response,
     SweepResponse, TxnRequest, TxnResponse, history,
 };
 use bytes::Bytes;
+use std::sync::{Arc, OnceLock};
 
 /// A group whose service is `kv`. The requests are those of etcd v3.
+///
+/// Where users are on, it asks as [the user it is given](Self::with_user), or else as the one that
+/// its certificate names.
 #[derive(Clone, Debug)]
 pub struct KvClient {
     via: ServiceClient,
+    login: OnceLock<Arc<Login>>,
 }
 
 /// Why there is no response. The texts of refusals are etcd's.
@@ -58,12 +66,20 @@ impl KvClient {
     /// Speaks with this group.
     pub const fn new(mut group: GroupClient) -> Self {
         group.required_features = crate::service::kv::required_features;
-        Self { via: ServiceClient::OneNode(group) }
+        Self { via: ServiceClient::OneNode(group), login: OnceLock::new() }
     }
 
     /// See [`ServiceClient::Verified`].
     pub const fn verifying(group: VerifyingClient) -> Self {
-        Self { via: ServiceClient::Verified(group) }
+        Self { via: ServiceClient::Verified(group), login: OnceLock::new() }
+    }
+
+    /// This client as a user. It logs in when the group first asks who is calling, and again when its
+    /// token has ended; clones share the token. Without TLS the password travels unencrypted.
+    #[must_use]
+    pub fn with_user(self, name: impl Into<String>, password: impl Into<String>) -> Self {
+        let credentials = Credentials { user: name.into(), password: password.into() };
+        Self { login: Arc::new(Login::with(credentials)).into(), ..self }
     }
 
     /// The group's number.
@@ -160,7 +176,7 @@ impl KvClient {
     /// Any request that changes something.
     async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
         request.check()?;
-        self.via.call(request.call(None)).await
+        self.ask(request, Consistency::Linearizable).await
     }
 
     async fn ask(
@@ -168,6 +184,23 @@ impl KvClient {
         request: &Request,
         consistency: Consistency,
     ) -> Result<Response, KvFailure> {
-        self.via.call_with(request.call(None), consistency).await
+        let call = |asker: Option<&Asker>| self.via.call_with(request.call(asker), consistency);
+        let asker = self.login.get().and_then(|login| login.asker());
+        let answer = call(asker.as_deref()).await;
+        // A command that was refused has changed nothing, so it may be sent again.
+        let Err(KvFailure::Refused(KvError::Auth(AuthError::NoUserName | AuthError::InvalidToken))) =
+            answer
+        else {
+            return answer;
+        };
+        let login = self.login.get_or_init(Arc::default);
+        let Some(asker) = login.renew(&self.via, asker.as_deref(), consistency).await? else {
+            return answer;
+        };
+        match (call(Some(&asker)).await, &*asker) {
+            // Earlier releases take no certificate's name from a client.
+            (Err(KvFailure::Rejected(Rejected::Malformed { .. })), Asker::Certificate(_)) => answer,
+            (again, _) => again,
+        }
     }
 }

@@ -154,6 +154,7 @@ impl Link {
         self: &Arc<Self>,
         group: GroupId,
         request: &ClientRequest<'_>,
+        is_login: bool,
     ) -> Result<InFlight, NotBegun> {
         let (sender, reply) = oneshot::channel();
         let mut state = self.lock();
@@ -171,6 +172,9 @@ impl Link {
         }
         Limits::default().check_entry(request.operation.bytes().len()).map_err(NotBegun::Wire)?;
         match self.version {
+            Version::Extended if is_login => request
+                .encode_login(Some(self.node), group, id, &mut state.out)
+                .map_err(NotBegun::Wire)?,
             Version::Extended => request
                 .encode(Some(self.node), group, id, &mut state.out)
                 .map_err(NotBegun::Wire)?,

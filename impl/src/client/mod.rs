@@ -23,6 +23,7 @@
 mod kv;
 mod large;
 mod link;
+mod login;
 mod nodes;
 mod once;
 mod options;
@@ -76,6 +77,8 @@ pub struct GroupClient {
     timeout: Duration,
     /// The feature bits that a node must have announced to be sent a command or query.
     required_features: fn(&[u8]) -> u64,
+    /// Whether its queries are logins, which the node answers and not the state machine.
+    logs_in: bool,
 }
 
 impl Client {
@@ -100,6 +103,7 @@ impl Client {
             of_group: nodes.of_group(group),
             timeout: nodes.options.timeout,
             required_features: |_| 0,
+            logs_in: false,
         }
     }
 }

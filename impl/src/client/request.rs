@@ -10,7 +10,9 @@ use super::outcome::{Answer, Outcome, Rejected, Unknown};
 use super::target::Target;
 use crate::port::Backoff;
 use bytes::Bytes;
-use roadstead_spec::wire::body::{ClientRequest, ClientResponse, Operation, Rejection};
+use roadstead_spec::wire::body::{
+    ClientRequest, ClientResponse, FEATURE_LOGIN, Operation, Rejection,
+};
 use roadstead_spec::wire::legacy::ResultCode;
 use roadstead_spec::wire::legacy::translate::{Asked, Heard, WriteOutcome};
 use roadstead_spec::wire::{ExtendedHeader, Lane, LegacyResponse, WireError};
@@ -36,6 +38,7 @@ struct Request<'a> {
     operation: Operation<'a>,
     deadline: Instant,
     required_features: fn(&[u8]) -> u64,
+    is_login: bool,
 }
 
 /// How a request ended, whatever it was.
@@ -117,6 +120,7 @@ impl<'a> Attempts<'a> {
                 operation,
                 deadline,
                 required_features: client.required_features,
+                is_login: client.logs_in,
             },
             doubt: None,
             backoff: Backoff::new(RETRY_MIN, RETRY_MAX),
@@ -243,14 +247,19 @@ impl<'a> Attempts<'a> {
     }
 
     fn begin(&self, link: &Arc<Link>) -> Result<InFlight, NotBegun> {
-        if let Operation::Write(bytes) | Operation::Query { bytes, .. } = self.request.operation {
-            link.require((self.request.required_features)(bytes))?;
+        match self.request.operation {
+            _ if self.request.is_login => link.require(FEATURE_LOGIN)?,
+            Operation::Write(bytes) | Operation::Query { bytes, .. } => {
+                link.require((self.request.required_features)(bytes))?;
+            }
+            Operation::Numbered(_) | Operation::Floor => {}
         }
         let left = self.request.deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1);
         link.begin(
             self.request.group,
             &ClientRequest { timeout_ms, operation: self.request.operation },
+            self.request.is_login,
         )
     }
 

@@ -4,6 +4,7 @@
 //! It is read whole before anything is opened: no unknown key is passed over, nothing is silently
 //! corrected. What a data folder records is compared later, by whoever opens it.
 
+mod browsers;
 mod error;
 mod etcd;
 mod genesis;
@@ -32,12 +33,14 @@ use crate::{
     tls::TlsOptions,
 };
 
+pub(crate) use self::browsers::Browsers;
 #[cfg(feature = "cli")]
 pub(crate) use self::genesis::read_genesis;
 use self::section::{Section, Source};
 #[allow(deprecated, reason = "programs of release 0.1 name it")]
 pub use self::service::Service;
 pub use self::{
+    browsers::{BadName, HostName, Origin},
     error::{ConfigError, Invalid, Problem},
     etcd::{EtcdConfig, Route},
     genesis::{GENESIS_BYTES_MAX, genesis_sha256},
@@ -76,8 +79,8 @@ pub struct NodeConfig {
     pub reserve_bytes: Option<u64>,
     /// TLS on the port; absent: all is plain text.
     pub tls: Option<TlsOptions>,
-    /// Lets requests of other machines change something; without it only requests from loopback
-    /// may, or with TLS those that show a certificate.
+    /// Makes whoever shows it an operator. With it, coming over loopback or showing a client's
+    /// certificate no longer does.
     pub admin_token: Option<Token>,
     /// What to write about all this, and how.
     pub log: LogConfig,
@@ -182,7 +185,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "jwt", "timers", "limits", "storage", "tls", "admin", "log",
         ],
     ),
-    ("listen", &["addr"]),
+    ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
     ("peer", &["id", "addr", "key"]),
     (
         "group",
@@ -222,14 +225,23 @@ pub fn keys_of(table: &str) -> Vec<&'static str> {
 impl NodeConfig {
     /// Reads and checks a file.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
+        Ok(Self::load_all(file)?.0)
+    }
+
+    /// The same, with the settings that this struct has no field for.
+    pub(crate) fn load_all(file: &Path) -> Result<(Self, Browsers), ConfigError> {
         let text = fs::read_to_string(file)
             .map_err(|source| ConfigError::Unreadable { file: file.to_owned(), source })?;
-        Self::parse(file, &text)
+        Self::parse_all(file, &text)
     }
 
     /// Checks a file's text. `file` is named in errors, and relative paths are relative to its
     /// folder.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
+        Ok(Self::parse_all(file, text)?.0)
+    }
+
+    fn parse_all(file: &Path, text: &str) -> Result<(Self, Browsers), ConfigError> {
         let source = Source { file, text };
         let table = DeTable::parse(text).map_err(|error| source.syntax(&error))?;
         let top = Section::new(source, String::new(), table.get_ref(), 0, &keys_of(""))?;
@@ -270,7 +282,7 @@ impl NodeConfig {
         let admin_token = read_token(&admin)?;
         let log = read_log(&top)?;
         let data = folder.join(data);
-        Ok(Self {
+        let config = Self {
             node,
             cluster,
             listen,
@@ -286,7 +298,8 @@ impl NodeConfig {
             tls,
             admin_token,
             log,
-        })
+        };
+        Ok((config, browsers::read(&top)?))
     }
 }
 

@@ -164,6 +164,19 @@ impl<'s> Section<'s> {
         }
     }
 
+    /// A list of strings; empty if the key is absent.
+    pub(super) fn strings(&self, key: &str, allowed: &str) -> Result<Vec<&'s str>, ConfigError> {
+        let Some((start, value)) = self.entry(key) else { return Ok(Vec::new()) };
+        let DeValue::Array(items) = value.get_ref() else {
+            return Err(self.wrong_type(key, start, value.get_ref(), allowed));
+        };
+        let string = |item: &'s Spanned<DeValue<'s>>| match item.get_ref() {
+            DeValue::String(text) => Ok(text.as_ref()),
+            other => Err(self.wrong_type(key, item.span().start, other, allowed)),
+        };
+        items.iter().map(string).collect()
+    }
+
     /// A list of whole numbers within `min..=max`.
     pub(super) fn integers(
         &self,

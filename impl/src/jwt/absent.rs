@@ -15,6 +15,11 @@ impl Jwt {
         Err(JwtError::NotBuilt)
     }
 
+    #[cfg(feature = "http")]
+    pub(crate) fn sign(&self, _: String, _: u64) -> Option<String> {
+        match *self {}
+    }
+
     pub(super) const fn check(&self, _: &str) -> Option<Asker> {
         match *self {}
     }

@@ -91,6 +91,8 @@ impl EventLoop {
             Command::NamedAlarms { reply } => drop(reply.send(self.named_alarms())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),
             Command::Digest { group, reply } => self.digest(group, reply),
+            #[cfg(feature = "http")]
+            Command::StoredUsers { group, query, reply } => self.stored_users(group, query, reply),
             Command::DataBytes { reply } => self.data_bytes(reply),
             Command::Reclaim { reply } => self.reclaim(reply),
             Command::Snapshot { group, reply } => self.snapshot(group, reply),

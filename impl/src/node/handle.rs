@@ -63,6 +63,12 @@ pub(crate) enum Command {
         group: GroupId,
         reply: oneshot::Sender<Result<StateDigest, GroupError>>,
     },
+    #[cfg(feature = "http")]
+    StoredUsers {
+        group: GroupId,
+        query: bytes::Bytes,
+        reply: oneshot::Sender<Result<bytes::Bytes, Rejection>>,
+    },
     DataBytes {
         reply: oneshot::Sender<u64>,
     },

@@ -117,6 +117,9 @@ impl EventLoop {
                 self.inbox.push(Input::PeerFrames { peer, frames })
             }
             PortEvent::ClientFrames { conn, frames } => {
+                if let Some(user) = self.parts.port.client_name(conn) {
+                    self.parts.shard.certify(conn, &user);
+                }
                 self.inbox.push(Input::ClientFrames { conn, frames })
             }
         }

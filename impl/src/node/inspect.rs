@@ -6,8 +6,9 @@ use crate::{
     api::types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
     applier::{self, StateEpoch},
     hex,
+    service::{self, kv},
     shard::Extent,
-    state_machine::Describes,
+    state_machine::{Describes, Tells},
     store,
 };
 use roadstead_spec::{GroupId, Index, raft::Config, wire::body::Numbered};
@@ -34,6 +35,10 @@ impl EventLoop {
         let record = self.parts.registry.group(group);
         let machine = record.and_then(|record| self.parts.options.services.make(&record.service));
         let describes = machine.map(|machine| machine.describes());
+        let is_secret: Tells = match record {
+            Some(record) if record.service == service::DEFAULT => kv::holds_secrets,
+            _ => |_| false,
+        };
         let reader = self.parts.reader.clone();
         // If it is refused its caller hears it from the reply, which is dropped with it.
         let _ = self.parts.errands.run(move || {
@@ -50,7 +55,7 @@ impl EventLoop {
                 entries: entries
                     .iter()
                     .zip(from.0..)
-                    .map(|(entry, index)| log_entry(entry, index, describes))
+                    .map(|(entry, index)| log_entry(entry, index, describes, is_secret))
                     .collect(),
             });
             let _ = reply.send(
@@ -84,7 +89,12 @@ impl EventLoop {
     }
 }
 
-fn log_entry(entry: &store::Entry, index: u64, describes: Option<Describes>) -> LogEntry {
+fn log_entry(
+    entry: &store::Entry,
+    index: u64,
+    describes: Option<Describes>,
+    is_secret: Tells,
+) -> LogEntry {
     let numbered = Numbered::from_bytes(&entry.payload)
         .ok()
         .filter(|_| entry.kind == store::EntryKind::Numbered);
@@ -105,7 +115,7 @@ fn log_entry(entry: &store::Entry, index: u64, describes: Option<Describes>) -> 
             store::EntryKind::Checkpoint => EntryKind::Checkpoint,
         },
         size: payload.len() as u64,
-        preview: hex::encode(shown),
+        preview: if is_command && is_secret(payload) { String::new() } else { hex::encode(shown) },
         command: describes
             .filter(|_| is_command)
             .and_then(|it| catch_unwind(|| it(payload)).ok()?)

@@ -19,6 +19,8 @@ mod open;
 mod options;
 mod outputs;
 mod set_aside;
+#[cfg(feature = "http")]
+mod stored_users;
 mod threads;
 mod workers;
 

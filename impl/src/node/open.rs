@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     applier::{Applier, StateEpoch},
-    config::{HeaderPolicy, Protocol, genesis_sha256},
-    port::{HttpHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers},
+    config::{Browsers, HeaderPolicy, Protocol, genesis_sha256},
+    port::{BindError, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers},
     shard::{Millis, OpenGroup, Shard, ShardOptions},
     state_machine::{Genesis, StateMachine},
     store::{
@@ -44,7 +44,10 @@ const PORT_EVENTS_MAX: usize = 1024;
 const BULK_EVENTS_MAX: usize = 4;
 
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop.
-pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle), StartError> {
+pub(crate) async fn open(
+    mut options: NodeOptions,
+    browsers: Browsers,
+) -> Result<(EventLoop, Handle), StartError> {
     options.limits = options.limits.bounded();
     options.limits.max_connections =
         files::connections_max(options.limits.max_connections, options.peers.len())?;
@@ -108,7 +111,7 @@ pub(crate) async fn open(mut options: NodeOptions) -> Result<(EventLoop, Handle)
     let seed = seed();
     let port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
-    let port = Port::bind(port_options, port_events, http(&handle, &mut options))?;
+    let port = bind(port_options, port_events, &handle, &mut options, browsers)?;
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
     store.registry.superseded().for_each(|(group, life)| shard.supersede(group, life));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
@@ -156,16 +159,28 @@ fn port_channels() -> (Outlets, PortInboxes) {
     )
 }
 
-/// What answers HTTP on the shared port.
+/// The port, with what answers HTTP and logins on it.
 #[cfg(feature = "http")]
-#[expect(clippy::unnecessary_wraps, reason = "a build without HTTP has none")]
-fn http(handle: &Handle, options: &mut NodeOptions) -> Option<HttpHandler> {
-    Some(crate::api::serve(handle, options))
+fn bind(
+    port: PortOptions,
+    events: Outlets,
+    handle: &Handle,
+    options: &mut NodeOptions,
+    browsers: Browsers,
+) -> Result<Port, BindError> {
+    let (http, logins) = crate::api::serve(handle, options, browsers);
+    Port::bind(port, events, Some(http)).inspect(|port| port.serve_logins(logins))
 }
 
 #[cfg(not(feature = "http"))]
-fn http(_: &Handle, _: &mut NodeOptions) -> Option<HttpHandler> {
-    None
+fn bind(
+    port: PortOptions,
+    events: Outlets,
+    _: &Handle,
+    _: &mut NodeOptions,
+    _: Browsers,
+) -> Result<Port, BindError> {
+    Port::bind(port, events, None)
 }
 
 /// A database that meets a full disk while it is opened is worse off than one that was not opened.
@@ -496,7 +511,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | FEATURE_NUMBERS
                 | FEATURE_MEMBERS
                 | FEATURE_HISTORY
-                | FEATURE_DIGESTS,
+                | FEATURE_DIGESTS
+                | wire::body::FEATURE_LOGIN,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

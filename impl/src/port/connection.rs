@@ -8,7 +8,7 @@ use super::stream::WriteHalf;
 use bytes::{Buf, Bytes};
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::PIECE_BYTES_MAX;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{self, IoSlice};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -43,6 +43,8 @@ impl Traffic {
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) id: ConnId,
+    /// The user that a client's certificate names.
+    pub(crate) client: OnceCell<crate::tls::ClientName>,
     socket: WriteHalf,
     queue: RefCell<WriteQueue>,
     /// Large answers to a client that takes them in pieces.
@@ -62,6 +64,7 @@ impl Connection {
     pub(crate) fn new(id: ConnId, socket: WriteHalf, queue_bytes_max: usize) -> Self {
         Self {
             id,
+            client: OnceCell::new(),
             socket,
             queue: RefCell::new(WriteQueue::new(queue_bytes_max)),
             pieces: RefCell::new(None),

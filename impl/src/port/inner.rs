@@ -16,7 +16,7 @@ use rand::rngs::StdRng;
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::{Known, Local};
 use roadstead_spec::wire::{FEATURE_LANES, Lane, Starts, body::Address};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -42,6 +42,7 @@ pub(crate) struct Inner {
     pub(crate) origin: Instant,
     pub(crate) events: Outlets,
     pub(crate) http: Option<HttpHandler>,
+    pub(crate) login: OnceCell<super::login::LoginHandler>,
     pub(crate) slots: Arc<Slots>,
     pub(crate) peers: RefCell<BTreeMap<NodeId, Rc<Peer>>>,
     pub(crate) clients: RefCell<HashMap<ConnId, Rc<Connection>>>,
@@ -78,6 +79,7 @@ impl Inner {
             origin: Instant::now(),
             events: parts.events,
             http: parts.http,
+            login: OnceCell::new(),
             slots: Slots::new(options.limits.connections_max),
             peers: RefCell::default(),
             clients: RefCell::default(),

@@ -239,7 +239,10 @@ impl Task {
             return Ok(());
         };
         match (remote, origin) {
-            (Remote::Client, Origin::Accepted { conn, slot, .. }) => {
+            (Remote::Client, Origin::Accepted { conn, slot, proof }) => {
+                if let Some(user) = proof.client {
+                    let _ = self.connection.client.set(user);
+                }
                 let slot = slot.promote(Class::Client).ok_or(CloseReason::TooManyConnections)?;
                 if self.session.takes_pieces() {
                     self.connection.send_in_pieces(self.inner.local.get().node);
@@ -300,7 +303,7 @@ impl Task {
         }
     }
 
-    async fn deliver(&mut self, frames: Vec<Frame>) -> Result<(), CloseReason> {
+    async fn deliver(&mut self, mut frames: Vec<Frame>) -> Result<(), CloseReason> {
         let count = frames.len();
         self.connection.count(|traffic| traffic.frames_in += count as u64);
         match &self.state {
@@ -310,7 +313,11 @@ impl Task {
                 self.tell(PortEvent::PeerFrames { peer, lane, via, conn, version, frames }).await
             }
             State::Client { conn, .. } => {
-                self.connection.requested(count);
+                super::login::answer(&self.inner, &self.connection, &mut frames).await?;
+                if frames.is_empty() {
+                    return Ok(());
+                }
+                self.connection.requested(frames.len());
                 let conn = *conn;
                 self.tell(PortEvent::ClientFrames { conn, frames }).await?;
                 self.connection.wait_for_answers(self.inner.limits.requests_per_client_max).await;

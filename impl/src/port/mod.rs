@@ -24,6 +24,7 @@ mod evidence;
 mod inner;
 mod link;
 mod listener;
+mod login;
 mod options;
 mod peer;
 mod pieces;
@@ -43,6 +44,10 @@ pub use close::{BindError, CloseReason, NotSent};
 pub use connection::Traffic;
 pub use event::{ConnId, Frame, Outlets, PeerIdentity, PortEvent, Via};
 pub(crate) use link::{TLS_ALERT, tune};
+#[cfg(feature = "http")]
+pub(crate) use login::LoginHandler;
+#[cfg(all(feature = "http", not(feature = "etcd")))]
+pub(crate) use login::NO_PASSWORDS;
 pub use options::{PeerOptions, PortLimits, PortOptions, PortTimers};
 pub use slots::ConnectionSlot;
 pub use status::{ConnectionCounts, LinkState, PeerStatus, PortStatus};

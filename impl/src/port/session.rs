@@ -8,6 +8,7 @@
 use super::close::CloseReason;
 use super::event::{Frame, PeerIdentity};
 use super::silence::{Due, Silence};
+use crate::access::{Senders, senders};
 use bytes::{Buf, BytesMut};
 use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, Identity, Known, Link, Local, Recollection, Refusal, Target,
@@ -520,7 +521,7 @@ impl Session {
             self.expect_here(number(header.dst))?;
         }
         // A client that could send a vote would be a member of every group.
-        if header.message_type == MessageType::ClientRequest {
+        if matches!(senders(header.message_type), Senders::Clients | Senders::NativeClients) {
             Ok(())
         } else {
             Err(CloseReason::OutOfPlace {
@@ -537,16 +538,13 @@ impl Session {
         if header.dst != 0 {
             self.expect_here(header.dst.into())?;
         }
-        match (header.src, header.message_type) {
-            (_, MessageType::Ping)
-            | (
-                0,
-                MessageType::ClientRequest | MessageType::AddServer | MessageType::RemoveServer,
-            ) => Ok(()),
-            (0, what) => {
+        let what = header.message_type;
+        match (header.src, senders(what)) {
+            (_, Senders::Legacy) | (0, Senders::Clients | Senders::LegacyClients) => Ok(()),
+            (0, _) => {
                 Err(CloseReason::OutOfPlace { what, place: Rule::FromLegacyVisitor(0).place() })
             }
-            (_, MessageType::PreVote) => Ok(()),
+            (_, Senders::LegacyStrangers) => Ok(()),
             (src, _) => Err(CloseReason::UnknownPeer(src.into())),
         }
     }

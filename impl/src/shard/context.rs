@@ -3,6 +3,7 @@
 use super::{
     answers::{self, Answers},
     campaigns::{Campaigns, Pace},
+    certified::Certified,
     forwards::Forwards,
     handover::Heirs,
     io::{Outputs, ReplyTo},
@@ -122,6 +123,8 @@ pub(crate) struct Context {
     pub(crate) counted: BTreeSet<NodeId>,
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
+    /// Native clients with a certificate.
+    pub(crate) certified: Certified,
     /// Requests that wait for another member's answer.
     pub(crate) forwarded: Forwards,
     /// Answers to what other members have forwarded.
@@ -167,6 +170,7 @@ impl Context {
             stores: BTreeMap::new(),
             counted: BTreeSet::new(),
             legacy: Links::default(),
+            certified: Certified::default(),
             forwarded: Forwards::default(),
             answers: Answers::default(),
             queries: Queries::default(),

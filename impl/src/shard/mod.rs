@@ -10,6 +10,7 @@
 
 mod answers;
 mod campaigns;
+mod certified;
 mod comparisons;
 mod context;
 mod ending;
@@ -353,7 +354,10 @@ impl Shard {
                 frames.iter().for_each(|frame| self.legacy_request(conn, Some(peer), frame));
             }
             Input::LegacyAnswers { peer, conn, frames } => self.legacy_answers(peer, conn, &frames),
-            Input::Gone(conn) => self.ctx.legacy.gone(conn),
+            Input::Gone(conn) => {
+                self.ctx.certified.gone(conn);
+                self.ctx.legacy.gone(conn)
+            }
             Input::Durable(completions) => {
                 completions.into_iter().for_each(|completion| self.durable(completion))
             }

@@ -50,7 +50,10 @@ pub(crate) fn unfit(ctx: &Context, judge: Judge, request: &Request) -> Option<Re
     let (bytes, limits) = (request.operation.for_machine(), &ctx.options.limits);
     let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
     match request.operation {
-        _ if is_client && judge.is_for_nodes(bytes) => {
+        _ if is_client
+            && judge.is_for_nodes(bytes)
+            && !ctx.certified.covers(request.reply, bytes) =>
+        {
             Some(Rejection::Malformed("only nodes may ask this".to_owned()))
         }
         Operation::Query { .. } => None,

@@ -53,6 +53,10 @@ impl ClientTls {
         Err(TlsError::NotBuilt)
     }
 
+    pub(crate) const fn user(&self) -> Option<&str> {
+        match self.0 {}
+    }
+
     pub(crate) async fn connect(
         &self,
         _: &str,

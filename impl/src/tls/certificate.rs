@@ -64,7 +64,7 @@ pub(super) struct Named {
     /// Its DNS names.
     pub(super) names: Vec<String>,
     /// Its last Common Name.
-    common_name: Option<String>,
+    pub(super) common_name: Option<String>,
     /// End of its validity, since 1970.
     pub(super) not_after: Duration,
     /// The same for a person.

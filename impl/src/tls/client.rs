@@ -1,7 +1,7 @@
 //! A client's TLS.
 
 use super::{
-    certificate::{read_authorities, read_chain, read_key},
+    certificate::{Named, read_authorities, read_chain, read_key},
     credentials,
     error::TlsError,
     handshake::shake,
@@ -17,7 +17,10 @@ use tokio::net::TcpStream;
 
 /// A client's TLS: whose nodes it trusts, and who it is. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct ClientTls(Arc<ClientConfig>);
+pub struct ClientTls {
+    config: Arc<ClientConfig>,
+    user: Option<Arc<str>>,
+}
 
 impl ClientTls {
     /// Trusts nodes whose certificate comes from an authority in the file `ca` and names the
@@ -32,7 +35,15 @@ impl ClientTls {
             .map(|(cert, key)| Ok::<_, TlsError>((read_chain("cert", cert)?, read_key(key)?)))
             .transpose()?;
         let key_file = identity.map_or(ca, |(_, key)| key);
-        Ok(Self(Arc::new(credentials::client(authorities, shown, key_file)?)))
+        let user =
+            shown.as_ref().and_then(|(chain, _)| Named::by(chain.first()?).ok()?.common_name);
+        let config = Arc::new(credentials::client(authorities, shown, key_file)?);
+        Ok(Self { config, user: user.filter(|name| !name.is_empty()).map(Arc::from) })
+    }
+
+    /// The user that the client's own certificate names.
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.user.as_deref()
     }
 
     /// The handshake of a connection to `HOST:PORT` that will carry this application protocol
@@ -47,7 +58,7 @@ impl ClientTls {
         let name = ServerName::try_from(host)
             .map_err(|error| CloseReason::TlsFailed(format!("{address}: {error}")))?;
         let protocols = protocol.map(<[u8]>::to_vec).into_iter().collect();
-        let session = ClientConnection::new_with_alpn(Arc::clone(&self.0), name, protocols)
+        let session = ClientConnection::new_with_alpn(Arc::clone(&self.config), name, protocols)
             .map_err(|error| reason_of(&error))?;
         Ok(shake(session, tcp, None).await?)
     }

@@ -36,7 +36,7 @@ pub struct Demands {
     /// that refuses TLS is spoken to in plain text: for the time in which a cluster turns TLS on.
     pub peers: Protection,
     /// The admin API and the metrics. From [`Protection::Tls`] on, requests that change something
-    /// need a client certificate or the admin token, also from this machine.
+    /// need an operator's certificate or credentials, also from this machine.
     pub admin: Protection,
 }
 

@@ -103,7 +103,7 @@ fn a_limit_without_room_for_clients_ends_the_start() {
 /// Asks for a path, and leaves the connection open; `None` if it is closed without an answer.
 fn ask(endpoint: &str, method: &str, path: &str) -> Option<(TcpStream, String)> {
     let mut stream = TcpStream::connect(endpoint).unwrap();
-    write!(stream, "{method} {path} HTTP/1.1\r\nHost: node\r\n\r\n").ok()?;
+    write!(stream, "{method} {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").ok()?;
     let mut answer = [0; 512];
     let length = stream.read(&mut answer).ok().filter(|length| *length > 0)?;
     Some((stream, String::from_utf8_lossy(&answer[..length]).into_owned()))

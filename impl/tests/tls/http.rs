@@ -9,7 +9,7 @@ use crate::{
 };
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
-    tls::{Demands, Protection, TlsOptions},
+    tls::{Demands, Protection, TlsOptions, authority::Signed},
 };
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
@@ -28,6 +28,16 @@ pub(crate) fn config(
     name: Option<&str>,
     protocols: &[&str],
 ) -> ClientConfig {
+    let signed = name.map(|name| certificates.authority.client(name, 1).unwrap());
+    config_showing(certificates, signed, protocols)
+}
+
+/// The same with any certificate.
+pub(crate) fn config_showing(
+    certificates: &Certificates,
+    signed: Option<Signed>,
+    protocols: &[&str],
+) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(certificates.ca()).unwrap()).unwrap();
     #[expect(deprecated, reason = "as in the node")]
@@ -36,10 +46,9 @@ pub(crate) fn config(
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots);
-    let mut config = match name {
+    let mut config = match signed {
         None => config.with_no_client_auth(),
-        Some(name) => {
-            let signed = certificates.authority.client(name, 1).unwrap();
+        Some(signed) => {
             let chain = vec![CertificateDer::from_pem_slice(signed.cert.as_bytes()).unwrap()];
             let key = PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).unwrap();
             config.with_client_auth_cert(chain, key).unwrap()

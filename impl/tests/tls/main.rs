@@ -1,6 +1,8 @@
 //! TLS on the shared port: who is let in with which certificate, between ports, and with a cluster
 //! behind it.
 
+#[cfg(all(feature = "etcd", feature = "evm", feature = "graphql"))]
+mod access;
 mod cluster;
 #[path = "../free_port/mod.rs"]
 mod free_port;

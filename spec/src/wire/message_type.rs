@@ -143,6 +143,8 @@ message_types! {
     Diverged = 110, Response, "diverged";
     /// Members of a Raft group compare the digests of their states.
     Comparison = 113, Request, "comparison";
+    /// A native client shows a password, and gets a token in a [`Self::ClientResponse`].
+    Login = 116, Request, "login";
 }
 
 /// Highest number that version 0 knows.

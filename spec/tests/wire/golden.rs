@@ -161,7 +161,14 @@ fn client_frames() -> Vec<(&'static str, Vec<u8>)> {
     let numbered = Numbered { stamp, signature: None, command: b"put a=1" }.to_bytes();
     let at @ EntryId { term, index } = EntryId { term: Term(2), index: Index(7) };
     let receipt = Receipt::Answer(at, b"ok").to_bytes();
+    let operation = Operation::Query { bytes: b"\x03ann\x04word", consistency: Consistency::Stale };
+    let asked = ClientRequest { timeout_ms: 5_000, operation };
+    let login = encoded(|out| asked.encode_login(Some(NodeId(2)), group(), 77, out).unwrap());
+    let (header, body) = ExtendedHeader::decode(&login).unwrap();
+    assert_eq!(ClientRequest::decode_login(&header, body), Ok(asked));
+    assert!(ClientRequest::decode(&header, body).is_err());
     vec![
+        ("login", login),
         ("client_request, floor", request(Operation::Floor)),
         ("client_request, numbered", request(Operation::Numbered(&numbered))),
         (

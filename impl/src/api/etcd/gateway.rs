@@ -37,6 +37,9 @@ const ANSWER_COPIES: usize = 5;
 /// Length of a message's head: whether it is compressed, and its length.
 const HEAD_BYTES: usize = 5;
 
+/// How its paths begin.
+pub(in crate::api) const JSON_PREFIX: &str = "/v3/";
+
 /// The paths behind `/v3/` and their methods. Source: the annotations of etcd's `rpc.proto`.
 const PATHS: &[(&str, &str)] = &[
     ("kv/range", "KV/Range"),
@@ -124,8 +127,8 @@ async fn call(
     (client, headers): (Option<ClientName>, &HeaderMap),
     body: &[u8],
 ) -> Result<Response, Status> {
-    let uri = format!("/{}/{}", method.parent_service().full_name(), method.name());
-    let mut request = Request::post(uri).header(header::CONTENT_TYPE, "application/grpc");
+    let mut request =
+        Request::post(grpc_path(method)).header(header::CONTENT_TYPE, "application/grpc");
     for (name, value) in headers {
         // `Grpc-Metadata-X` is how grpc-gateway's clients say X.
         let name = name.as_str().strip_prefix("grpc-metadata-").unwrap_or(name.as_str());
@@ -152,6 +155,15 @@ async fn call(
     }
     let answer = answers.next().await.unwrap_or_else(|| Err(Status::internal("no answer")))?;
     Ok((json_head(), answers.counted(answer.to_string())).into_response())
+}
+
+/// The path in gRPC of a path behind `/v3/`.
+pub(in crate::api) fn method_of(path: &str) -> Option<String> {
+    method(path).as_ref().map(grpc_path)
+}
+
+fn grpc_path(method: &MethodDescriptor) -> String {
+    format!("/{}/{}", method.parent_service().full_name(), method.name())
 }
 
 fn method(path: &str) -> Option<MethodDescriptor> {
@@ -302,7 +314,7 @@ fn described(status: &Status) -> Value {
 }
 
 /// As the grpc-gateway of etcd 3.5 maps them.
-fn refused(status: &Status) -> Response {
+pub(super) fn refused(status: &Status) -> Response {
     let code = match status.code() {
         Code::Ok => StatusCode::OK,
         Code::Cancelled => StatusCode::REQUEST_TIMEOUT,

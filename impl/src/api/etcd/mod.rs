@@ -12,6 +12,7 @@ mod auth;
 mod cluster;
 mod election;
 mod error;
+mod front;
 mod gateway;
 mod health;
 mod history;
@@ -34,7 +35,13 @@ use self::{keyspace::Keyspace, shared::Shared};
 use crate::node::{Handle, NodeOptions};
 use std::sync::Arc;
 
-pub(super) use self::{health::router, memory::Share, services::Services};
+pub(super) use self::{
+    front::{PasswordCheck, json, status},
+    gateway::{JSON_PREFIX, method_of},
+    health::router,
+    memory::Share,
+    services::Services,
+};
 
 /// The version that clients are reported, who choose by it what they ask for: that of the etcd
 /// whose answers the tests compare with ours.

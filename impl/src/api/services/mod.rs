@@ -14,7 +14,7 @@ mod graphql;
 mod group;
 
 use self::group::Group;
-use super::{error::ApiError, routes::group_id, types::ErrorCode};
+use super::{access::Users, error::ApiError, routes::group_id, types::ErrorCode};
 use crate::{
     budget::{Budget, Taker},
     node::{Handle, NodeOptions},
@@ -62,11 +62,12 @@ struct Host {
     body_bytes_max: usize,
     #[cfg(feature = "graphql")]
     jwt: Option<crate::jwt::Jwt>,
+    users: Arc<Users>,
     /// The thread ends when the sender is dropped.
     thread: OnceLock<io::Result<(runtime::Handle, oneshot::Sender<()>)>>,
 }
 
-pub(super) fn router(handle: &Handle, options: &NodeOptions) -> Router {
+pub(super) fn router(handle: &Handle, options: &NodeOptions, users: Arc<Users>) -> Router {
     let router = Router::new();
     #[cfg(feature = "evm")]
     let router = router.route("/v1/groups/{id}/eth", axum::routing::post(eth::post));
@@ -80,6 +81,7 @@ pub(super) fn router(handle: &Handle, options: &NodeOptions) -> Router {
         body_bytes_max: options.limits.http_body_bytes,
         #[cfg(feature = "graphql")]
         jwt: options.etcd.jwt.clone(),
+        users,
         thread: OnceLock::new(),
     }))
 }

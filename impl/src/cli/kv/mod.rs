@@ -25,7 +25,11 @@ use clap::{Args as ClapArgs, Subcommand};
 use crate::{GroupId, client::KvClient};
 
 use self::{route::At, text::Encoding};
-use super::{endpoints::Endpoints, failure::Failure, output::Output};
+use super::{
+    endpoints::{Endpoints, User},
+    failure::Failure,
+    output::Output,
+};
 
 /// Read and write keys of a group
 #[derive(ClapArgs, Debug)]
@@ -65,6 +69,8 @@ struct Target {
     verify: Option<PathBuf>,
     #[command(flatten)]
     endpoints: Endpoints,
+    #[command(flatten)]
+    user: User,
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
@@ -85,7 +91,12 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 impl Target {
     /// Speaks with a group.
     fn client(&self, group: GroupId) -> Result<KvClient, Failure> {
-        super::service::client(&self.endpoints, group, self.verify.as_deref()).map(KvClient::from)
+        let kv =
+            KvClient::from(super::service::client(&self.endpoints, group, self.verify.as_deref())?);
+        Ok(match self.user.credentials()? {
+            Some(it) => kv.with_user(it.user, it.password),
+            None => kv,
+        })
     }
 
     fn encoding(&self) -> Encoding {

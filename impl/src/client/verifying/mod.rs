@@ -75,6 +75,11 @@ impl VerifyingClient {
         self.0.group
     }
 
+    /// A client of each member.
+    pub(super) fn members(&self) -> &[GroupClient] {
+        &self.0.clients
+    }
+
     /// Has a command executed once. There are no verified queries: members would answer them from
     /// different states. To read, send a command that changes nothing.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Outcome {

@@ -1,6 +1,6 @@
 //! Commands in words, for an operator who reads the log. Values and passwords are left out.
 
-use super::{Request, codec};
+use super::{Asker, Request, codec};
 
 /// Bytes of a key that are shown.
 const SHOWN: usize = 48;
@@ -27,6 +27,18 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
             "read".to_owned()
         }
     })
+}
+
+/// Whether a command may hold a token, the hash of a password, or the key that signs tokens. Its
+/// bytes are shown to nobody: users may be off today, and the secret may count again tomorrow.
+pub(crate) fn holds_secrets(command: &[u8]) -> bool {
+    match codec::decode_request(command) {
+        Ok((Some(Asker::Token(_)), _) | (_, Request::Auth(_))) => true,
+        Ok((_, Request::Import(import))) => import.users.is_some(),
+        Ok(_) => false,
+        // A later release may have written it.
+        Err(_) => codec::required_features(command) != 0,
+    }
 }
 
 fn shown(key: &[u8]) -> String {

@@ -47,6 +47,7 @@ pub use command::{
 pub use compaction::SWEEP_COMMAND_MAX;
 pub use copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse};
 pub use cost::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX};
+pub(crate) use describe::holds_secrets;
 pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
 pub use machine::Kv;
 pub use response::{

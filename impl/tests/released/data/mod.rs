@@ -68,8 +68,8 @@ fn opens_whole(release: &str) {
     }
     fixture.start();
     for group in list(&fixture.recorded["removed"]) {
-        let added =
-            fixture.run(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
+        let added = fixture
+            .run_as_root(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
         assert!(String::from_utf8_lossy(&added.stdout).contains("was removed"), "{added:?}");
     }
     for group in list(&fixture.recorded["kv"]) {
@@ -131,6 +131,11 @@ impl Fixture {
         self.command(&Vec::from_iter(line.split(' ')))
     }
 
+    /// The cluster of release 0.2 has users.
+    fn run_as_root(&self, line: &str) -> Output {
+        self.command(&Vec::from_iter(line.split(' ').chain(["--user", "root:root's password"])))
+    }
+
     fn succeeds(&self, line: &str) {
         let ended = self.run(line);
         assert!(ended.status.success(), "{line}: {ended:?}");
@@ -141,7 +146,7 @@ impl Fixture {
     fn members_agree(&self) {
         for group in list(&self.recorded["groups"]) {
             until(&format!("the members of group {group} to hold the same bytes"), || {
-                self.run(&format!("group digest {group}")).status.success().then_some(())
+                self.run_as_root(&format!("group digest {group}")).status.success().then_some(())
             });
         }
     }

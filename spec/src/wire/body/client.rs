@@ -9,6 +9,10 @@ use crate::{GroupId, Index, NodeId, Term};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
+/// Feature bit of a hello: this node knows [`MessageType::Login`], and takes commands that name the
+/// user of the client's certificate.
+pub const FEATURE_LOGIN: u64 = 256;
+
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientRequest<'a> {
@@ -160,7 +164,28 @@ impl<'a> ClientRequest<'a> {
         request_id: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), WireError> {
-        let message_type = MessageType::ClientRequest;
+        self.encode_as(MessageType::ClientRequest, to, group, request_id, out)
+    }
+
+    /// The same as a [`MessageType::Login`], whose operation is a query of a name and a password.
+    pub fn encode_login(
+        &self,
+        to: Option<NodeId>,
+        group: GroupId,
+        request_id: u64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
+        self.encode_as(MessageType::Login, to, group, request_id, out)
+    }
+
+    fn encode_as(
+        &self,
+        message_type: MessageType,
+        to: Option<NodeId>,
+        group: GroupId,
+        request_id: u64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
         let header = ExtendedHeader {
             message_type,
             src: None,
@@ -177,8 +202,21 @@ impl<'a> ClientRequest<'a> {
 
     /// Reads the body of a client's request; the request id is the header's index.
     pub fn decode(header: &ExtendedHeader, body: &'a [u8]) -> Result<Self, WireError> {
+        Self::decode_as(MessageType::ClientRequest, header, body)
+    }
+
+    /// The same of a [`MessageType::Login`].
+    pub fn decode_login(header: &ExtendedHeader, body: &'a [u8]) -> Result<Self, WireError> {
+        Self::decode_as(MessageType::Login, header, body)
+    }
+
+    fn decode_as(
+        message_type: MessageType,
+        header: &ExtendedHeader,
+        body: &'a [u8],
+    ) -> Result<Self, WireError> {
         in_frame(header, || {
-            expect_type(header, MessageType::ClientRequest)?;
+            expect_type(header, message_type)?;
             agree("src", header.src.map_or(0, |node| node.0.into()), 0)?;
             get(body)
         })

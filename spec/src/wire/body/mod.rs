@@ -15,7 +15,9 @@ mod pbft;
 mod raft;
 mod snapshot;
 
-pub use client::{ClientRequest, ClientResponse, Consistency, LeaderHint, Operation, Rejection};
+pub use client::{
+    ClientRequest, ClientResponse, Consistency, FEATURE_LOGIN, LeaderHint, Operation, Rejection,
+};
 pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
 pub use history::FEATURE_HISTORY;
 pub use members::{Address, FEATURE_MEMBERS, Invitation, Members};
@@ -84,7 +86,7 @@ impl Route {
 /// body is decoded. `None` for a client's frames and for bodies too short to have one.
 pub fn incarnation_of(message_type: MessageType, body: &[u8]) -> Option<Incarnation> {
     match message_type {
-        MessageType::ClientRequest | MessageType::ClientResponse => None,
+        MessageType::ClientRequest | MessageType::ClientResponse | MessageType::Login => None,
         _ => Reader::new(body).u64().ok().map(Incarnation),
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{group, limits::CountsFields};
 use crate::{
+    access::Credentials,
     hex,
     service::kv::{
         self, Asker, Compare, DeleteRangeRequest, KvError, PutRequest, RangeRequest, Request,
@@ -61,6 +62,12 @@ pub(super) struct Mutation;
 
 #[Object]
 impl Mutation {
+    /// A user's token, for the header `Authorization` of further requests.
+    async fn login(&self, context: &Context<'_>, user: String, password: String) -> Result<String> {
+        let (group, credentials) = (group(context)?, Credentials { user, password });
+        Ok(group.host.users.header_token(group.id, &credentials).await??)
+    }
+
     /// Sets a key, and returns the revision. With `ifVersion` only if the key has that version, where 0
     /// means that it does not exist; otherwise the error has the extension `currentVersion`.
     async fn put(

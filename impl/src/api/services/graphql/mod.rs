@@ -18,7 +18,7 @@ use axum::{
     Extension,
     body::Body,
     extract::{Path, State, WebSocketUpgrade, ws::rejection::WebSocketUpgradeRejection},
-    http::{HeaderMap, Uri, header},
+    http::{HeaderMap, header},
     response::{Html, IntoResponse, Response},
 };
 use std::sync::Arc;
@@ -43,10 +43,9 @@ pub(super) async fn post(
     State(host): State<Arc<Host>>,
     (Extension(visitor), client): (Extension<Visitor>, Option<Extension<ClientName>>),
     Path(id): Path<String>,
-    (uri, headers): (Uri, HeaderMap),
+    headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    check_origin(&uri, &headers)?;
     let (group, schema) = host.group(&id, visitor, Schema::of).await?;
     let body = group.body(body).await?;
     let token = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
@@ -78,10 +77,8 @@ pub(super) async fn get(
     State(host): State<Arc<Host>>,
     Extension(visitor): Extension<Visitor>,
     Path(id): Path<String>,
-    (uri, headers): (Uri, HeaderMap),
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, ApiError> {
-    check_origin(&uri, &headers)?;
     match (host.group(&id, visitor, Schema::of).await?, upgrade) {
         (_, Err(_)) => Ok(Html(include_str!("graphiql.html")).into_response()),
         ((group, Schema::Ledger), Ok(upgrade)) => socket::accept(group, upgrade),
@@ -90,18 +87,6 @@ pub(super) async fn get(
                 .with_hint("watch keys through etcd's interface"))
         }
     }
-}
-
-/// A page from elsewhere must not use the browser's network and certificate to reach a group.
-fn check_origin(uri: &Uri, headers: &HeaderMap) -> Result<(), ApiError> {
-    let Some(origin) = headers.get(header::ORIGIN) else { return Ok(()) };
-    let from = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, it)| it);
-    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    if from.is_some() && from == uri.authority().map(|it| it.as_str()).or(host) {
-        return Ok(());
-    }
-    Err(ApiError::new(ErrorCode::Forbidden, "pages of other origins are not served")
-        .with_hint("serve the page and this path through one proxy"))
 }
 
 /// The group that a resolver is asked about.

@@ -1,0 +1,53 @@
+//! The table in Markdown.
+
+use super::{METHODS, ROUTES, Rule, Senders, senders};
+use roadstead_spec::wire::MessageType;
+
+/// Each rule with its name, the key of `[tls]` that its connection must satisfy, and who passes
+/// while users are off and on.
+const RULES: [(Rule, &str, &str, &str, &str); 9] = [
+    (Rule::Probe, "probe", "none", "anybody", "anybody"),
+    (Rule::Status, "status", "`admin`", "anybody", "anybody"),
+    (Rule::Log, "log", "`admin` and `clients`", "anybody", "an operator"),
+    (Rule::Operator, "operator", "`admin`", "an operator", "an operator"),
+    (Rule::Members, "members", "`clients`", "an operator", "the role `root`"),
+    (Rule::Client, "client", "`clients`", "anybody", "anybody"),
+    (Rule::User, "user", "`clients`", "anybody", "any user"),
+    (Rule::Keys, "keys", "`clients`", "anybody", "a user whose roles open the keys"),
+    (Rule::Root, "root", "`clients`", "anybody", "the role `root`"),
+];
+
+const SENDERS: [(Senders, &str); 6] = [
+    (Senders::Clients, "clients, under the rule of the service"),
+    (Senders::NativeClients, "clients of version 1"),
+    (Senders::LegacyClients, "clients of version 0; the request is always declined"),
+    (Senders::LegacyStrangers, "servers of version 0 that are no peers; they get no vote"),
+    (Senders::Legacy, "anybody who speaks version 0"),
+    (Senders::Peers, "nobody"),
+];
+
+/// The generated part of `docs/operate/access.md`.
+pub fn page() -> String {
+    let name = |rule| RULES.iter().find(|it| it.0 == rule).map_or("", |it| it.1);
+    let rules = RULES.map(|(_, name, tls, off, on)| format!("{name} | {tls} | {off} | {on}"));
+    let routes =
+        ROUTES.iter().map(|(method, path, rule)| format!("`{method} {path}` | {}", name(*rule)));
+    let methods = METHODS.iter().map(|(path, rule)| format!("`{path}` | {}", name(*rule)));
+    let frames = SENDERS.map(|(these, who)| {
+        let types = MessageType::ALL.iter().filter(|it| senders(**it) == these);
+        format!("{} | {who}", Vec::from_iter(types.map(|it| format!("`{}`", it.name()))).join(", "))
+    });
+    [
+        section("Rules", &["rule", "key of `[tls]`", "users are off", "users are on"], rules),
+        section("HTTP routes", &["route", "rule"], routes),
+        section("gRPC methods", &["method", "rule"], methods),
+        section("Frames", &["frame", "who may send it, beside peers"], frames),
+    ]
+    .concat()
+}
+
+fn section(title: &str, head: &[&str], rows: impl IntoIterator<Item = String>) -> String {
+    let (line, head) = ("---|".repeat(head.len()), head.join(" | "));
+    let rows = rows.into_iter().map(|row| format!("| {row} |\n"));
+    format!("\n## {title}\n\n| {head} |\n|{line}\n{}", String::from_iter(rows))
+}

@@ -1,0 +1,188 @@
+//! Who may change groups and members.
+
+use super::{ADMIN_TOKEN, Caller, PASSWORD, Site, base64, turn_users_on};
+use crate::{free_port::free_address, http::config_showing};
+use roadstead::{
+    GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
+    client::{Client, ClientOptions, KvClient},
+    config::{NodeConfig, Token},
+    service::kv::{AuthRequest, Request},
+    tls::Demands,
+};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    process::{Child, Command},
+    time::{Duration, Instant},
+};
+
+fn basic(user: &str, password: &str) -> String {
+    format!("Basic {}", base64(&format!("{user}:{password}")))
+}
+
+/// Whether the caller gets as far as to learn that there is no group to remove.
+async fn is_operator(caller: &Caller) -> bool {
+    let answer = caller.ask("DELETE /v1/groups/9").await;
+    assert!([403, 404].contains(&answer.status), "{answer:?}");
+    answer.status == 404
+}
+
+/// Goal: a certificate is an identity, not a right. Method: a node with and without an admin token,
+/// before and after users are turned on.
+#[tokio::test]
+async fn a_certificate_is_no_right() {
+    for token in [None, Token::parse(ADMIN_TOKEN)] {
+        let has_token = token.is_some();
+        let site = Site::start(Some(Demands::STRICT), |it| it.admin_token = token).await;
+        let node = site.certificates.authority.node(NodeId(2), &[], 1).unwrap();
+        let (nobody, guest) = (site.caller(None).await, site.caller(Some("guest")).await);
+        let node = config_showing(&site.certificates, Some(node), &["h2"]);
+        let callers = [
+            // Each with whether it passes while users are off, and on.
+            ("nobody", nobody.clone(), false, false),
+            ("a user's certificate", guest.clone(), !has_token, false),
+            ("no user's certificate", site.caller(Some("node-2")).await, !has_token, false),
+            ("root's certificate", site.caller(Some("root")).await, !has_token, true),
+            ("a node's certificate", Caller::connect(site.address, Some(node)).await, true, true),
+        ];
+        let headers = [
+            ("the token", format!("Bearer {ADMIN_TOKEN}"), has_token, has_token),
+            ("another token", "Bearer 0123456789abcdeF".to_owned(), false, false),
+            ("root's password", basic("root", PASSWORD), false, true),
+            ("another password", basic("root", "guess"), false, false),
+            ("no password", basic("root", ""), false, false),
+            ("a user's password", basic("ann", PASSWORD), false, false),
+        ];
+        let headers = headers.map(|it| (it.0, nobody.with("authorization", &it.1), it.2, it.3));
+        for (who, caller, expected, _) in callers.iter().chain(&headers) {
+            assert_eq!(is_operator(caller).await, *expected, "{who}, token: {has_token}");
+        }
+        turn_users_on(&guest).await;
+        for (who, caller, _, expected) in callers.iter().chain(&headers) {
+            assert_eq!(is_operator(caller).await, *expected, "{who}, users, token: {has_token}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn with_an_admin_token_loopback_gives_no_rights() {
+    let site = Site::start(None, |it| it.admin_token = Token::parse(ADMIN_TOKEN)).await;
+    let caller = site.caller(None).await;
+    assert!(!is_operator(&caller).await);
+    assert!(is_operator(&caller.with("authorization", &format!("Bearer {ADMIN_TOKEN}"))).await);
+}
+
+/// Goal: users of a group that no key is routed to guard that group, and nothing else: whoever may
+/// write there can make himself its root.
+#[tokio::test]
+async fn the_root_of_another_group_is_no_operator() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await;
+    let other = GroupId::new(2).unwrap();
+    let group = GroupOptions::raft(other, "kv", &[NodeId(1)]);
+    let group = site.node.add_group_of_service(group).await.unwrap();
+    let (name, password) = ("root".to_owned(), Some(bcrypt::hash(PASSWORD, 4).unwrap()));
+    for request in [
+        AuthRequest::AddUser { name: name.clone(), password },
+        AuthRequest::GrantRole { user: name.clone(), role: name },
+        AuthRequest::Enable { secret: [1; 32] },
+    ] {
+        group.write(Request::Auth(request).encode()).await.answer().unwrap();
+    }
+    let its_root = site.caller(None).await.with("authorization", &basic("root", PASSWORD));
+    let (ann, both) = (site.caller(Some("ann")).await, site.caller(Some("root")).await);
+    for (caller, route, expected) in [
+        (&ann, "GET /v1/groups/2/log", 403),
+        (&ann, "DELETE /v1/groups/2", 403),
+        (&its_root, "GET /v1/groups/2/log", 200),
+        (&its_root, "DELETE /v1/groups/1", 403),
+        (&its_root, "DELETE /v1/groups/2", 403),
+        (&both, "DELETE /v1/groups/2", 200),
+    ] {
+        assert_eq!(caller.ask(route).await.status, expected, "{route}");
+    }
+}
+
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
+    let begun = Instant::now();
+    while !is_so().await {
+        assert!(begun.elapsed() < Duration::from_secs(60), "waiting for {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Goal: with users on, the commands work with a password; root, and nobody else, repairs the users'
+/// group when it has no quorum; the log warns of open peers and holds no secret. Method: two nodes,
+/// of which the second is lost.
+#[tokio::test]
+async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
+    let (folder, [first, second]) =
+        (tempfile::tempdir().unwrap(), [(); 2].map(|()| free_address()));
+    let [one, two] = [(1, first), (2, second)].map(|(node, listen)| {
+        let file = folder.path().join(format!("{node}.toml"));
+        let text = format!(
+            "node = {node}\ncluster = 'c'\ndata = 'd{node}'\ntimers.profile = 'fast'\n\
+             listen = {{ addr = '{listen}', allowed_origins = ['https://app.example'] }}\n\
+             peer = [{{ id = 1, addr = '{first}' }}, {{ id = 2, addr = '{second}' }}]\n\
+             group = [{{ id = 1, members = [1, 2], consensus_protocol = 'raft' }}]\n"
+        );
+        fs::write(&file, text).map(|()| file).unwrap()
+    });
+    let (program, log) = (env!("CARGO_BIN_EXE_roadstead"), folder.path().join("log"));
+    let mut node = Command::new(program);
+    node.args(["node", "--log-level", "trace", "--config"]).arg(one);
+    let _first = Process(node.stderr(fs::File::create(&log).unwrap()).spawn().unwrap());
+    let lost = Launcher::bind(second, NodeOptions::from(NodeConfig::load(&two).unwrap()));
+    let lost = lost.await.unwrap();
+    let kv = KvClient::new(Client::new(ClientOptions::of([first.to_string()])).group(super::GROUP));
+    until("a leader", async || kv.get("x").await.is_ok()).await;
+    turn_users_on(&Caller::connect(first, None).await.with("origin", "https://app.example")).await;
+
+    let run = |user: &str, words: &str| {
+        let mut command = Command::new(program);
+        command.args(words.split(' ')).args(["--timeout", "20"]);
+        command.env("ROADSTEAD_ENDPOINTS", first.to_string());
+        if !user.is_empty() {
+            command.args(["--user", user]).env("ROADSTEAD_PASSWORD", PASSWORD);
+        }
+        let output = command.output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        if output.status.success() { Ok(said) } else { Err(said) }
+    };
+    let refused = |user, words, why| {
+        let said = run(user, words).unwrap_err();
+        assert!(said.contains(why), "{words}: {said}");
+    };
+    run("ann", "kv put mine/a 1").unwrap();
+    refused("ann", "kv get other/secret", "permission denied");
+    refused("ann:guess", "kv get mine/a", "authentication failed");
+    refused("", "kv get mine/a", "add --user");
+    refused("ann", "log show", "takes the role root");
+    assert!(run("root", "log show").unwrap().contains("put mine/a"));
+    run("", "status").unwrap();
+
+    lost.shutdown(Duration::ZERO).await.unwrap();
+    let backup = folder.path().join("backup");
+    run("root", &format!("kv save {} --consistency stale", backup.display())).unwrap();
+    assert_eq!(fs::metadata(backup).unwrap().permissions().mode() & 0o077, 0);
+    let (address, recover) = (format!("node address 2 {second}"), "group recover 1 --lost 2 --yes");
+    refused("", &address, "takes the role root");
+    refused("ann", recover, "takes the role root");
+    run("root", &address).unwrap();
+    until("the recovery", async || run("root", recover).inspect_err(|it| println!("{it}")).is_ok())
+        .await;
+    assert_eq!(run("ann", "kv get mine/a --value-only").unwrap(), "1\n");
+
+    let read = || fs::read_to_string(&log).unwrap();
+    until("the warning", async || read().contains("can pose as a peer")).await;
+    for secret in [PASSWORD, super::SECRET, "$2a$", "$2b$", &basic("root", PASSWORD)] {
+        assert!(!read().contains(secret), "{secret}");
+    }
+}
