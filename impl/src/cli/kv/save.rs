@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File},
     io::{self, BufWriter, Write as _},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
@@ -22,7 +23,7 @@ use crate::{
 const AFTER_HELP: &str = "\
 The file holds the keys as they are when the command begins, without their history, and leases, \
 users and roles. Writes may
-go on meanwhile. FILE is replaced when the new one is whole.
+go on meanwhile. FILE is replaced when the new one is whole, and only its owner may read it.
 
 Examples:
   roadstead kv save keys.backup
@@ -74,7 +75,10 @@ async fn save(
     consistency: Consistency,
 ) -> Result<(i32, usize), Failure> {
     let failed = |error: io::Error| of_file(path, &error);
-    let mut file = BufWriter::new(File::create(path).map_err(failed)?);
+    // It holds the key that signs tokens. A file that an earlier run has left may be open to others.
+    let _ = fs::remove_file(path);
+    let file = File::options().write(true).create_new(true).mode(0o600).open(path);
+    let mut file = BufWriter::new(file.map_err(failed)?);
     let (mut writer, mut request, mut items) =
         (BackupWriter::default(), ExportRequest::default(), 0);
     file.write_all(&writer.begin()).map_err(failed)?;
