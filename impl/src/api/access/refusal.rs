@@ -47,10 +47,11 @@ impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let forbidden = |why: &str, hint| Self::new(ErrorCode::Forbidden, why).with_hint(hint);
         match refusal {
-            Refusal::NoPath | Refusal::NoGrpcMethod(_) => {
-                Self::new(ErrorCode::NotFound, "no such path")
-                    .with_hint("paths are /v1/status, /v1/groups, /metrics, /livez and /readyz")
+            Refusal::NoGrpcMethod(path) => {
+                Self::new(ErrorCode::NotFound, format!("no such method: {path}"))
             }
+            Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path")
+                .with_hint("paths are /v1/status, /v1/groups, /metrics, /livez and /readyz"),
             Refusal::OtherMethod(_) => {
                 Self::new(ErrorCode::MethodNotAllowed, "this path does not know the method")
             }
