@@ -131,6 +131,7 @@ macro_rules! round_trip {
 fn between_nodes(header: &ExtendedHeader, body: &[u8]) {
     round_trip!(Forward<'_>, header, body);
     round_trip!(roadstead_spec::history::Summary, header, body);
+    round_trip!(roadstead_spec::wire::body::Relay<'_>, header, body);
     round_trip!(ForwardResponse<'_>, header, body);
     round_trip!(PbftBody<'_>, header, body);
     round_trip!(Members, header, body);

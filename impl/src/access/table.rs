@@ -160,6 +160,9 @@ pub(crate) const fn senders(frame: MessageType) -> Senders {
         | RecoveryResponse
         | AnswerPiece
         | TimeoutNow
-        | Members => Senders::Peers,
+        | Members
+        | Diverged
+        | Comparison
+        | Relay => Senders::Peers,
     }
 }

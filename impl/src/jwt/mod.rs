@@ -43,6 +43,8 @@ pub const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, E
 
 /// Who asks with a token. Where JWT is on, no other token counts: those never expire.
 pub fn asker(jwt: Option<&Jwt>, token: &str) -> Asker {
+    // As HTTP clients write it. Source: etcd's `AuthInfoFromCtx`.
+    let token = token.strip_prefix("Bearer ").unwrap_or(token);
     match jwt {
         None => Asker::Token(token.to_owned()),
         // The state machine refuses an empty token, unless users are off.

@@ -104,6 +104,7 @@ impl EventLoop {
             Command::Address { node, address, reply } => self.set_address(node, address, reply),
             Command::HighestNode { reply } => drop(reply.send(self.parts.registry.highest_node())),
             Command::Follow { group, reply } => self.follow(group, reply),
+            Command::Relay(command) => self.relay(command),
             Command::Observe { reply } => drop(reply.send(self.observe())),
             Command::Shutdown { deadline, reply } => self.shutdown(deadline, reply),
         }

@@ -107,6 +107,7 @@ pub(crate) enum Command {
         group: GroupId,
         reply: oneshot::Sender<watch::Receiver<Index>>,
     },
+    Relay(super::relay::RelayCommand),
     Observe {
         reply: oneshot::Sender<Observation>,
     },
@@ -135,7 +136,7 @@ pub struct Observation {
 /// A way to a running node. Cheap to clone; works from any thread and any runtime.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    commands: mpsc::Sender<Command>,
+    pub(super) commands: mpsc::Sender<Command>,
 }
 
 impl Handle {

@@ -18,6 +18,7 @@ mod members;
 mod open;
 mod options;
 mod outputs;
+mod relay;
 mod set_aside;
 #[cfg(feature = "http")]
 mod stored_users;

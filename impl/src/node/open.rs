@@ -512,7 +512,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | FEATURE_MEMBERS
                 | FEATURE_HISTORY
                 | FEATURE_DIGESTS
-                | wire::body::FEATURE_LOGIN,
+                | wire::body::FEATURE_LOGIN
+                | wire::body::FEATURE_USERS,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

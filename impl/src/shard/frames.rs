@@ -42,6 +42,9 @@ impl Shard {
             self.ctx.counters.malformed += 1;
             return;
         };
+        if incarnation == body::Relay::INCARNATION {
+            return self.relay_frame(peer, &header, &frame);
+        }
         if matches!(header.message_type, MessageType::NoSuchGroup | MessageType::Busy) {
             return self.not_taken(peer, &header, &frame.body);
         }

@@ -87,6 +87,11 @@ impl Heirs {
         announced.is_some_and(|announced| features & !announced != 0)
     }
 
+    /// The peers whose features are known.
+    pub(crate) fn met(&self) -> impl Iterator<Item = NodeId> {
+        self.features.keys().chain(&self.met_as_0_1).copied()
+    }
+
     fn stops(&self, now: Millis, peer: NodeId) -> bool {
         self.stopping.get(&peer).is_some_and(|until| *until > now)
     }

@@ -30,6 +30,7 @@ pub mod pbft;
 mod pending;
 mod progress;
 mod queries;
+mod relay;
 mod replica;
 mod requests;
 mod response;
@@ -100,6 +101,7 @@ pub struct Shard {
     announcement_due: Millis,
     /// How many data folders the last announcement named.
     announced: usize,
+    gates: relay::Gates,
 }
 
 /// When the state database is synced.
@@ -135,6 +137,7 @@ impl Shard {
             addresses: Vec::new(),
             announcement_due: Millis(0),
             announced: 0,
+            gates: relay::Gates::new(),
         }
     }
 
@@ -436,10 +439,16 @@ impl Shard {
             };
             return self.ctx.reply(group, request.reply, Response::Rejected(rejection));
         }
+        let is_gated = self.is_gated(group, local, request.reply);
         let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) else {
             return;
         };
         match slot.running() {
+            // Every client waits for a leader, or tries another member.
+            Some(_) if is_gated => {
+                let rejection = Rejection::NotLeader { leader: None };
+                self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+            }
             Some(running) => {
                 running.member_mut().request(&mut self.ctx, request);
                 self.dirty.push(local);

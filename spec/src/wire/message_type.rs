@@ -145,6 +145,8 @@ message_types! {
     Comparison = 113, Request, "comparison";
     /// A native client shows a password, and gets a token in a [`Self::ClientResponse`].
     Login = 116, Request, "login";
+    /// A node asks a group that it is no member of.
+    Relay = 119, Request, "relay";
 }
 
 /// Highest number that version 0 knows.

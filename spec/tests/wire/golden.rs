@@ -9,7 +9,7 @@ use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Address, Checkpoint, ClientRequest, ClientResponse, Comparison, Consistency, DigestRequest,
     Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace,
-    NotTaken, Numbered, Operation, PbftBody, Proposal, RaftBody, Receipt, Rejection, Route,
+    NotTaken, Numbered, Operation, PbftBody, Proposal, RaftBody, Receipt, Rejection, Relay, Route,
     Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing, StateDigest,
     StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries, unpack_entries,
 };
@@ -252,6 +252,8 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
     };
     let outcome = ClientResponse::Committed { index: Index(302), term: Term(7), bytes: b"ok" };
     let forwarded = ForwardResponse { origin_boot: 5, request: 77, outcome };
+    let operation = Operation::Query { bytes: b"users", consistency: Consistency::Linearizable };
+    let relay = Relay { origin_boot: 5, request: 77, timeout_ms: 900, operation };
     let crc = SnapshotChunk::crc_of(b"items");
     let chunk = SnapshotChunk {
         term: Term(7),
@@ -280,6 +282,7 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
     vec![
         ("forward", frame!(Forward, forward, encode, there)),
         ("forward_response", frame!(ForwardResponse, forwarded, encode, back)),
+        ("relay", frame!(Relay, relay, encode, there)),
         ("install_snapshot", frame!(SnapshotChunk, chunk, encode, there)),
         ("install_snapshot_response", frame!(SnapshotAnswer, answer, encode, back)),
         ("no_such_group", frame!(NotTaken, refused, encode_no_such_group, back)),

@@ -17,6 +17,10 @@ impl Etcd {
         asked: &Asked,
         request: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, Status> {
+        match request.action() {
+            AlarmAction::Get => self.is_user(asked).await?,
+            AlarmAction::Activate | AlarmAction::Deactivate => self.is_root(asked).await?,
+        }
         let named = match request.alarm() {
             AlarmType::None => None,
             AlarmType::Nospace => Some(Alarm::NoSpace(request.member_id)),

@@ -64,6 +64,11 @@ impl Asked {
     pub(super) fn read(metadata: &MetadataMap, policy: &Policy) -> Result<Self, Status> {
         let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
         let client = || {
+            // A grpc-gateway in front of the node shows its own certificate for all its callers.
+            // Source: etcd's `AuthInfoFromTLS`.
+            if metadata.contains_key("grpcgateway-accept") {
+                return None;
+            }
             let name = hex::decode(metadata.get(CLIENT_KEY)?.to_str().ok()?)?;
             String::from_utf8(name.to_vec()).ok()
         };
@@ -93,6 +98,11 @@ impl Asked {
         let (group, timeout) = (None, Duration::from_secs(5));
         let asker = Some(Arc::new(Asker::Node));
         Self { group, timeout, require_leader: true, asker, share: None }
+    }
+
+    /// The same, waiting so long at most, and not for a leader.
+    pub(super) fn within(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(self.timeout), require_leader: true, ..self.clone() }
     }
 
     /// The same, asked by this node for itself: users need no permission for what it tells them.

@@ -1,8 +1,7 @@
 //! The service `Auth`.
 
-use super::{Etcd, error};
-use crate::service::kv::{Access, AuthRequest, Permission};
-use rand::{TryRng, rngs::SysRng};
+use super::{Etcd, asked::Asked, copies, error};
+use crate::service::kv::{Access, AuthError, AuthRequest, Permission};
 use roadstead_proto::{
     authpb::{self, permission::Type},
     etcdserverpb::{self as pb, auth_server},
@@ -17,11 +16,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthEnableRequest>,
     ) -> Answer<pb::AuthEnableResponse> {
-        let mut secret = [0; 32];
-        SysRng
-            .try_fill_bytes(&mut secret)
-            .map_err(|error| Status::unavailable(format!("roadstead: no random bytes: {error}")))?;
-        let enable = AuthRequest::Enable { secret };
+        let enable = AuthRequest::Enable { secret: copies::new_secret()? };
         let (header, _) = self.users(request.metadata(), enable).await?;
         Ok(Response::new(pb::AuthEnableResponse { header }))
     }
@@ -30,7 +25,11 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthDisableRequest>,
     ) -> Answer<pb::AuthDisableResponse> {
-        let (header, _) = self.users(request.metadata(), AuthRequest::Disable).await?;
+        let asked = &Asked::of(&request, &self.0.policy)?;
+        let header = match asked.group {
+            Some(group) => self.give_up_users(asked, group).await?,
+            None => self.users(request.metadata(), AuthRequest::Disable).await?.0,
+        };
         Ok(Response::new(pb::AuthDisableResponse { header }))
     }
 
@@ -49,8 +48,14 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
         let by = self.0.hashing_for(&request);
+        let group = Asked::of(&request, &self.0.policy)?.group;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
-        let (header, token) = self.login(&by, name, password).await?;
+        let (header, token) = match group {
+            Some(group) if self.has_logins_of_its_own(group).await => {
+                self.login_at(group, &by, name, password).await?
+            }
+            _ => self.login(&by, name, password).await?,
+        };
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
 
@@ -60,10 +65,10 @@ impl auth_server::Auth for Etcd {
     ) -> Answer<pb::AuthUserAddResponse> {
         let by = self.0.hashing_for(&request);
         let (metadata, _, request) = request.into_parts();
-        let pb::AuthUserAddRequest { name, password, options, .. } = request;
+        let pb::AuthUserAddRequest { name, password, options, hashed_password } = request;
         let password = match options {
             Some(authpb::UserAddOptions { no_password: true }) => None,
-            _ => Some(self.0.passwords.hash(&by, password).await?),
+            _ => Some(self.0.passwords.stored(&by, password, &hashed_password).await?),
         };
         let add = AuthRequest::AddUser { name, password };
         let (header, _) = self.users(&metadata, add).await?;
@@ -102,7 +107,8 @@ impl auth_server::Auth for Etcd {
     ) -> Answer<pb::AuthUserChangePasswordResponse> {
         let by = self.0.hashing_for(&request);
         let (metadata, _, request) = request.into_parts();
-        let password = self.0.passwords.hash(&by, request.password).await?;
+        let password =
+            self.0.passwords.stored(&by, request.password, &request.hashed_password).await?;
         let set = AuthRequest::SetPassword { name: request.name, password };
         let (header, _) = self.users(&metadata, set).await?;
         Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))
@@ -170,6 +176,10 @@ impl auth_server::Auth for Etcd {
         let (metadata, _, request) = request.into_parts();
         let permission = request.perm.ok_or_else(error::no_permission)?;
         let permission = asked_for(permission)?;
+        if !is_range(&permission) {
+            self.is_root(&Asked::read(&metadata, &self.0.policy)?).await?;
+            return Err(error::of_users(AuthError::InvalidManagement));
+        }
         let grant = AuthRequest::GrantPermission { role: request.name, permission };
         let (header, _) = self.users(&metadata, grant).await?;
         Ok(Response::new(pb::AuthRoleGrantPermissionResponse { header }))
@@ -185,6 +195,11 @@ impl auth_server::Auth for Etcd {
         let (header, _) = self.users(&metadata, revoke).await?;
         Ok(Response::new(pb::AuthRoleRevokePermissionResponse { header }))
     }
+}
+
+/// Source: etcd's `isValidPermissionRange`.
+fn is_range(Permission { key, range_end, .. }: &Permission) -> bool {
+    !key.is_empty() && (matches!(range_end[..], [] | [0]) || key < range_end)
 }
 
 fn asked_for(permission: authpb::Permission) -> Result<Permission, Status> {

@@ -28,6 +28,7 @@ impl cluster_server::Cluster for Etcd {
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Answer<pb::MemberListResponse> {
+        self.is_user(&Asked::of(&request, &self.0.policy)?).await?;
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberListResponse { members: seen.members(), header: seen.header }))
     }

@@ -150,6 +150,14 @@ pub(super) fn of_change(error: &GroupError) -> Status {
     }
 }
 
+/// A routed group does not know yet who may use it.
+pub(super) fn waits_for_users(group: GroupId) -> Status {
+    Status::unavailable(format!(
+        "roadstead: group {group} serves nobody until it has the users of the default group; see \
+         that both have a leader (`roadstead group list`), and read this node's log"
+    ))
+}
+
 /// Something is full; nothing has happened.
 pub(super) fn too_many_requests() -> Status {
     Status::resource_exhausted(TOO_MANY_REQUESTS)
@@ -184,6 +192,11 @@ pub(super) fn no_group(why: &NoGroup) -> Status {
 /// An operation of a transaction that is none. Source: etcd's `checkRequestOp`.
 pub(super) fn empty_operation() -> Status {
     Status::invalid_argument(KEY_NOT_FOUND)
+}
+
+/// The system has no random bytes.
+pub(super) fn no_randomness(why: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("roadstead: no random bytes: {why}"))
 }
 
 /// A permission that is to be granted is missing.

@@ -32,7 +32,8 @@ impl kv_server::Kv for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
         let group = self.0.group_of(asked, [(&request.key, &bytes::Bytes::new())])?;
-        let answered = self.0.write(asked, group, &Request::Put(translate::put(request))).await?;
+        let answered =
+            self.write_keys(asked, group, &Request::Put(translate::put(request))).await?;
         match answered.response()? {
             kv::Response::Put(put) => Ok(answered.respond(answer::put(
                 answered.from.header(put.revision),
@@ -73,7 +74,7 @@ impl kv_server::Kv for Etcd {
         let answered = if request.is_read_only() {
             self.0.query(asked, group, &request, serializable).await?
         } else {
-            self.0.write(asked, group, &request).await?
+            self.write_keys(asked, group, &request).await?
         };
         match answered.response()? {
             kv::Response::Txn(txn) => Ok(answered.respond(answer::txn(
@@ -93,8 +94,9 @@ impl kv_server::Kv for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::CompactionRequest { revision, physical } = request.into_inner();
         let group = self.0.group_without_keys(asked)?;
-        let answered =
-            self.0.write(asked, group, &Request::Compact(CompactRequest { revision })).await?;
+        let compact = Request::Compact(CompactRequest { revision });
+        self.may(asked, group, &compact).await?;
+        let answered = self.0.write(asked, group, &compact).await?;
         let kv::Response::Compact(compacted) = answered.response()? else {
             return Err(answered.foreign());
         };

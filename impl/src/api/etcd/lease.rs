@@ -1,14 +1,15 @@
 //! The service `Lease`.
 //!
-//! etcd has one keyspace, and here it may be cut into groups. A client that attaches a lease to a
-//! key does not know the group of that key, so a lease is granted under one id in all groups that
-//! keys are routed to, and renewed and revoked in all of them.
+//! etcd has one keyspace, and here it may be cut into groups. The first of them grants and renews a
+//! lease and counts its time. The others [borrow](super::borrowed) it when a key there uses it.
 
 use super::{Etcd, asked::Asked, error, shared::Answered};
-use crate::service::kv::{self, LeaseRequest, LeaseResponse, Request};
-use futures_util::future::join_all;
+use crate::service::kv::{self, HeldLease, LeaseRequest, LeaseResponse, NodeRequest, Request};
+use futures_util::future::{join, join_all};
 use rand::{TryRng, rngs::SysRng};
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
+use roadstead_spec::GroupId;
+use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 use tonic::{
     Code, Response, Status, Streaming, async_trait,
@@ -42,10 +43,18 @@ impl lease_server::Lease for Etcd {
     ) -> Answer<pb::LeaseRevokeResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let id = request.into_inner().id;
-        self.may_revoke(asked, id).await?;
+        let (home, revoke) = (self.home_of(asked, id).await?, LeaseRequest::Revoke { id });
+        let holders = self.holders(asked, home, &[id], false).await;
+        for (group, _) in &holders {
+            self.may(asked, *group, &Request::Lease(revoke.clone())).await?;
+        }
+        let mut outcome = match self.change_leases(asked, home, revoke.clone()).await {
+            Err(status) if status.code() != Code::NotFound => return Err(status),
+            outcome => outcome,
+        };
         // It may have ended in some of the groups already.
-        let mut outcome = Err(error::stopped());
-        for here in self.in_each(asked, LeaseRequest::Revoke { id }).await? {
+        let others = holders.iter().map(|(it, _)| self.change_leases(asked, *it, revoke.clone()));
+        for here in join_all(others).await {
             match here {
                 Err(status) if status.code() != Code::NotFound => return Err(status),
                 here => outcome = outcome.or(here),
@@ -80,26 +89,26 @@ impl lease_server::Lease for Etcd {
         Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
     }
 
-    /// As the member counts that is asked, in the group in which the lease ends first.
+    /// As the member counts that is asked.
     async fn lease_time_to_live(
         &self,
         request: tonic::Request<pb::LeaseTimeToLiveRequest>,
     ) -> Answer<pb::LeaseTimeToLiveResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
-        let mut answer = pb::LeaseTimeToLiveResponse { id, ttl: i64::MAX, ..Default::default() };
-        for group in self.0.groups_of(asked)? {
-            let get = Request::Lease(LeaseRequest::Get { id, keys });
-            let (answered, lease) = leased(self.0.query(asked, group, &get, false).await?)?;
-            if answer.header.is_none() {
-                answer.header = answered.from.header(lease.revision);
+        let (home, get) = (self.home_of(asked, id).await?, LeaseRequest::Get { id, keys });
+        let (answered, lease) = self.read_leases(asked, home, get.clone()).await?;
+        let mut answer = pb::LeaseTimeToLiveResponse {
+            header: answered.from.header(lease.revision),
+            id,
+            ttl: if lease.ttl == 0 { -1 } else { lease.remaining },
+            granted_ttl: lease.ttl,
+            keys: lease.keys,
+        };
+        if keys && lease.ttl != 0 {
+            for (group, _) in self.holders(asked, home, &[id], false).await {
+                answer.keys.extend(self.read_leases(asked, group, get.clone()).await?.1.keys);
             }
-            if lease.ttl == 0 {
-                (answer.ttl, answer.granted_ttl, answer.keys) = (-1, 0, Vec::new());
-                break;
-            }
-            (answer.ttl, answer.granted_ttl) = (answer.ttl.min(lease.remaining), lease.ttl);
-            answer.keys.extend(lease.keys);
         }
         Ok(Response::new(answer))
     }
@@ -109,10 +118,11 @@ impl lease_server::Lease for Etcd {
         request: tonic::Request<pb::LeaseLeasesRequest>,
     ) -> Answer<pb::LeaseLeasesResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
-        let groups = self.0.groups_of(asked)?;
-        let first = groups.first().copied().ok_or_else(error::stopped)?;
-        let list = Request::Lease(LeaseRequest::List);
-        let (answered, lease) = leased(self.0.query(asked, first, &list, false).await?)?;
+        let home = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
+        let (answered, lease) = self.read_leases(asked, home, LeaseRequest::List).await?;
+        for (group, _) in self.holders(asked, home, &lease.ids, false).await {
+            self.may(asked, group, &Request::Lease(LeaseRequest::List)).await?;
+        }
         let header = answered.from.header(lease.revision);
         let leases = lease.ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
         Ok(Response::new(pb::LeaseLeasesResponse { header, leases }))
@@ -127,8 +137,27 @@ impl Etcd {
         id: i64,
         ttl: i64,
     ) -> Result<pb::LeaseGrantResponse, Status> {
+        let home = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
+        let others = if asked.group.is_none() { self.0.other_groups() } else { Vec::new() };
+        if id != 0 && !others.is_empty() {
+            // Keys of an earlier lease with this id must not pass to the new one.
+            let (own, holders) = (&asked.by_node(), self.holders(asked, home, &[id], false).await);
+            if !holders.is_empty() {
+                // From here on this member knows whether the earlier one has ended.
+                self.read_leases(asked, home, LeaseRequest::Get { id, keys: false }).await?;
+            }
+            for (group, held) in holders {
+                self.return_ended(own, group, &held).await?;
+            }
+        }
         let id = if id == 0 { random_id()? } else { id };
-        let (answered, lease) = self.in_all(asked, LeaseRequest::Grant { id, ttl }).await?;
+        let grant = LeaseRequest::Grant { id, ttl };
+        let (answered, lease) = self.change_leases(asked, home, grant.clone()).await?;
+        // A node of release 0.2 takes a lease for ended unless all groups have it.
+        if !others.is_empty() && self.0.has_old_peers().await {
+            let asked = &asked.within(super::reach::SHORT_WAIT);
+            join_all(others.iter().map(|it| self.change_leases(asked, *it, grant.clone()))).await;
+        }
         let header = answered.from.header(lease.revision);
         Ok(pb::LeaseGrantResponse { header, id, ttl: lease.ttl, error: String::new() })
     }
@@ -138,43 +167,64 @@ impl Etcd {
         asked: &Asked,
         ids: Vec<i64>,
     ) -> Result<Vec<pb::LeaseKeepAliveResponse>, Status> {
-        let (answered, renewed) =
-            self.in_all(asked, LeaseRequest::Renew { ids: ids.clone() }).await?;
-        let header = answered.from.header(renewed.revision);
-        let each = ids.into_iter().zip(renewed.ttls);
-        Ok(each.map(|(id, ttl)| pb::LeaseKeepAliveResponse { header, id, ttl }).collect())
-    }
-
-    /// A lease that ends in one group ends in all, so it takes permission for its keys in all.
-    async fn may_revoke(&self, asked: &Asked, id: i64) -> Result<(), Status> {
-        let routed = self.0.all_groups().unwrap_or_default();
-        if routed.len() > 1 && asked.group.is_none_or(|group| routed.contains(&group)) {
-            let request = Request::Lease(LeaseRequest::MayRevoke { id });
-            for group in routed {
-                leased(self.0.query(asked, group, &request, false).await?)?;
+        let homes = self.homes_of(asked, &ids).await?;
+        let mut responses = Vec::from_iter(
+            ids.iter().map(|id| pb::LeaseKeepAliveResponse { id: *id, ..Default::default() }),
+        );
+        for home in BTreeSet::from_iter(&homes) {
+            let here = responses.iter_mut().zip(&homes).filter(|(_, its)| *its == home);
+            let here: Vec<_> = here.map(|(response, _)| response).collect();
+            let ids = here.iter().map(|response| response.id).collect();
+            let (answered, renewed) = self.renew_at(asked, *home, ids).await?;
+            for (response, ttl) in here.into_iter().zip(renewed.ttls) {
+                (response.header, response.ttl) = (answered.from.header(renewed.revision), ttl);
             }
         }
-        Ok(())
+        Ok(responses)
     }
 
-    /// Asks all groups at once: one without a leader must not keep a renewal from the others.
-    async fn in_each(&self, asked: &Asked, request: LeaseRequest) -> Result<Vec<Leased>, Status> {
-        let request = &Request::Lease(request);
-        let ask = |group| async move { leased(self.0.write(asked, group, request).await?) };
-        Ok(join_all(self.0.groups_of(asked)?.into_iter().map(ask)).await)
-    }
-
-    /// Does the same in all groups; the first one's answer. What was granted while one of them
-    /// refuses ends by itself, since nobody renews it.
-    async fn in_all(&self, asked: &Asked, request: LeaseRequest) -> Leased {
-        let mut first = None;
-        for here in self.in_each(asked, request).await? {
-            let (answered, lease) = here?;
-            let (_, all) = first.get_or_insert_with(|| (answered, lease.clone()));
-            // A lease that has ended in one group has ended: its client must not rely on its keys.
-            all.ttls.iter_mut().zip(lease.ttls).for_each(|(all, here)| *all = here.min(*all));
+    async fn renew_at(&self, asked: &Asked, home: GroupId, ids: Vec<i64>) -> Leased {
+        let holders = self.holders(asked, home, &ids, true).await;
+        let renew = LeaseRequest::Renew { ids };
+        for group in holders.iter().map(|(group, _)| *group).chain([home]) {
+            self.may(asked, group, &Request::Lease(renew.clone())).await?;
         }
-        first.ok_or_else(error::stopped)
+        // Beside release 0.2, and after a restore, a group counts the time of a lease itself. All
+        // are asked at once: one without a leader must not keep the renewal from the others.
+        let counts = |held: &HeldLease| held.lender.is_none();
+        let others = holders.iter().filter(|(_, held)| held.iter().any(counts));
+        let others = others.map(|(group, _)| self.change_leases(asked, *group, renew.clone()));
+        let (renewed, others) =
+            join(self.change_leases(asked, home, renew.clone()), join_all(others)).await;
+        others.into_iter().try_for_each(|here| here.map(drop))?;
+        renewed
+    }
+
+    async fn home_of(&self, asked: &Asked, id: i64) -> Result<GroupId, Status> {
+        self.homes_of(asked, &[id]).await?.pop().ok_or_else(error::stopped)
+    }
+
+    /// The group that counts the time of each lease: the first one, or the one that the metadata
+    /// names, unless that has borrowed it.
+    async fn homes_of(&self, asked: &Asked, ids: &[i64]) -> Result<Vec<GroupId>, Status> {
+        let Some(named) = asked.group else { return Ok(vec![self.0.first_group()?; ids.len()]) };
+        let request = NodeRequest::Leases(ids.to_vec());
+        let held: Vec<HeldLease> = self.0.node_query(asked, named, &request, true).await?;
+        let lender = |id| held.iter().find(|it| it.id == id)?.lender.and_then(GroupId::new);
+        Ok(ids.iter().map(|id| lender(*id).unwrap_or(named)).collect())
+    }
+
+    async fn change_leases(&self, asked: &Asked, group: GroupId, request: LeaseRequest) -> Leased {
+        leased(self.0.write_anywhere(asked, group, &Request::Lease(request)).await?)
+    }
+
+    pub(super) async fn read_leases(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: LeaseRequest,
+    ) -> Leased {
+        leased(self.0.query_anywhere(asked, group, &Request::Lease(request), false).await?)
     }
 }
 
@@ -201,7 +251,6 @@ fn leased(answered: Answered) -> Leased {
 
 /// Positive, as etcd's are.
 fn random_id() -> Result<i64, Status> {
-    let random = SysRng.try_next_u64();
-    let random = random.map_err(|error| Status::unavailable(format!("roadstead: {error}")))?;
+    let random = SysRng.try_next_u64().map_err(error::no_randomness)?;
     Ok((random >> 1).max(1) as i64)
 }

@@ -4,7 +4,7 @@
 use super::{ETCD_VERSION, Etcd, asked::Asked, error};
 use crate::{
     api::types::GroupStatus,
-    service::kv::{self, AuthRequest, BackupWriter, ExportRequest, HashKvRequest, Request},
+    service::kv::{self, BackupWriter, ExportRequest, HashKvRequest, Request},
 };
 use bytes::Bytes;
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
@@ -27,6 +27,7 @@ impl maintenance_server::Maintenance for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let group = self.0.group_without_keys(asked)?;
         let status = self.0.status(group).await?;
+        self.is_user(asked).await?;
         let (revision, _) = self.0.revision(asked, group, true).await?;
         let bytes =
             self.0.handle.data_bytes().await.ok_or_else(|| {
@@ -172,14 +173,6 @@ impl Etcd {
             }
         }
         send(writer.end()).await
-    }
-
-    /// Whether the asker may do what concerns the whole node.
-    pub(super) async fn is_root(&self, asked: &Asked) -> Result<(), Status> {
-        let groups = self.0.all_groups()?;
-        let first = *groups.first().ok_or_else(error::stopped)?;
-        let request = Request::Auth(AuthRequest::ListUsers);
-        self.0.query(asked, first, &request, true).await?.response().map(drop)
     }
 
     /// What keeps the member from serving, in etcd's words.

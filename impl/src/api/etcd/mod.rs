@@ -9,7 +9,9 @@ mod alarms;
 mod answer;
 mod asked;
 mod auth;
+mod borrowed;
 mod cluster;
+mod copies;
 mod election;
 mod error;
 mod front;
@@ -23,11 +25,14 @@ mod lock;
 mod maintenance;
 mod memory;
 mod passwords;
+mod permission;
 mod queue;
+mod reach;
 mod route;
 mod services;
 mod shared;
 mod translate;
+mod upkeep;
 mod users;
 mod watch;
 
@@ -124,6 +129,7 @@ impl Etcd {
             feeds: watch::Feeds::default(),
             watches: memory::watches(),
             keyspace,
+            reach: reach::Reach::default(),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             member_id: options.node.0.into(),
             has_tls: options.tls.is_some(),
@@ -133,7 +139,7 @@ impl Etcd {
                 jwt: options.etcd.jwt.clone(),
             },
         }));
-        users::keep_alike(&etcd);
+        upkeep::start(&etcd);
         if let Some(kept) = options.etcd.history {
             history::keep(&etcd, kept);
         }

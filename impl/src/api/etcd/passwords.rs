@@ -1,13 +1,24 @@
 //! Passwords: hashing one is slow on purpose, so it has a thread of its own, one at a time.
 
 use super::error;
-use crate::budget::{Budget, Taker};
+use crate::{
+    budget::{Budget, Taker},
+    service::kv::AuthError,
+};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use bcrypt::{HashParts, Version};
 use std::{sync::Arc, thread::Builder};
 use tokio::sync::{Semaphore, oneshot};
 use tonic::Status;
 
 /// How slow: twice as slow with each step. Source: etcd's default, `--bcrypt-cost`.
 const COST: u32 = 10;
+/// Of a hash that a client brings. A login then takes seconds, in which nobody else logs in.
+const COST_MAX: u32 = 16;
+/// Bytes of a password that bcrypt looks at.
+const BYTES_MAX: usize = 72;
+/// What begins the hashes of release 0.2, which cut longer passwords short without a word.
+const CUT_SHORT: &str = "$2b$";
 /// Passwords that wait at most; further ones are refused. One connection gets
 /// half of the places at most.
 const WAITING_MAX: usize = 64;
@@ -31,9 +42,29 @@ impl Passwords {
         self.places.taker()
     }
 
-    /// What is stored of a password.
-    pub(super) async fn hash(&self, by: &Taker, password: String) -> Result<String, Status> {
-        self.work(by, move || bcrypt::hash(password, COST)).await
+    /// What is stored of a password, or of the hash that a client has made of one, in base64. With
+    /// neither it is empty, and no password is right. Source: etcd's `selectPassword`.
+    pub(super) async fn stored(
+        &self,
+        by: &Taker,
+        password: String,
+        hashed: &str,
+    ) -> Result<String, Status> {
+        if password.is_empty() {
+            return brought(hashed);
+        }
+        if password.len() > BYTES_MAX {
+            return Err(Status::unknown("bcrypt: password length exceeds 72 bytes"));
+        }
+        if password.contains('\0') {
+            return Err(Status::invalid_argument("roadstead: a password has no zero byte"));
+        }
+        self.hash(by, password).await
+    }
+
+    async fn hash(&self, by: &Taker, password: String) -> Result<String, Status> {
+        let hash = self.work(by, move || bcrypt::hash_with_result(password, COST)).await?;
+        Ok(hash.format_for_version(Version::TwoA))
     }
 
     /// Whether a password is the one that this was made of.
@@ -43,7 +74,13 @@ impl Passwords {
         password: String,
         hash: String,
     ) -> Result<bool, Status> {
-        self.work(by, move || bcrypt::verify(password, &hash)).await
+        // bcrypt repeats a password with a zero byte behind it until it has 72 bytes. So to bcrypt
+        // "\0" is "", "a\0a" is "a", and what follows byte 72 is nothing.
+        let is_too_long = password.len() > BYTES_MAX && !hash.starts_with(CUT_SHORT);
+        if password.is_empty() || password.contains('\0') || is_too_long {
+            return Ok(false);
+        }
+        self.work(by, move || Ok(bcrypt::verify(password, &hash).unwrap_or(false))).await
     }
 
     async fn work<T: Send + 'static>(
@@ -64,6 +101,21 @@ impl Passwords {
         Builder::new().name("password".to_owned()).spawn(work).map_err(|error| failed(&error))?;
         result.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
+}
+
+/// The hash in a client's `hashedPassword`.
+fn brought(hashed: &str) -> Result<String, Status> {
+    let bytes =
+        BASE64_STANDARD.decode(hashed).map_err(|_| error::of_users(AuthError::NoPassword))?;
+    let is_sound = |hash: &String| {
+        hash.is_empty() || hash.parse().is_ok_and(|it: HashParts| it.get_cost() <= COST_MAX)
+    };
+    String::from_utf8(bytes).ok().filter(is_sound).ok_or_else(|| {
+        Status::invalid_argument(format!(
+            "roadstead: hashedPassword is the base64 of a bcrypt hash with a cost of {COST_MAX} at \
+             most; or send the password itself"
+        ))
+    })
 }
 
 #[cfg(test)]

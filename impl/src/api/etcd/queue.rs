@@ -116,7 +116,7 @@ impl Queue {
         Ok((answered.from.header(range.revision), range.revision, found))
     }
 
-    /// Waits until something changes in the queue behind a revision.
+    /// Waits until something changes in the queue behind a revision, or the users do.
     pub(super) async fn changed(&self, revision: i64) -> Result<(), Status> {
         let (key, range_end) = (self.prefix.clone(), prefix_end(&self.prefix));
         watch::changed(&self.etcd, self.group, watch::Wanted { key, range_end }, revision).await
@@ -124,7 +124,7 @@ impl Queue {
 
     /// Carries a transaction out.
     pub(super) async fn txn(&self, txn: TxnRequest) -> Result<(Header, kv::TxnResponse), Status> {
-        let answered = self.etcd.0.write(&self.asked, self.group, &Request::Txn(txn)).await?;
+        let answered = self.etcd.write_keys(&self.asked, self.group, &Request::Txn(txn)).await?;
         let answer: kv::Answer = kv::decode(&answered.bytes).map_err(|_| answered.foreign())?;
         // etcd gives these services' errors no code of their own.
         match answer.map_err(|error| Status::unknown(error.to_string()))? {

@@ -7,17 +7,19 @@ use super::{
     keyspace::Keyspace,
     memory::{self, Held, Share},
     passwords::Passwords,
+    reach::Reach,
     watch::Feeds,
 };
 use crate::{
     budget::{Budget, Taker},
     launcher::Group,
     node::Handle,
-    service::kv::{self, Answer, COMMAND_BYTES_MAX, RangeRequest, Request},
+    service::kv::{self, Asker, COMMAND_BYTES_MAX, KvError, RangeRequest, Request},
     shard::{Operation, Rejection, Response},
 };
 use bytes::Bytes;
 use roadstead_spec::{GroupId, wire::body::Consistency};
+use serde::Deserialize;
 use std::time::Duration;
 use tonic::Status;
 
@@ -33,6 +35,7 @@ pub(super) struct Shared {
     /// Memory of all watches.
     pub(super) watches: Budget,
     pub(super) keyspace: Keyspace,
+    pub(super) reach: Reach,
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
     pub(super) has_tls: bool,
@@ -52,9 +55,18 @@ pub(super) struct Answered {
 impl Answered {
     /// The service's answer: what it did, or why it refused.
     pub(super) fn response(&self) -> Result<kv::Response<&[u8]>, Status> {
-        let answer: Answer<&[u8]> =
-            kv::decode(&self.bytes).map_err(|_| error::foreign_answer(self.group))?;
+        self.decode()
+    }
+
+    /// The same, of any type.
+    pub(super) fn decode<'a, T: Deserialize<'a>>(&'a self) -> Result<T, Status> {
+        let answer: Result<T, KvError> = kv::decode(&self.bytes).map_err(|_| self.foreign())?;
         answer.map_err(error::of_service)
+    }
+
+    /// Why the service refused, if it did. An answer that is no refusal is not decoded.
+    pub(super) fn refusal(&self) -> Option<KvError> {
+        kv::decode::<Result<(), KvError>>(&self.bytes).ok()?.err()
     }
 
     /// The answer to the client.
@@ -97,8 +109,7 @@ impl Shared {
             .map_err(|why| error::no_group(&why))
     }
 
-    /// All groups that keys are routed to, the default group first. What holds for all keys, as
-    /// leases and users do, is in each of them.
+    /// All groups that keys are routed to, the default group first.
     pub(super) fn all_groups(&self) -> Result<Vec<GroupId>, Status> {
         let default = self.keyspace.default_group();
         let mut groups: Vec<GroupId> = default.iter().copied().collect();
@@ -107,6 +118,16 @@ impl Shared {
             Err(why) if groups.is_empty() => Err(error::no_group(&why)),
             _ => Ok(groups),
         }
+    }
+
+    /// The first of [all](Self::all_groups): it decides about users, and grants leases.
+    pub(super) fn first_group(&self) -> Result<GroupId, Status> {
+        self.all_groups()?.first().copied().ok_or_else(error::stopped)
+    }
+
+    /// The others.
+    pub(super) fn other_groups(&self) -> Vec<GroupId> {
+        self.all_groups().unwrap_or_default().into_iter().skip(1).collect()
     }
 
     /// The group that the metadata names, or else [all](Self::all_groups).
@@ -149,23 +170,45 @@ impl Shared {
         request: &Request,
         serializable: bool,
     ) -> Result<Answered, Status> {
-        let consistency = if serializable { Consistency::Stale } else { Consistency::Linearizable };
-        self.ask(asked, group, Operation::Query { bytes: encode(asked, request), consistency })
-            .await
+        self.ask(asked, group, query(encode(asked, request), serializable)).await
     }
 
     /// Waits for a leader while there is none, unless the client does not want to.
-    async fn ask(
+    pub(super) async fn ask(
         &self,
         asked: &Asked,
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        let response = if asked.require_leader {
+        let is_own = asked.asker.as_deref() == Some(&Asker::Node);
+        let response = if is_own {
+            self.ask_members(asked, group, operation, false).await
+        } else if asked.require_leader {
             self.handle.request(group, operation, asked.timeout).await
         } else {
             Group::of(self.handle.clone(), group, asked.timeout).request(operation).await
         };
+        if !is_own
+            && matches!(response, Response::Rejected(Rejection::NotLeader { .. }))
+            && self.waits_for_users(group).await
+        {
+            return Err(error::waits_for_users(group));
+        }
+        self.answered(asked, group, response)
+    }
+
+    /// Whether a closed gate, and not the lack of a leader, keeps clients out of a group.
+    async fn waits_for_users(&self, group: GroupId) -> bool {
+        self.reach.is_closed(group) && self.status(group).await.is_ok_and(|it| it.leader.is_some())
+    }
+
+    /// Takes the memory of an answer.
+    pub(super) fn answered(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        response: Response,
+    ) -> Result<Answered, Status> {
         let (term, bytes, refused) = match response {
             // "Busy" would say that nothing has happened.
             Response::Committed { term, answer, .. } => (term, answer, error::unknown()),
@@ -213,6 +256,13 @@ impl Shared {
     }
 }
 
-fn encode(asked: &Asked, request: &Request) -> Bytes {
+/// A query.
+pub(super) const fn query(bytes: Bytes, serializable: bool) -> Operation {
+    let consistency = if serializable { Consistency::Stale } else { Consistency::Linearizable };
+    Operation::Query { bytes, consistency }
+}
+
+/// The bytes of a request, with who asks.
+pub(super) fn encode(asked: &Asked, request: &Request) -> Bytes {
     asked.asker.as_deref().map_or_else(|| request.encode(), |asker| request.encode_for(asker))
 }

@@ -1,36 +1,17 @@
-//! Users and roles are the same in all groups that keys are routed to.
+//! Users and roles, as clients ask for them and change them.
 //!
-//! The first of these groups decides. What it has decided is copied to the others: at once by the
-//! node that was asked, and by every node that finds a group behind, for example one that keys were
-//! not routed to before. A copy only ever replaces an older one.
+//! The first of the routed groups decides. The others have [copies](super::copies).
 
-use super::{Etcd, asked::Asked, error, shared::Answered};
+use super::{Etcd, asked::Asked, copies::needs_key, error, reach::SHORT_WAIT, shared::Answered};
 use crate::{
     budget::Taker,
-    service::kv::{self, AuthError, AuthRequest, AuthResponse, Request, Users},
+    service::kv::{self, AuthError, AuthRequest, AuthResponse, Origin, Request},
 };
+use futures_util::future::join_all;
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
-use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 use tonic::{Status, metadata::MetadataMap};
-
-/// How often a node compares its groups.
-const INTERVAL: Duration = Duration::from_secs(1);
-
-/// Compares this node's groups for as long as it serves.
-pub(super) fn keep_alike(etcd: &Etcd) {
-    let shared = Arc::downgrade(&etcd.0);
-    tokio::spawn(async move {
-        let mut rounds = tokio::time::interval(INTERVAL);
-        rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            rounds.tick().await;
-            let Some(shared) = shared.upgrade() else { return };
-            // What fails is repeated in the next round.
-            let _ = Etcd(shared).compare_groups().await;
-        }
-    });
-}
 
 impl Etcd {
     /// Asks or changes users and roles.
@@ -46,27 +27,82 @@ impl Etcd {
                  leave roadstead-group out",
             ));
         }
-        let groups = self.0.all_groups()?;
-        let first = *groups.first().ok_or_else(error::stopped)?;
+        // A client that gives up first would not hear which groups lack its change.
+        let (first, deadline) = (self.0.first_group()?, Instant::now() + asked.timeout * 3 / 4);
         let request = Request::Auth(request);
         if request.is_read_only() {
-            return answer(&self.0.query(asked, first, &request, false).await?);
+            return answer(&self.0.query_anywhere(asked, first, &request, false).await?);
         }
-        let answer = answer(&self.0.write(asked, first, &request).await?)?;
-        if groups.len() > 1
-            && let Some(users) = self.read_users(first, 0, false).await?.users
-        {
-            for group in groups.into_iter().filter(|group| *group != first) {
-                self.install(group, &users).await.map_err(|status| {
-                    Status::unavailable(format!(
-                        "roadstead: this is done, but group {group} has not heard of it yet, and \
-                         will when it can: {}",
-                        status.message()
-                    ))
-                })?;
+        // A key that is made before this step is replaced later, with all its tokens. What keeps
+        // the group from taking the step, the write will say.
+        let _ = self.decide(&asked.by_node(), first).await;
+        let answer = answer(&self.0.write_anywhere(asked, first, &request).await?)?;
+        let hand_over = async |group| {
+            let why = self.hand_over(group, deadline).await.err()?;
+            Some(format!("group {group} ({})", why.message()))
+        };
+        let lacking = join_all(self.0.other_groups().into_iter().map(hand_over)).await;
+        let lacking: Vec<String> = lacking.into_iter().flatten().collect();
+        if lacking.is_empty() {
+            return Ok(answer);
+        }
+        Err(Status::unavailable(format!(
+            "roadstead: this is done in group {first}, but not yet in {}; a group fetches the \
+             change when it can, and goes by the users that it has until then",
+            lacking.join(", ")
+        )))
+    }
+
+    /// `AuthDisable` for one group, by a root of that group. A routed group takes the users of the
+    /// first one instead of those that it has; any other one turns its users off.
+    pub(super) async fn give_up_users(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+    ) -> Result<Option<pb::ResponseHeader>, Status> {
+        if self.0.first_group().is_ok_and(|first| first == group) {
+            return Err(Status::invalid_argument(format!(
+                "roadstead: group {group} decides for all routed groups; leave roadstead-group out"
+            )));
+        }
+        let list = Request::Auth(AuthRequest::ListUsers);
+        let (header, _) = answer(&self.0.query(asked, group, &list, false).await?)?;
+        let own = &asked.by_node();
+        if self.0.other_groups().contains(&group) {
+            let versions = self.compare(own, group).await?;
+            let is_done = self.copy(own, group, versions, true).await?;
+            return is_done.then_some(header).ok_or_else(error::too_many_requests);
+        }
+        self.detach(own, group).await?;
+        Ok(answer(&self.0.write(asked, group, &Request::Auth(AuthRequest::Disable)).await?)?.0)
+    }
+
+    /// Whether users are on in a group, and not those of the first one. A JWT holds in every group,
+    /// so only a password of the first one may earn it.
+    pub(super) async fn has_logins_of_its_own(&self, group: GroupId) -> bool {
+        if self.0.policy.jwt.is_some() {
+            return false;
+        }
+        let asked = &Asked::by_this_node();
+        let Ok(own) = self.users_version(asked, group, true).await else { return false };
+        let Ok(first) = self.0.first_group() else { return own.enabled };
+        let theirs = self.users_version(asked, first, true).await.ok().and_then(|it| it.origin());
+        let is_copy = matches!(
+            (own.origin(), theirs),
+            (Some(Origin::Copy(ours)), Some(Origin::Decides(theirs))) if ours == theirs
+        );
+        own.enabled && !is_copy
+    }
+
+    /// Gives the routed groups a moment to get these users, whose tokens they might refuse.
+    async fn hurry_copies(&self, revision: u64) {
+        let asked = &Asked::by_this_node().within(SHORT_WAIT);
+        let hurry = async |group| {
+            if self.users_version(asked, group, true).await.is_ok_and(|it| it.revision < revision) {
+                let _ = self.hand_over(group, Instant::now() + 2 * SHORT_WAIT).await;
             }
-        }
-        Ok(answer)
+        };
+        join_all(self.0.other_groups().into_iter().map(hurry)).await;
     }
 
     /// A token for a password.
@@ -76,14 +112,35 @@ impl Etcd {
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
-        let first = *self.0.all_groups()?.first().ok_or_else(error::stopped)?;
+        self.login_at(self.0.first_group()?, by, name, password).await
+    }
+
+    /// The same, by the users of one group.
+    pub(super) async fn login_at(
+        &self,
+        group: GroupId,
+        by: &Taker,
+        name: String,
+        password: String,
+    ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let request = Request::Auth(AuthRequest::Login(name.clone()));
         let asked = &Asked::by_this_node();
-        let (header, answer) = answer(&self.0.query(asked, first, &request, false).await?)?;
-        let login = answer.login.ok_or_else(|| error::foreign_answer(first))?;
+        // A token of a key that is about to be replaced would end within seconds.
+        let version = self.users_version(asked, group, false).await?;
+        if needs_key(version) && !matches!(version.origin(), Some(Origin::Copy(_))) {
+            let _ = if self.0.first_group().is_ok_and(|first| first == group) {
+                self.decide(asked, group).await
+            } else {
+                self.replace_key(asked, group, version).await
+            };
+        }
+        let (header, answer) =
+            answer(&self.0.query_anywhere(asked, group, &request, false).await?)?;
+        let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;
         if !self.0.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
+        self.hurry_copies(answer.users_revision).await;
         let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };
         let token = jwt.sign(name, answer.users_revision).ok_or_else(|| {
             Status::failed_precondition(
@@ -92,43 +149,6 @@ impl Etcd {
             )
         })?;
         Ok((header, token))
-    }
-
-    async fn read_users(
-        &self,
-        group: GroupId,
-        newer_than: u64,
-        serializable: bool,
-    ) -> Result<AuthResponse, Status> {
-        let (asked, request) =
-            (&Asked::by_this_node(), Request::Auth(AuthRequest::Read { newer_than }));
-        Ok(answer(&self.0.query(asked, group, &request, serializable).await?)?.1)
-    }
-
-    async fn install(&self, group: GroupId, users: &Users) -> Result<(), Status> {
-        let request = Request::Auth(AuthRequest::Install(Box::new(users.clone())));
-        answer(&self.0.write(&Asked::by_this_node(), group, &request).await?).map(drop)
-    }
-
-    async fn compare_groups(&self) -> Result<(), Status> {
-        let groups = self.0.all_groups()?;
-        if groups.len() < 2 {
-            return Ok(());
-        }
-        let (mut newest, mut revision, mut found) = (None, 0, Vec::new());
-        for group in groups {
-            // A group that is not here is the business of those who have it.
-            let Ok(answer) = self.read_users(group, revision, true).await else { continue };
-            found.push((group, answer.users_revision));
-            if let Some(users) = answer.users {
-                (newest, revision) = (Some(users), answer.users_revision);
-            }
-        }
-        let Some(newest) = newest else { return Ok(()) };
-        for (group, _) in found.into_iter().filter(|(_, has)| *has < revision) {
-            self.install(group, &newest).await?;
-        }
-        Ok(())
     }
 }
 

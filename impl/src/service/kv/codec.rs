@@ -1,7 +1,7 @@
 //! The bytes of requests and answers: one format byte, then postcard.
 
 use bytes::Bytes;
-use roadstead_spec::wire::FEATURE_NUMBERS;
+use roadstead_spec::wire::{FEATURE_NUMBERS, body::FEATURE_USERS};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use std::cell::Cell;
 
@@ -15,6 +15,8 @@ use super::{
 pub(super) const FORMAT: u8 = 1;
 /// First byte of a command or query that says who asks: the same, behind an [`Asker`].
 const FORMAT_ASKED: u8 = 2;
+/// First byte of a [`super::internal::NodeRequest`].
+pub(super) const FORMAT_NODE: u8 = 3;
 
 /// Bytes that are no request or answer of a known format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +45,7 @@ pub(super) fn encode_with<T: Serialize>(buffer: &mut Vec<u8>, message: &T) -> By
     encode_as(FORMAT, buffer, message)
 }
 
-fn encode_as<T: Serialize>(format: u8, buffer: &mut Vec<u8>, message: &T) -> Bytes {
+pub(super) fn encode_as<T: Serialize>(format: u8, buffer: &mut Vec<u8>, message: &T) -> Bytes {
     buffer.clear();
     buffer.push(format);
     // A vector takes everything, and all our sequences know their length, so there is nothing that
@@ -81,6 +83,7 @@ pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
     match bytes.split_first() {
         Some((&FORMAT_ASKED, body)) => postcard::take_from_bytes::<Asker<&str>>(body)
             .map_or(true, |(asker, _)| asker.is_for_nodes()),
+        Some((&FORMAT_NODE, _)) => true,
         _ => false,
     }
 }
@@ -93,11 +96,12 @@ pub(crate) fn required_features(bytes: &[u8]) -> u64 {
     match bytes {
         [FORMAT, request, ..] if *request > LAST_OF_0_1 => FEATURE_NUMBERS,
         [FORMAT_ASKED, ..] => FEATURE_NUMBERS,
+        [FORMAT_NODE, ..] => FEATURE_USERS,
         _ => 0,
     }
 }
 
-fn whole<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Malformed> {
+pub(super) fn whole<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Malformed> {
     match postcard::take_from_bytes(body) {
         Ok((message, [])) => Ok(message),
         _ => Err(Malformed),

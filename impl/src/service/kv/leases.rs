@@ -6,6 +6,8 @@
 //! whose time is over. The proposal names the renewal that it has seen: if another one comes before
 //! it in the log, it changes nothing. So no lease ends early, whoever leads and however often
 //! leaders change. [`roadstead_spec::lease`] decides.
+//!
+//! A borrowed lease belongs to another group, which counts its time. Here it only holds keys.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +20,8 @@ use roadstead_spec::lease::{self, Timer};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, item::corrupt, response::KvError,
+    auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, internal::HeldLease, item::corrupt,
+    response::KvError,
 };
 use crate::state_machine::{StateMachineError, StateRead, StateWrite};
 
@@ -26,6 +29,9 @@ use crate::state_machine::{StateMachineError, StateRead, StateWrite};
 const RECORDS: &[u8] = b"\0lease";
 /// Where their space ends.
 const RECORDS_END: &[u8] = b"\0leasf";
+/// The same for the lenders of borrowed leases.
+const LENDERS: &[u8] = b"\0lender";
+const LENDERS_END: &[u8] = b"\0lendes";
 
 /// Shortest time to live in seconds; a lease that asks for less gets this. Source: etcd's minimum
 /// with default timers.
@@ -132,6 +138,8 @@ impl Lease {
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     all: BTreeMap<i64, Lease>,
+    /// The group that each borrowed one belongs to.
+    lenders: BTreeMap<i64, i32>,
     /// The lease of each key that has one.
     of_key: BTreeMap<Box<[u8]>, i64>,
     /// This member's clock, in milliseconds.
@@ -153,6 +161,14 @@ impl Leases {
                 return Err(corrupt(format_args!("the lease {key:02x?} cannot be read")));
             };
             leases.insert(id, record);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        state.scan(LENDERS..LENDERS_END, &mut |key, value| {
+            let id = key.strip_prefix(LENDERS).and_then(|id| id.try_into().ok());
+            let (Some(id), Ok(lender)) = (id, value[..].try_into()) else {
+                return Err(corrupt(format_args!("the lender {key:02x?} cannot be read")));
+            };
+            leases.lenders.insert(i64::from_be_bytes(id), i32::from_be_bytes(lender));
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(leases)
@@ -184,6 +200,30 @@ impl Leases {
         Ok(record.ttl)
     }
 
+    /// Marks a lease that is here as one of another group.
+    pub(super) fn set_lender(&mut self, id: i64, lender: i32, state: &mut dyn StateWrite) {
+        state.put(lender_key(id), Bytes::copy_from_slice(&lender.to_be_bytes()));
+        self.lenders.insert(id, lender);
+    }
+
+    /// Those of these leases that are here.
+    pub(super) fn held<'a>(&self, ids: impl IntoIterator<Item = &'a i64>) -> Vec<HeldLease> {
+        let held = |id: &i64| {
+            let (lease, lender) = (self.all.get(id)?, self.lenders.get(id).copied());
+            Some(HeldLease {
+                id: *id,
+                renewed: lease.record.renewed,
+                keys: lease.keys.len(),
+                lender,
+            })
+        };
+        ids.into_iter().filter_map(held).collect()
+    }
+
+    pub(super) fn borrowed(&self) -> Vec<HeldLease> {
+        self.held(self.lenders.keys())
+    }
+
     /// The time to live that begins anew; `None` if there is no such lease.
     pub(super) fn renew(
         &mut self,
@@ -205,6 +245,9 @@ impl Leases {
         let lease = self.all.remove(&id)?;
         self.due.remove(&(lease.timer.due(), id));
         state.delete(record_key(id));
+        if self.lenders.remove(&id).is_some() {
+            state.delete(lender_key(id));
+        }
         Some(lease.keys.into_iter().collect())
     }
 
@@ -269,6 +312,9 @@ impl Leases {
             && let Some(&(_, id)) = self.due.first().filter(|(due, _)| *due <= self.now)
         {
             self.due.pop_first();
+            if self.lenders.contains_key(&id) {
+                continue;
+            }
             let Some(lease) = self.all.get_mut(&id) else { continue };
             let is_over = lease.timer.tick(self.now, lease.ttl_ms());
             self.due.insert((lease.timer.due(), id));
@@ -326,6 +372,10 @@ fn expire(leases: &mut Vec<(i64, u64)>) -> Bytes {
 
 fn record_key(id: i64) -> Bytes {
     [RECORDS, &id.to_be_bytes()].concat().into()
+}
+
+fn lender_key(id: i64) -> Bytes {
+    [LENDERS, &id.to_be_bytes()].concat().into()
 }
 
 fn store(state: &mut dyn StateWrite, id: i64, record: Record) -> Result<(), StateMachineError> {

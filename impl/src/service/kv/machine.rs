@@ -5,13 +5,14 @@ use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 
 use super::{
     alarms::{AlarmRequest, AlarmResponse, Alarms},
-    auth::{Asker, Auth, AuthRequest, AuthResponse},
+    auth::{Asker, Auth, AuthRequest, AuthResponse, Rules},
     codec,
     command::{CompactRequest, HashKvRequest, Request},
     compaction::Compaction,
     copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse},
     cost::{Budget, COMMAND_KEYS_MAX, Cost},
     index::{Index, Life},
+    internal::{self, NodeRequest},
     item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
     leases::{LeaseRequest, LeaseResponse, Leases},
     response::{
@@ -86,7 +87,7 @@ impl StateMachine for Kv {
     }
 
     fn describes(&self) -> Describes {
-        super::describe::describe
+        |command| internal::describe(command).or_else(|| super::describe::describe(command))
     }
 
     fn apply(
@@ -97,12 +98,18 @@ impl StateMachine for Kv {
     ) -> Result<(), StateMachineError> {
         answers.reserve(commands.len());
         for command in commands {
+            if let Some(request) = NodeRequest::decode(&command.payload) {
+                let answer = self.node_command(request, state, command.id.index.0);
+                self.compaction.step(command.id.index, &mut self.index, state)?;
+                answers.push(node_answer(answer)?);
+                continue;
+            }
             let answer = match codec::decode_request(&command.payload) {
                 Ok((_, request)) if command.payload.len() > request.bytes_max() => {
                     Err(KvError::TooLarge)
                 }
                 Ok((asker, request)) => {
-                    let permitted = self.check(asker, &request);
+                    let permitted = self.check(asker, &request, self.auth.rules_of_commands());
                     answer(permitted.and_then(|()| self.command(&request, state, command)))?
                 }
                 Err(codec::Malformed) => Err(KvError::Malformed),
@@ -118,9 +125,12 @@ impl StateMachine for Kv {
     }
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        if let Some(request) = NodeRequest::decode(query) {
+            return node_answer(self.node_query(request, state));
+        }
         let answer = match codec::decode_request(query) {
             Ok((asker, request)) => {
-                let permitted = self.check(asker, &request);
+                let permitted = self.check(asker, &request, Rules::Strict);
                 let budget = Budget::of_query(&request);
                 answer(permitted.and_then(|()| self.read(&request, state, budget)))?
             }
@@ -173,7 +183,64 @@ fn answer(result: Result<Response, Failure>) -> Result<Answer, StateMachineError
     }
 }
 
+/// The same for a [`NodeRequest`].
+fn node_answer(result: Result<Bytes, Failure>) -> Result<Bytes, StateMachineError> {
+    match result {
+        Ok(bytes) => Ok(bytes),
+        Err(Failure::Refused(error)) => Ok(Response::encode(&Err(error))),
+        Err(Failure::Broken(error)) => Err(error),
+    }
+}
+
+/// The bytes of the answer to a [`NodeRequest`] that was carried out.
+fn done(answer: impl serde::Serialize) -> Bytes {
+    codec::encode(&Ok::<_, KvError>(answer))
+}
+
 impl Kv {
+    fn node_command(
+        &mut self,
+        request: Result<NodeRequest<&[u8]>, codec::Malformed>,
+        state: &mut dyn StateWrite,
+        index: u64,
+    ) -> Result<Bytes, Failure> {
+        match request {
+            Ok(NodeRequest::ReplaceUsers { seen, provenance, users }) => {
+                let is_unchanged = seen == self.auth.version();
+                if is_unchanged {
+                    self.auth.replace(*users, Some(provenance), state).map_err(KvError::from)?;
+                }
+                Ok(done(is_unchanged))
+            }
+            Ok(NodeRequest::BorrowLease { id, ttl, lender }) => {
+                self.leases.grant((id, ttl), index, state)?;
+                self.leases.set_lender(id, lender, state);
+                Ok(done(()))
+            }
+            _ => Err(KvError::Malformed.into()),
+        }
+    }
+
+    fn node_query(
+        &self,
+        request: Result<NodeRequest<&[u8]>, codec::Malformed>,
+        state: &dyn StateRead,
+    ) -> Result<Bytes, Failure> {
+        let version = self.auth.version();
+        Ok(match request.map_err(|_| KvError::Malformed)? {
+            NodeRequest::UsersVersion => done(version),
+            NodeRequest::Users => done((version, self.auth.users().unwrap_or_default())),
+            NodeRequest::Changes(request) => {
+                done((version.stamp(), self.view(state).changes(&request)?))
+            }
+            NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
+            NodeRequest::BorrowedLeases => done(self.leases.borrowed()),
+            NodeRequest::ReplaceUsers { .. } | NodeRequest::BorrowLease { .. } => {
+                return Err(KvError::QueryWrites.into());
+            }
+        })
+    }
+
     /// Takes a stored item into memory; they come in the order of their revisions.
     fn load(&mut self, revision: Revision, item: Item<'_>) {
         let (value_bytes, life) = match item.change {
@@ -201,9 +268,14 @@ impl Kv {
     }
 
     /// Whether the request makes sense by itself, and the asker may ask it.
-    fn check(&self, asker: Option<Asker<&str>>, request: &Request<&[u8]>) -> Result<(), Failure> {
+    fn check(
+        &self,
+        asker: Option<Asker<&str>>,
+        request: &Request<&[u8]>,
+        rules: Rules,
+    ) -> Result<(), Failure> {
         request.check()?;
-        self.auth.permit(asker.as_ref(), request, &self.leases).map_err(KvError::from)?;
+        self.auth.permit(asker.as_ref(), request, &self.leases, rules).map_err(KvError::from)?;
         if !matches!(asker, Some(Asker::Node)) {
             self.alarms.permit(request)?;
         }

@@ -21,6 +21,7 @@ mod copy;
 mod cost;
 mod describe;
 mod index;
+mod internal;
 mod item;
 mod key;
 mod leases;
@@ -36,6 +37,8 @@ pub use auth::{
     Access, Asker, AuthError, AuthRequest, AuthResponse, Login, Permission, ROOT, USERS_BYTES_MAX,
     Users,
 };
+#[cfg(feature = "etcd")]
+pub(crate) use auth::{Decider, Origin, Provenance, UsersVersion};
 pub use backup::{BackupError, BackupReader, BackupWriter};
 pub(crate) use codec::required_features;
 pub use codec::{Malformed, decode};
@@ -48,6 +51,8 @@ pub use compaction::SWEEP_COMMAND_MAX;
 pub use copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse};
 pub use cost::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX};
 pub(crate) use describe::holds_secrets;
+#[cfg(feature = "etcd")]
+pub(crate) use internal::{HeldLease, NodeRequest};
 pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
 pub use machine::Kv;
 pub use response::{

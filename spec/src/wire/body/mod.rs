@@ -13,6 +13,7 @@ mod node;
 mod numbered;
 mod pbft;
 mod raft;
+mod relay;
 mod snapshot;
 
 pub use client::{
@@ -31,6 +32,7 @@ pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,
 };
+pub use relay::{FEATURE_USERS, Relay};
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 
 use super::bytes::Reader;

@@ -22,7 +22,8 @@ impl Drop for Waits {
     }
 }
 
-/// Waits until one of these keys has changed behind a revision.
+/// Waits until one of these keys has changed behind a revision, or the users have: the caller may
+/// have lost its permission.
 pub(in super::super) async fn changed(
     etcd: &Etcd,
     group: GroupId,
@@ -33,9 +34,11 @@ pub(in super::super) async fn changed(
     let feed = etcd.0.feeds.of(etcd, asked, group).await?;
     let waker = Arc::<Waker>::default();
     let place = feed.add(&wanted, revision + 1, false, (Arc::clone(&waker), 0));
+    let users = feed.users();
     let waits = Waits { feed, place, waker };
     loop {
         match waits.feed.step(place, false) {
+            Step::Rest if waits.feed.users() != users => return Ok(()),
             Step::Rest => waits.waker.woken().await,
             Step::Ended(why) => return Err(why),
             Step::Recent { batches, from } => {

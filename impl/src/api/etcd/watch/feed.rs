@@ -1,11 +1,17 @@
 //! What changed lately in a group: read from the store once, for all watches of this node.
 
 use super::{
-    super::{Etcd, answer, answer::Answerer, asked::Asked, error, shared::Answered},
+    super::{
+        Etcd, answer,
+        answer::Answerer,
+        asked::Asked,
+        error,
+        shared::{Answered, query},
+    },
     message::Events,
     places::{Place, Places, Waker, Wanted},
 };
-use crate::service::kv::{self, ChangesRequest, ChangesResponse};
+use crate::service::kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
 use roadstead_spec::{
     GroupId,
     watch::{Source, Window},
@@ -50,6 +56,8 @@ struct State {
     recent_bytes: usize,
     /// Of the last answer.
     from: Answerer,
+    /// The stamp of the users: of the moment of the newest change in the window, or of a later one.
+    users: u64,
     /// How many watches want to know what was there before.
     want_previous: usize,
     /// Why there will be no more.
@@ -88,6 +96,8 @@ impl Feeds {
         }
         let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
         let (revision, from) = patiently(|| etcd.0.revision(asked, group, true)).await?;
+        let users: UsersVersion =
+            read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
         let mut feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         feeds.retain(|_, feed| feed.strong_count() > 0);
         if let Some(feed) = running(&feeds, group) {
@@ -99,6 +109,7 @@ impl Feeds {
             recent_bytes: 0,
             recent: VecDeque::new(),
             from,
+            users: users.stamp(),
             want_previous: 0,
             ended: None,
         };
@@ -106,6 +117,11 @@ impl Feeds {
         feeds.insert(group, Arc::downgrade(&feed));
         tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
         Ok(feed)
+    }
+
+    /// The [stamp](Feed::users) of a group's feed, if it has one.
+    pub(super) fn users(&self, group: GroupId) -> Option<u64> {
+        self.known(group).map(|feed| feed.users())
     }
 
     fn known(&self, group: GroupId) -> Option<Arc<Feed>> {
@@ -171,6 +187,11 @@ impl Feed {
     pub(super) fn now(&self) -> (Answerer, i64) {
         let state = self.lock();
         (state.from, state.window.through)
+    }
+
+    /// A number that changes with the users. All watches are woken then.
+    pub(super) fn users(&self) -> u64 {
+        self.lock().users
     }
 
     /// Adds a watch from a revision on.
@@ -247,6 +268,9 @@ impl Feed {
         let (newest, share) = (changes.revision, etcd.0.feeds.share());
         let state = &mut *self.lock();
         state.from = changes.from;
+        if std::mem::replace(&mut state.users, changes.users) != changes.users {
+            state.places.wake_all();
+        }
         if changes.compact_revision > 0 {
             state.skip(newest);
         } else if changes.through > state.window.through {
@@ -310,12 +334,25 @@ impl Batch {
     }
 }
 
+/// Asks this member.
+async fn read(
+    etcd: &Etcd,
+    asked: &Asked,
+    group: GroupId,
+    request: NodeRequest,
+) -> Result<Answered, Status> {
+    let query = query(request.encode(), true);
+    patiently(|| etcd.0.ask(asked, group, query.clone())).await
+}
+
 /// Changes as the store has them.
 pub(super) struct Changes {
     pub(super) from: Answerer,
     pub(super) revision: i64,
     pub(super) through: i64,
     pub(super) compact_revision: i64,
+    /// The stamp of the users when they were read.
+    pub(super) users: u64,
     pub(super) events: Events,
 }
 
@@ -328,11 +365,9 @@ pub(super) async fn changes(
     (from, prev_kv): (i64, bool),
 ) -> Result<Changes, Status> {
     let Wanted { key, range_end } = wanted.clone();
-    let request = kv::Request::Changes(ChangesRequest { key, range_end, from, prev_kv });
-    let answered: Answered = patiently(|| etcd.0.query(asked, group, &request, true)).await?;
-    let kv::Response::Changes(response) = answered.response()? else {
-        return Err(answered.foreign());
-    };
+    let request = NodeRequest::Changes(ChangesRequest { key, range_end, from, prev_kv });
+    let answered = read(etcd, asked, group, request).await?;
+    let (users, response): (u64, ChangesResponse<&[u8]>) = answered.decode()?;
     let ChangesResponse { revision, through, compact_revision, changes } = response;
     let events = changes.into_iter().map(|change| answer::event(change, &answered.bytes));
     Ok(Changes {
@@ -340,6 +375,7 @@ pub(super) async fn changes(
         revision,
         through,
         compact_revision,
+        users,
         events: Events::new(events, prev_kv),
     })
 }
@@ -356,6 +392,7 @@ mod tests {
             recent: VecDeque::new(),
             recent_bytes: 0,
             from: Answerer { cluster_id: 1, member_id: 1, raft_term: 1 },
+            users: 0,
             want_previous: 0,
             ended: None,
         };

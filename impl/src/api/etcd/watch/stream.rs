@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     budget::Taken,
-    service::kv::{self, AuthRequest},
+    service::kv::{self, AuthError, AuthRequest, KvError},
 };
 use bytes::Bytes;
 use roadstead_proto::etcdserverpb::{
@@ -63,6 +63,8 @@ struct Watch {
     progress_notify: bool,
     /// Whether it has had events since the last progress notifications.
     was_busy: bool,
+    /// The [stamp](Feed::users) of the users that it was permitted by, if that is known.
+    permitted: Option<u64>,
     /// Its part of what the stream has taken.
     bytes: usize,
 }
@@ -166,7 +168,8 @@ impl Stream {
         if self.asked.require_leader && self.etcd.0.status(group).await?.leader.is_none() {
             return Err(Status::unavailable(error::NO_LEADER));
         }
-        self.may_read(group, &wanted).await?;
+        let permitted = self.etcd.0.feeds.users(group);
+        self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
         // Not the feed's revision, which may be behind: a client has seen its own writes.
         let (revision, from) = patiently(|| self.etcd.0.revision(&self.asked, group, true)).await?;
@@ -176,7 +179,7 @@ impl Stream {
         }
         // 2^63 is negative on the wire. Source: etcd-io/etcd#20693.
         if request.start_revision < 0 {
-            return Err(error::of_service(kv::KvError::Compacted));
+            return Err(error::of_service(KvError::Compacted));
         }
         let id = self.choose_id(request.watch_id)?;
         let bytes = WATCH_BYTES + 2 * wanted.key.len() + wanted.range_end.len();
@@ -188,6 +191,9 @@ impl Stream {
         if request.progress_notify {
             self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
         }
+        if Some(feed.users()) != permitted {
+            self.waker.wake(id);
+        }
         let watch = Watch {
             feed,
             place,
@@ -198,22 +204,25 @@ impl Stream {
             no_deletions: has(FilterType::Nodelete),
             progress_notify: request.progress_notify,
             was_busy: false,
+            permitted,
             bytes,
         };
         self.watches.insert(id, watch);
         Ok(id)
     }
 
-    /// Asked once, when the watch begins, as etcd does.
-    async fn may_read(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
-        let Wanted { key, range_end } = wanted.clone();
-        let request = kv::Request::Auth(AuthRequest::MayRead { key, range_end });
+    /// Where users are on, the newest ones decide: this member may be behind. Where it knows of
+    /// none, it needs no leader; it shows nothing that was written after they were turned on
+    /// without [asking again](Watch::may_go_on).
+    async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
+        let request = may_read(wanted);
         let answered = patiently(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
-        // etcd says it with gRPC's words around its own.
-        let refused = |why: Status| {
-            let text = format!("rpc error: code = {:?} desc = {}", why.code(), why.message());
-            Status::new(why.code(), text)
-        };
+        if matches!(answered.response(), Ok(kv::Response::Auth(users)) if !users.enabled) {
+            return Ok(());
+        }
+        let answered = self.etcd.0.query(&self.asked, group, &request, false).await;
+        // Whatever keeps the group from answering, the client is to try again.
+        let answered = answered.map_err(|why| Status::unavailable(why.message()))?;
         answered.response().map(drop).map_err(refused)
     }
 
@@ -262,8 +271,9 @@ impl Stream {
     async fn step(&mut self, id: i64) -> Result<(), Status> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         let mut events = Vec::new();
-        let who = match watch.feed.step(watch.place, watch.prev_kv) {
-            Step::Rest => return Ok(()),
+        let (step, mut users) = (watch.feed.step(watch.place, watch.prev_kv), watch.feed.users());
+        let who = match step {
+            Step::Rest => watch.feed.now(),
             Step::Ended(status) => return Err(status),
             Step::Recent { batches, from } => {
                 let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
@@ -286,9 +296,15 @@ impl Stream {
                 }
                 watch.feed.sent(watch.place, read.through);
                 read.events.select(watch.prev_kv, |mark| watch.wants(mark), &mut events);
+                users = read.users;
                 (read.from, read.revision)
             }
         };
+        // After the events were read, so by users that are no older than any of them.
+        if Some(users) != watch.permitted {
+            watch.may_go_on(&self.etcd, &self.asked).await?;
+            watch.permitted = Some(users);
+        }
         if !watch.feed.rests(watch.place) {
             self.waker.wake(id);
         }
@@ -372,10 +388,32 @@ impl Stream {
 }
 
 impl Watch {
+    /// Whether the users of this member still permit it.
+    async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
+        let request = may_read(&self.wanted);
+        let answered = patiently(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
+        // The user may be able to log in again, as after a change of the key that signs tokens.
+        // etcd's clients do so when they open the next stream, and resume their watches.
+        if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {
+            return Err(Status::unavailable(AuthError::InvalidToken.to_string()));
+        }
+        answered.response().map(drop).map_err(refused)
+    }
+
     fn wants(&self, mark: &Mark) -> bool {
         let filtered = if mark.is_deletion { self.no_deletions } else { self.no_puts };
         !filtered && self.wanted.contains(&mark.key)
     }
+}
+
+fn may_read(wanted: &Wanted) -> kv::Request {
+    let Wanted { key, range_end } = wanted.clone();
+    kv::Request::Auth(AuthRequest::MayRead { key, range_end })
+}
+
+/// etcd says why a watch is refused with gRPC's words around its own.
+fn refused(why: Status) -> Status {
+    Status::new(why.code(), format!("rpc error: code = {:?} desc = {}", why.code(), why.message()))
 }
 
 /// Takes as much off the front as fits a message, if not all of it does.

@@ -6,10 +6,12 @@
 //!
 //! A user shows a password once and a token from then on. The state machine signs tokens and checks
 //! them itself, with a secret that all members have, so nobody has to remember them. A token holds
-//! until its user gets another password or is deleted, and none outlives the next *enable*: no
-//! clock is looked at.
+//! until its user gets another password or is deleted, and none outlives its secret, which each
+//! *enable* replaces: no clock is looked at.
 
 mod permits;
+#[cfg_attr(not(feature = "etcd"), allow(dead_code, reason = "etcd's interface reads it"))]
+mod provenance;
 mod ranges;
 mod token;
 mod users;
@@ -17,7 +19,10 @@ mod users;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::permits::Auth;
+pub(super) use self::permits::{Auth, Rules};
+#[cfg(feature = "etcd")]
+pub(crate) use self::provenance::{Decider, Origin};
+pub(crate) use self::provenance::{Provenance, UsersVersion};
 pub use self::users::Users;
 
 /// The user that authentication needs, and the role that may do everything.

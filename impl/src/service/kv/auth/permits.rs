@@ -1,11 +1,14 @@
-//! Whether a request may be carried out. Source: etcd's `server/etcdserver/apply_auth.go`.
+//! Whether a request may be carried out. Source: etcd 3.5.33, `apply_auth.go`, `v3_server.go` and
+//! `api/v3rpc` in `server/etcdserver`.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use sha2::{Digest, Sha256};
 
 use super::{
-    Access, Asker, AuthError, AuthRequest, AuthResponse, Permission, ROOT,
+    Access, Asker, AuthError, AuthRequest, AuthResponse, Permission, Provenance, ROOT,
+    UsersVersion,
     ranges::{Ranges, Union},
     users::{User, Users},
 };
@@ -20,12 +23,24 @@ use crate::{
 
 /// Where users and roles are stored; it sorts before all items.
 const RECORD: &[u8] = b"\0auth";
+/// The same for their [`Provenance`].
+const PROVENANCE: &[u8] = b"\0auth-provenance";
 
 /// The users of a group, and what their roles open.
 #[derive(Debug, Default)]
 pub(in super::super) struct Auth {
     users: Users,
+    version: UsersVersion,
     opens: BTreeMap<String, Opens>,
+}
+
+/// By which rules a request is judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in super::super) enum Rules {
+    /// Those of release 0.2: every user may compact, and renew and list all leases.
+    Lenient,
+    /// Those of today.
+    Strict,
 }
 
 /// The keys that a role opens.
@@ -47,12 +62,13 @@ impl Auth {
     /// What the store says.
     pub(in super::super) fn load(state: &dyn StateRead) -> Result<Self, StateMachineError> {
         let Some(bytes) = state.get(RECORD)? else { return Ok(Self::default()) };
-        let users = postcard::from_bytes(&bytes)
-            .map_err(|error| corrupt(format_args!("users and roles cannot be read: {error}")))?;
-        Ok(Self::new(users))
+        let unread = |error| corrupt(format_args!("users and roles cannot be read: {error}"));
+        let users = postcard::from_bytes(&bytes).map_err(unread)?;
+        let provenance = state.get(PROVENANCE)?.map(|bytes| postcard::from_bytes(&bytes));
+        Ok(Self::new(users, &bytes, provenance.transpose().map_err(unread)?))
     }
 
-    fn new(users: Users) -> Self {
+    fn new(users: Users, stored: &[u8], provenance: Option<Provenance>) -> Self {
         let mut opens = BTreeMap::<String, Opens>::new();
         for (name, role) in &users.roles {
             let opens = opens.entry(name.clone()).or_default();
@@ -65,7 +81,18 @@ impl Auth {
                 }
             }
         }
-        Self { users, opens }
+        let digest = if users.revision == 0 { [0; 32] } else { Sha256::digest(stored).into() };
+        let (revision, enabled) = (users.revision, users.enabled);
+        Self { users, version: UsersVersion { provenance, revision, enabled, digest }, opens }
+    }
+
+    pub(in super::super) const fn version(&self) -> UsersVersion {
+        self.version
+    }
+
+    /// The rules on which all members agree at this place of the log.
+    pub(in super::super) const fn rules_of_commands(&self) -> Rules {
+        if self.version.provenance.is_some() { Rules::Strict } else { Rules::Lenient }
     }
 
     /// Users and roles, if there ever were some.
@@ -79,6 +106,7 @@ impl Auth {
         asker: Option<&Asker<&str>>,
         request: &Request<&[u8]>,
         leases: &Leases,
+        rules: Rules,
     ) -> Result<(), AuthError> {
         if matches!(asker, Some(Asker::Node)) {
             return Ok(());
@@ -89,12 +117,17 @@ impl Auth {
         {
             return Err(AuthError::NodesOnly);
         }
+        if self.version.is_copy() && matches!(request, Request::Auth(it) if !it.is_read_only()) {
+            return Err(AuthError::NodesOnly);
+        }
         if !self.users.enabled {
             return Ok(());
         }
         match self.who(asker)? {
             Who::Root => Ok(()),
-            Who::User(name, user) => Permits::new(self, user).request(&name, request, leases),
+            Who::User(name, user) => {
+                Permits::new(self, user, rules).request(&name, request, leases)
+            }
         }
     }
 
@@ -117,11 +150,36 @@ impl Auth {
         request: &AuthRequest,
         state: &mut dyn StateWrite,
     ) -> Result<AuthResponse, AuthError> {
-        if let Some((users, bytes)) = self.users.changed(request)? {
-            state.put(Bytes::from_static(RECORD), bytes);
-            *self = Self::new(users);
+        // A copy is only replaced as a whole: a restored backup does not bring its users.
+        if !self.version.is_copy()
+            && let Some(users) = self.users.changed(request)?
+        {
+            let mut provenance = self.version.provenance;
+            if let Some(provenance) = &mut provenance
+                && users.secret != self.users.secret
+            {
+                provenance.has_private_key = matches!(request, AuthRequest::Enable { .. });
+            }
+            self.replace(users, provenance, state)?;
         }
         self.read(request)
+    }
+
+    /// Stores other users.
+    pub(in super::super) fn replace(
+        &mut self,
+        users: Users,
+        provenance: Option<Provenance>,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), AuthError> {
+        let stored = users.encode()?;
+        if let Some(provenance) = provenance {
+            let bytes = postcard::to_allocvec(&provenance).map_err(|_| AuthError::TooMany)?;
+            state.put(Bytes::from_static(PROVENANCE), bytes.into());
+        }
+        *self = Self::new(users, &stored, provenance);
+        state.put(Bytes::from_static(RECORD), stored);
+        Ok(())
     }
 
     /// The answer to a request, without the revision of the data.
@@ -164,14 +222,16 @@ struct Permits<'a> {
     user: &'a User,
     readable: Union<'a>,
     writable: Union<'a>,
+    rules: Rules,
 }
 
 impl<'a> Permits<'a> {
-    fn new(auth: &'a Auth, user: &'a User) -> Self {
+    fn new(auth: &'a Auth, user: &'a User, rules: Rules) -> Self {
         let opens: Vec<&Opens> =
             user.roles.iter().filter_map(|role| auth.opens.get(role)).collect();
         Self {
             user,
+            rules,
             readable: Union(opens.iter().map(|opens| &opens.readable).collect()),
             writable: Union(opens.iter().map(|opens| &opens.writable).collect()),
         }
@@ -190,8 +250,7 @@ impl<'a> Permits<'a> {
             Request::DeleteRange(request) => self.delete(request),
             Request::Txn(request) => self.txn(request, leases),
             Request::Lease(request) => self.lease(request, leases),
-            // Whoever may be here may forget the past: those who run on etcd compact it.
-            Request::Compact(_) | Request::Sweep => Ok(()),
+            Request::Compact(_) | Request::Sweep => permitted(self.rules == Rules::Lenient),
             Request::HashKv(_) | Request::Export(_) | Request::Import(_) | Request::Alarm(_) => {
                 Err(AuthError::Denied)
             }
@@ -238,8 +297,12 @@ impl<'a> Permits<'a> {
             LeaseRequest::Revoke { id } | LeaseRequest::MayRevoke { id } => {
                 self.revoke(*id, leases)
             }
-            LeaseRequest::Get { id, keys: true } => {
-                permitted(leases.keys(*id).is_none_or(|keys| self.readable.covers_all(keys)))
+            LeaseRequest::Renew { ids } if self.rules == Rules::Strict => {
+                ids.iter().try_for_each(|id| self.revoke(*id, leases))
+            }
+            LeaseRequest::Get { id, keys: true } => self.read_keys(*id, leases),
+            LeaseRequest::List if self.rules == Rules::Strict => {
+                leases.ids().into_iter().try_for_each(|id| self.read_keys(id, leases))
             }
             LeaseRequest::Expire { .. } => Err(AuthError::Denied),
             LeaseRequest::Grant { .. }
@@ -247,6 +310,10 @@ impl<'a> Permits<'a> {
             | LeaseRequest::Get { keys: false, .. }
             | LeaseRequest::List => Ok(()),
         }
+    }
+
+    fn read_keys(&self, id: i64, leases: &Leases) -> Result<(), AuthError> {
+        permitted(leases.keys(id).is_none_or(|keys| self.readable.covers_all(keys)))
     }
 
     fn revoke(&self, id: i64, leases: &Leases) -> Result<(), AuthError> {

@@ -16,7 +16,7 @@ pub struct Users {
     /// Grows with every change; 0 if there never was one.
     pub(super) revision: u64,
     pub(super) enabled: bool,
-    secret: [u8; 32],
+    pub(super) secret: [u8; 32],
     users: BTreeMap<String, User>,
     pub(super) roles: BTreeMap<String, Role>,
 }
@@ -38,6 +38,20 @@ impl Users {
     /// Grows with every change; 0 if there never was one.
     pub const fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// Whether both are states of the same users, as far as that shows: they share a secret that a
+    /// stranger could not have put there.
+    #[cfg(feature = "etcd")]
+    pub(crate) fn is_related_to(&self, other: &Self) -> bool {
+        let [ours, theirs] = [self, other].map(|it| it.users.get(ROOT)?.password.as_deref());
+        self.secret == other.secret || (ours.is_some_and(|it| !it.is_empty()) && ours == theirs)
+    }
+
+    /// The next revision, in which another key signs tokens.
+    #[cfg(feature = "etcd")]
+    pub(crate) fn with_secret(self, secret: [u8; 32]) -> Self {
+        Self { revision: self.revision + 1, secret, ..self }
     }
 
     pub(super) fn user(&self, name: &str) -> Result<&User, AuthError> {
@@ -80,11 +94,8 @@ impl Users {
         Ok(Login { password, token })
     }
 
-    /// What a request makes of them, and the bytes of that; `None` if it changes nothing.
-    pub(super) fn changed(
-        &self,
-        request: &AuthRequest,
-    ) -> Result<Option<(Self, Bytes)>, AuthError> {
+    /// What a request makes of them; `None` if it changes nothing.
+    pub(super) fn changed(&self, request: &AuthRequest) -> Result<Option<Self>, AuthError> {
         let mut changed = self.clone();
         changed.revision += 1;
         let is_new = match request {
@@ -94,11 +105,13 @@ impl Users {
             }
             request => changed.change(request)?,
         };
-        if !is_new {
-            return Ok(None);
-        }
-        match postcard::to_allocvec(&changed) {
-            Ok(bytes) if bytes.len() <= USERS_BYTES_MAX => Ok(Some((changed, bytes.into()))),
+        Ok(is_new.then_some(changed))
+    }
+
+    /// As they are stored.
+    pub(super) fn encode(&self) -> Result<Bytes, AuthError> {
+        match postcard::to_allocvec(self) {
+            Ok(bytes) if bytes.len() <= USERS_BYTES_MAX => Ok(bytes.into()),
             _ => Err(AuthError::TooMany),
         }
     }
