@@ -143,18 +143,32 @@ async fn leases_outlive_leaders_and_end_on_time(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-/// Goal: nobody believes in a lock whose key is gone.
-async fn a_lease_that_has_ended_in_one_group_has_ended(protocol: Protocol) {
+/// Goal: a group that has borrowed a lease has no lease of its own, whoever names that group.
+async fn a_borrowed_lease_is_one_with_its_original(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;
-    let mut leases = LeaseClient::new(cluster.channel(cluster.follower(1).await).await);
+    let node = cluster.follower(1).await;
+    let (mut leases, mut kv) =
+        (LeaseClient::new(cluster.channel(node).await), cluster.kv(node).await);
+    // After a change of users both groups know the commands that borrow.
+    crate::users::Client::at(&cluster, node).await.add_user("ann").await.unwrap();
     for group in ["1", "3"] {
-        let revoke = pb::LeaseRevokeRequest { id: 7 };
         leases.lease_grant(grant(7, 60)).await.unwrap();
-        leases.lease_revoke(with("roadstead-group", group, revoke)).await.unwrap();
+        for key in ["one", ROUTED] {
+            kv.put(with_lease(key, 7)).await.unwrap();
+        }
+        let look = with("roadstead-group", group, pb::LeaseTimeToLiveRequest { id: 7, keys: true });
+        assert_eq!(
+            leases.lease_time_to_live(look).await.unwrap().into_inner().keys,
+            ["one", ROUTED]
+        );
+        let revoke = with("roadstead-group", group, pb::LeaseRevokeRequest { id: 7 });
+        leases.lease_revoke(revoke).await.unwrap();
         assert_eq!(keep_alive(&mut leases, 7).await, "7 lives for 0");
-        let left = leases.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: false });
-        assert_eq!(left.await.unwrap().into_inner().ttl, -1);
-        leases.lease_revoke(revoke).await.expect("the rest of it can be revoked");
+        for key in ["one", ROUTED] {
+            assert_eq!(kv.range(get(key)).await.unwrap().into_inner().count, 0, "{key}");
+            let refused = kv.put(with_lease(key, 7)).await.unwrap_err();
+            assert_eq!(refused.message(), "etcdserver: requested lease not found");
+        }
     }
     cluster.shutdown().await;
 }
@@ -201,7 +215,7 @@ async fn a_new_leader_gives_leases_their_whole_time_again() {
 }
 
 on_both_protocols! {
-    a_lease_that_has_ended_in_one_group_has_ended,
+    a_borrowed_lease_is_one_with_its_original,
     renewals_of_one_stream_share_entries,
     leases_outlive_leaders_and_end_on_time,
     sessions_are_those_with_etcd,

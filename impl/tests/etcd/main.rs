@@ -16,12 +16,15 @@ mod locks;
 mod member;
 mod memory;
 mod odd;
+mod permissions;
 #[path = "../protocols/mod.rs"]
 mod protocols;
+mod routed;
 #[path = "../kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]
 mod script;
 mod server;
 mod sessions;
 mod support;
+mod users;
 mod watch;

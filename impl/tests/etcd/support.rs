@@ -39,12 +39,23 @@ pub(crate) fn group(id: i32) -> GroupId {
     GroupId::new(id).unwrap()
 }
 
+/// A default group, and prefixes with their groups.
+pub(crate) fn routes(default: i32, routes: &[(&str, i32)]) -> EtcdConfig {
+    let route =
+        |(prefix, id): &(&str, i32)| Route { prefix: (*prefix).to_owned(), group: group(*id) };
+    let routes = routes.iter().map(route).collect();
+    EtcdConfig { default_group: Some(group(default)), routes, ..EtcdConfig::default() }
+}
+
 pub(crate) struct Cluster {
     protocol: Protocol,
     timers: Timers,
     folder: TempDir,
     addresses: BTreeMap<NodeId, SocketAddr>,
     running: BTreeMap<NodeId, Launcher>,
+    /// The groups, each with its members, and the routes of the nodes that start from now on.
+    pub(crate) groups: Vec<(i32, Vec<NodeId>)>,
+    pub(crate) etcd: EtcdConfig,
 }
 
 impl Cluster {
@@ -61,6 +72,22 @@ impl Cluster {
 
     /// The same with nodes that let a request wait for so long.
     pub(crate) async fn with(protocol: Protocol, request_timeout: Duration) -> Self {
+        let groups = [1, 3].map(|id| (id, protocols::nodes(protocol))).into();
+        let cluster =
+            Self::laid_out(protocol, request_timeout, groups, routes(1, &[(ROUTED, 3)])).await;
+        for id in [1, 3] {
+            cluster.leader(id).await;
+        }
+        cluster
+    }
+
+    /// Nodes with any groups and routes. Nothing is waited for.
+    pub(crate) async fn laid_out(
+        protocol: Protocol,
+        request_timeout: Duration,
+        groups: Vec<(i32, Vec<NodeId>)>,
+        etcd: EtcdConfig,
+    ) -> Self {
         // Longer elections than the fast ones: a debug build on a busy machine stalls.
         let timers = Timers {
             request_timeout,
@@ -71,12 +98,9 @@ impl Cluster {
         let nodes = protocols::nodes(protocol);
         let addresses = nodes.iter().map(|id| (*id, free_address())).collect();
         let (folder, running) = (TempDir::new().unwrap(), BTreeMap::new());
-        let mut cluster = Self { protocol, timers, folder, addresses, running };
+        let mut cluster = Self { protocol, timers, folder, addresses, running, groups, etcd };
         for id in nodes {
             cluster.start_node(id).await;
-        }
-        for id in [1, 3] {
-            cluster.leader(id).await;
         }
         cluster
     }
@@ -97,18 +121,16 @@ impl Cluster {
             .filter(|(other, _)| **other != id)
             .map(|(other, at)| (*other, at.to_string()))
             .collect();
-        let etcd = EtcdConfig {
-            default_group: Some(group(1)),
-            routes: vec![Route { prefix: ROUTED.to_owned(), group: group(3) }],
-            ..EtcdConfig::default()
-        };
+        let groups = self.groups.iter().filter(|(_, members)| members.contains(&id));
         let options = NodeOptions {
             peers,
             cluster: CLUSTER,
             timers: self.timers,
-            groups: [1, 3].map(|id| self.group_of_all(id)).into(),
+            groups: groups
+                .map(|(group, members)| protocols::group(self.protocol, *group, "kv", members))
+                .collect(),
             keys: Some(protocols::keys(CLUSTER, &self.nodes(), id)),
-            etcd,
+            etcd: self.etcd.clone(),
             ..NodeOptions::new(id, self.addresses[&id], self.folder.path().join(format!("n{id}")))
         };
         self.running.insert(id, Launcher::bind(self.addresses[&id], options).await.unwrap());

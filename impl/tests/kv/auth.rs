@@ -110,6 +110,26 @@ fn only_newer_users_are_installed() {
     }
 }
 
+/// Goal: a log of release 0.2 gives the state that it gave there, while queries are judged by
+/// today's rules.
+#[test]
+fn stricter_rules_leave_old_logs_alone() {
+    let mut member = member();
+    let (ann, root) = (login(&mut member, "ann"), login(&mut member, ROOT));
+    ask(&mut member, &root, &Request::Lease(LeaseRequest::Grant { id: 7, ttl: 60 })).unwrap();
+    let leased = Request::Put(PutRequest { lease: 7, ..PutRequest::new("b", "") });
+    ask(&mut member, &root, &leased).unwrap();
+    for request in [
+        Request::Compact(CompactRequest { revision: 2 }),
+        Request::Lease(LeaseRequest::Renew { ids: vec![7] }),
+        Request::Lease(LeaseRequest::List),
+    ] {
+        let refused = member.query_bytes(&request.encode_for(&ann));
+        assert_eq!(refused, Err(KvError::Auth(AuthError::Denied)), "{request:?}");
+        ask(&mut member, &ann, &request).unwrap();
+    }
+}
+
 #[test]
 fn users_and_roles_are_bounded() {
     let mut member = Member::default();
