@@ -239,7 +239,7 @@ impl Task {
             return Ok(());
         };
         match (remote, origin) {
-            (Remote::Client, Origin::Accepted { conn, slot, proof }) => {
+            (Remote::Client, Origin::Accepted { conn, slot, proof, .. }) => {
                 if let Some(user) = proof.client {
                     let _ = self.connection.client.set(user);
                 }

@@ -21,7 +21,7 @@ use roadstead_spec::{
     raft::{Config, Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
     wire::{
         FEATURE_MEMBERS, Lane, StoreId,
-        body::{Invitation, Members, Route},
+        body::{FEATURE_USERS, Invitation, Members, Route},
     },
 };
 
@@ -56,8 +56,8 @@ pub enum NotChanged {
     /// Nobody knows where the node is.
     #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT`")]
     NoAddress(NodeId),
-    /// The node cannot read configurations.
-    #[error("node {0} runs a release or a header without changes of members; upgrade it")]
+    /// The node cannot read configurations, or other entries that the log may hold.
+    #[error("node {0} runs a release or a header that is too old for this change; upgrade it")]
     TooOld(NodeId),
     /// There is nothing to recover.
     #[error("a quorum of its voters runs; remove the others with `roadstead group members`")]
@@ -141,6 +141,13 @@ impl Replica {
         let is_old =
             |id| ctx.is_too_old(id) || (stays(id) && ctx.heirs.may_lack(id, FEATURE_MEMBERS));
         if let Some(old) = first.members().find(|member| is_old(*member)) {
+            return Err(NotChanged::TooOld(old));
+        }
+        // Once all members know the commands for users of routed groups, the log may hold them.
+        let lacks_users = |id: &NodeId| ctx.heirs.may_lack(*id, FEATURE_USERS);
+        if !self.config().members().any(|id| lacks_users(&id))
+            && let Some(old) = first.members().find(lacks_users)
+        {
             return Err(NotChanged::TooOld(old));
         }
         let mut joiners = first.members().filter(|id| self.config().part(*id).is_none());

@@ -253,10 +253,13 @@ fn a_node_that_met_the_wiped_disk_first_does_not_join_beside_it() {
     let mut cluster = Cluster::start(&[1], "");
     [1, 2].into_iter().for_each(|id| cluster.wait_until_met(id, 3));
     cluster.node(3).kill();
-    cluster.grow("");
+    // Before a leader can tell it which one counts.
+    let new = cluster.add_node("");
+    cluster.node(new).start();
     cluster.start_3_wiped();
-    cluster.wait_until_met(4, 3);
+    cluster.wait_until_met(new, 3);
     cluster.node(3).kill();
+    cluster.does(&format!("node address {new} {}", cluster.endpoint(new)));
     until("the refusal", || {
         cluster.head_for(&[1, 2, 4]);
         assert_eq!(cluster.node(4).group(1), None);

@@ -56,6 +56,8 @@ pub(in crate::api) struct Users {
     jwt: Option<Jwt>,
     #[cfg(feature = "etcd")]
     passwords: crate::api::etcd::PasswordCheck,
+    #[cfg(feature = "etcd")]
+    etcd: crate::api::etcd::Etcd,
     /// SHA-256 over the last right password and its hash. A command sends its password with each of
     /// its requests, which may be thousands.
     last_right: Mutex<Option<[u8; 32]>>,
@@ -76,6 +78,8 @@ impl Users {
             jwt: options.etcd.jwt.clone(),
             #[cfg(feature = "etcd")]
             passwords: etcd.password_check(),
+            #[cfg(feature = "etcd")]
+            etcd: etcd.clone(),
             last_right: Mutex::default(),
         }
     }
@@ -101,13 +105,17 @@ impl Users {
         let status = self.kv_group(group).await.ok()?;
         // In a PBFT group a linearizable read is an entry, which would change the very log or
         // digest that is asked for.
-        if Protocol::parse(&status.consensus_protocol) == Some(Protocol::Raft)
-            && let Ok(standing) = self.standing(group, Consistency::Linearizable, identity).await
-        {
-            return Some(standing);
+        let mut may_lack_users = status.state == GroupState::Recovering;
+        if Protocol::parse(&status.consensus_protocol) == Some(Protocol::Raft) {
+            match self.standing(group, Consistency::Linearizable, identity).await {
+                Ok(standing) => return Some(standing),
+                // So answers a routed group that waits for its copy of them.
+                Err(Rejection::NotLeader { .. }) => may_lack_users |= status.leader.is_some(),
+                Err(_) => {}
+            }
         }
         Some(match self.standing(group, Consistency::Stale, identity).await {
-            Ok(Standing::Off) if status.state == GroupState::Recovering => Standing::Unknown,
+            Ok(Standing::Off) if may_lack_users => Standing::Unknown,
             Ok(standing) => standing,
             Err(Rejection::NoSuchGroup) => return None,
             Err(Rejection::GroupFailed(_)) => Standing::Unknown,
@@ -172,6 +180,8 @@ impl Users {
         group: GroupId,
         credentials: &Credentials,
     ) -> Result<LoginAnswer, Rejection> {
+        // A JWT holds in every group, so only a password of the first one may earn it.
+        let group = self.routed.first().filter(|_| self.jwt.is_some()).map_or(group, |it| *it);
         let tokens = self.tokens(group, Consistency::Linearizable, credentials).await?;
         Ok(tokens.map(|(own, jwt)| jwt.unwrap_or(own)))
     }
@@ -184,6 +194,11 @@ impl Users {
         credentials: &Credentials,
     ) -> Answer<(String, Option<String>)> {
         self.kv_group(group).await?;
+        // If the group does not answer, the login says so.
+        #[cfg(feature = "etcd")]
+        if consistency == Consistency::Linearizable {
+            let _ = timeout(PATIENCE, self.etcd.replace_due_key(group)).await;
+        }
         let (token, revision) = match self.log_in(group, consistency, credentials).await? {
             Ok(login) => login,
             Err(why) => return Ok(Err(why)),

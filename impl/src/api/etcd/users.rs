@@ -115,7 +115,21 @@ impl Etcd {
         self.login_at(self.0.first_group()?, by, name, password).await
     }
 
-    /// The same, by the users of one group.
+    /// Before a login: a token of a key that is about to be replaced would end within seconds.
+    pub(in crate::api) async fn replace_due_key(&self, group: GroupId) -> Result<(), Status> {
+        let asked = &Asked::by_this_node();
+        let version = self.users_version(asked, group, false).await?;
+        if needs_key(version) && !matches!(version.origin(), Some(Origin::Copy(_))) {
+            let _ = if self.0.first_group().is_ok_and(|first| first == group) {
+                self.decide(asked, group).await
+            } else {
+                self.replace_key(asked, group, version).await
+            };
+        }
+        Ok(())
+    }
+
+    /// Logs in by the users of one group.
     pub(super) async fn login_at(
         &self,
         group: GroupId,
@@ -125,15 +139,7 @@ impl Etcd {
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let request = Request::Auth(AuthRequest::Login(name.clone()));
         let asked = &Asked::by_this_node();
-        // A token of a key that is about to be replaced would end within seconds.
-        let version = self.users_version(asked, group, false).await?;
-        if needs_key(version) && !matches!(version.origin(), Some(Origin::Copy(_))) {
-            let _ = if self.0.first_group().is_ok_and(|first| first == group) {
-                self.decide(asked, group).await
-            } else {
-                self.replace_key(asked, group, version).await
-            };
-        }
+        self.replace_due_key(group).await?;
         let (header, answer) =
             answer(&self.0.query_anywhere(asked, group, &request, false).await?)?;
         let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;

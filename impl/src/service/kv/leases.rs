@@ -27,7 +27,9 @@ use crate::state_machine::{StateMachineError, StateRead, StateWrite};
 
 /// What begins the keys of leases' records; they sort before all items.
 const RECORDS: &[u8] = b"\0lease";
-/// Where their space ends.
+/// Where their space begins: the key without an id holds the provenance of the users.
+const RECORDS_START: &[u8] = b"\0lease\0";
+/// Where it ends.
 const RECORDS_END: &[u8] = b"\0leasf";
 /// The same for the lenders of borrowed leases.
 const LENDERS: &[u8] = b"\0lender";
@@ -154,7 +156,7 @@ impl Leases {
     /// What the store says; keys are attached as their items are read.
     pub(super) fn load(state: &dyn StateRead) -> Result<Self, StateMachineError> {
         let mut leases = Self::default();
-        state.scan(RECORDS..RECORDS_END, &mut |key, value| {
+        state.scan(RECORDS_START..RECORDS_END, &mut |key, value| {
             let id = key.strip_prefix(RECORDS).and_then(|id| id.try_into().ok());
             let record = postcard::from_bytes::<Record>(&value).ok();
             let (Some(id), Some(record)) = (id.map(i64::from_be_bytes), record) else {

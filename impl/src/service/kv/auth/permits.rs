@@ -23,8 +23,9 @@ use crate::{
 
 /// Where users and roles are stored; it sorts before all items.
 const RECORD: &[u8] = b"\0auth";
-/// The same for their [`Provenance`].
-const PROVENANCE: &[u8] = b"\0auth-provenance";
+/// The same for their [`Provenance`]. Release 0.2 takes it for a lease that it cannot read, and so
+/// stops the group instead of applying its log by other rules.
+const PROVENANCE: &[u8] = b"\0lease";
 
 /// The users of a group, and what their roles open.
 #[derive(Debug, Default)]
