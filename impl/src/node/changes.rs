@@ -44,6 +44,12 @@ impl Handle {
                 None => match self.ask_for_members(group, on, goal.clone()).await {
                     Ok(()) => (is_asked, last) = (true, NotChanged::Unknown),
                     Err(why) if may_pass(why, on) => last = why,
+                    // Perhaps by this very request, since the last look.
+                    Err(why @ NotChanged::Core(Unchanged::Outdated(_)))
+                        if is_asked && last != why =>
+                    {
+                        last = why;
+                    }
                     Err(why) => return refused(why),
                 },
             }

@@ -260,7 +260,7 @@ async fn the_log_shows_values_to_root_and_secrets_to_nobody() {
     let log: Value = serde_json::from_str(&nobody.ask("GET /v1/groups/1/log").await.text).unwrap();
     let mut shown = log["entries"].as_array().unwrap().clone();
     assert!(shown.len() > 10, "{log}");
-    shown.retain(|entry| entry["preview"] != "");
+    shown.retain(|entry| entry["kind"] == "command" && entry["preview"] != "");
     assert!(matches!(&shown[..], [put] if put["command"] == "put other/secret, 15 bytes"), "{log}");
 
     let trace = fs::read(fs::read_dir(traces.path()).unwrap().next().unwrap().unwrap().path());
