@@ -366,6 +366,9 @@ impl Replica {
     /// The log may be compacted behind the state that is durable.
     pub(crate) fn take_snapshot(&mut self, ctx: &mut Context) {
         let at = self.durable_state;
+        if at.index > self.apply.applied.index {
+            return; // a snapshot that is being installed: the log begins behind it already
+        }
         self.snapshot = at.max(self.snapshot);
         let keep = self.size.entries_within(at.index, self.log_bytes_max(ctx));
         self.step(ctx, Event::SnapshotTaken { at, keep }, Payloads::None);
