@@ -5,7 +5,7 @@ use super::{control::Change, event_loop::EventLoop, open};
 use crate::{config::HostPort, port::LinkState, store::Protocol};
 use roadstead_spec::{
     GroupId, NodeId,
-    fence::{Fence, Pbft, Witnesses},
+    fence::{Fence, Witnesses},
     wire::{Starts, body::Address, negotiation::Loss},
 };
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ impl EventLoop {
             );
         }
         let fence = if is_refusal {
-            let pbft = self.pbft_groups(peer);
+            let pbft = self.parts.registry.pbft_groups(peer);
             self.told.witnesses.refused(peer, loss, (told, boot), pbft)
         } else {
             self.told.witnesses.accused()
@@ -70,12 +70,6 @@ impl EventLoop {
         if let Some(fence) = self.told.witnesses.accused() {
             self.fence(leader, fence);
         }
-    }
-
-    fn pbft_groups(&self, peer: NodeId) -> Option<Pbft> {
-        let groups = || self.parts.registry.groups().filter(|it| it.protocol == Protocol::Pbft);
-        let liars = groups().map(|it| it.protocol.liars(it.members.len())).max()?;
-        Some(Pbft { liars, has_peer: groups().any(|it| it.members.contains(&peer)) })
     }
 
     /// Groups stop at once. Peers are shown a later start when that is durable.

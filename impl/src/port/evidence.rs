@@ -13,7 +13,7 @@ use roadstead_spec::{
 use std::net::{IpAddr, SocketAddr};
 
 /// What the node must know of the end of a negotiation that it began in start `boot`.
-pub(super) const fn of_refusal(peer: NodeId, boot: u64, reason: &CloseReason) -> Option<PortEvent> {
+pub const fn of_refusal(peer: NodeId, boot: u64, reason: &CloseReason) -> Option<PortEvent> {
     let loss = match reason {
         CloseReason::Refused(Refusal::Outdated { met }) => Loss::OlderCopy { met: *met },
         CloseReason::Refused(Refusal::ByPeer(RefusalCode::WrongStore)) => {

@@ -43,6 +43,8 @@ pub(crate) use backoff::Backoff;
 pub use close::{BindError, CloseReason, NotSent};
 pub use connection::Traffic;
 pub use event::{ConnId, Frame, Outlets, PeerIdentity, PortEvent, Via};
+#[doc(hidden)]
+pub use evidence::of_refusal;
 pub(crate) use link::{TLS_ALERT, tune};
 #[cfg(feature = "http")]
 pub(crate) use login::LoginHandler;

@@ -283,6 +283,16 @@ impl Store {
     /// Opens a store over engines and files of the caller, and makes it if the log database is
     /// empty and the witness blank.
     pub fn open_with(seams: Seams, expected: Expected) -> Result<Self, OpenError> {
+        Self::over(seams, expected, false)
+    }
+
+    /// The same; a store that is made takes the place of a lost one, as with [`Store::replace`].
+    #[doc(hidden)]
+    pub fn replace_with(seams: Seams, expected: Expected) -> Result<Self, OpenError> {
+        Self::over(seams, expected, true)
+    }
+
+    fn over(seams: Seams, expected: Expected, forgot: bool) -> Result<Self, OpenError> {
         let Seams { log, state, witness, fresh_store, start } = seams;
         let mut first = [0];
         witness.read_at(0, &mut first).map_err(WitnessError::from)?;
@@ -294,7 +304,7 @@ impl Store {
                     node: expected.node,
                     store: fresh_store,
                 };
-                (identity, initialise(&*log, witness, &identity, false)?)
+                (identity, initialise(&*log, witness, &identity, forgot)?)
             }
             // The witness is there, the identity is not: everything was lost.
             Err(MetaError::Missing { .. }) => {

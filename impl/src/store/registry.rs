@@ -16,6 +16,7 @@ use super::{
 };
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
+    fence::Pbft,
     raft::HardState,
     wire::{Start, Starts, StoreId, body::Address},
 };
@@ -435,6 +436,13 @@ impl Registry {
         self.lives.fenced = true;
         let others = self.groups().filter(|it| it.protocol != Protocol::Raft);
         Change::Forgot { lives: self.lives, spared: others.map(|it| it.local).collect() }
+    }
+
+    /// The PBFT groups, as they see a peer; `None` if there are none.
+    pub fn pbft_groups(&self, peer: NodeId) -> Option<Pbft> {
+        let groups = || self.groups().filter(|it| it.protocol == Protocol::Pbft);
+        let liars = groups().map(|it| it.protocol.liars(it.members.len())).max()?;
+        Some(Pbft { liars, has_peer: groups().any(|it| it.members.contains(&peer)) })
     }
 
     /// What the folder knows of its own starts.
