@@ -34,8 +34,8 @@ impl Run {
 pub(super) struct Committed {
     /// Ascending, without gaps but where the records begin with a snapshot.
     runs: Vec<Run>,
-    /// A message came in the legacy header's bodies.
-    translated: bool,
+    /// See [`Committed::lose_order`].
+    is_unordered: bool,
     /// Under which the last entry was committed.
     config: Option<Config>,
 }
@@ -44,15 +44,16 @@ pub(super) struct Committed {
 pub(super) type Disks<'a> = Vec<Vec<Option<&'a Disk>>>;
 
 impl Committed {
-    /// A message came in the legacy header's bodies, so that nobody knows when it was sent: from
-    /// now on a disk may be heard of later than what rests on it, and nothing is said about disks.
-    pub(super) const fn translated(&mut self) {
-        self.translated = true;
+    /// A message came in the legacy header's bodies, or from a leader without records, so that
+    /// nobody knows when it was sent: from now on a disk may be heard of later than what rests on
+    /// it, and nothing is said about disks.
+    pub(super) const fn lose_order(&mut self) {
+        self.is_unordered = true;
     }
 
     /// Whether causes come before what they cause.
     pub(super) const fn is_ordered(&self) -> bool {
-        !self.translated
+        !self.is_unordered
     }
 
     /// The configuration of which a quorum holds all that is committed, when a member with `own`

@@ -80,6 +80,7 @@ impl Checker {
     /// The copy takes the place of the data folder, and boot number `next` begins on it.
     pub(crate) fn go_back(&mut self, node: NodeId, next: usize) {
         self.members.retain(|(owner, ..), _| *owner != node);
+        self.pbft.values_mut().for_each(|group| group.forget(node));
         let mut copied = self.copies.remove(&(node, next)).unwrap_or_default();
         copied.iter_mut().for_each(|(_, member)| member.forget());
         self.members.extend(copied);

@@ -116,7 +116,9 @@ impl Member {
         let (hard, old) = (state.hard, &self.state);
         let remembers =
             hard.term > old.hard.term && hard.held >= old.log.last_id().max(old.hard.held);
-        if self.has_left && remembers && state.log.last() == Index(0) {
+        // One that has set its history aside remembers nothing, and knows that.
+        let is_safe = remembers || hard.held == HardState::UNKNOWN;
+        if self.has_left && is_safe && state.log.last() == Index(0) {
             return Self::new(self.build, node, params, state).map(|joined| *self = joined);
         }
         ensure(Rule::Duty2, self.disk.may_leave(state), || {

@@ -289,8 +289,11 @@ impl Checker {
             Fact::Received { from, message, content, translated } => {
                 carries(message, content)?;
                 self.translated += u64::from(*translated);
-                if *translated {
-                    self.committed.entry((group, incarnation)).or_default().translated();
+                // A leader that left no records may have committed under any configuration.
+                let is_unseen = !self.witnesses.contains(from)
+                    && matches!(message, Message::AppendEntries { .. });
+                if *translated || is_unseen {
+                    self.committed.entry((group, incarnation)).or_default().lose_order();
                 }
                 self.unwitnessed += u64::from(!self.witnesses.contains(from));
             }

@@ -57,6 +57,11 @@ impl Group {
         self.members.contains_key(&node)
     }
 
+    /// Another folder has taken the place of the node's: its next boot may find anything.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.members.remove(&node);
+    }
+
     pub(super) fn hear(&mut self, node: NodeId, fact: PbftFact) -> Result<(), Broken> {
         match &fact {
             PbftFact::Recovered { params, state, applied } => {
