@@ -4,7 +4,10 @@ use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use rand::{RngExt, rngs::StdRng};
 use roadstead::config::Protocol;
-use roadstead_conformance::nemesis::{self, Failed, Ground, Kind, Options, Outcome, host};
+use roadstead_conformance::{
+    nemesis::{self, Failed, Ground, Kind, Options, Outcome, host},
+    sim::mix,
+};
 use serde_json::json;
 use std::{
     env, fs,
@@ -32,8 +35,14 @@ pub(crate) struct Told {
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(i32).range(1..=64))]
     groups: i32,
     /// How the groups are replicated; with pbft node 1 lies
-    #[arg(long, default_value = "raft", value_parser = crate::simulate::protocol)]
+    #[arg(long, default_value = "raft", value_parser = mix::protocol)]
     protocol: Protocol,
+    /// Node 1 founds the Raft groups alone, and they grow before the faults begin
+    #[arg(long, conflicts_with = "protocol")]
+    founder: bool,
+    /// All nodes have a pbft group beside the Raft groups
+    #[arg(long, conflicts_with = "protocol")]
+    beside_pbft: bool,
     /// Clients at the same time
     #[arg(long, default_value_t = 8)]
     clients: usize,
@@ -57,24 +66,11 @@ pub(crate) struct Told {
     entered: bool,
 }
 
-/// A node of a run.
-#[derive(Args, Debug)]
-pub(crate) struct Host {
-    #[arg(long)]
-    config: PathBuf,
-    #[arg(long)]
-    trace: PathBuf,
-    #[arg(long)]
-    fault_file: PathBuf,
-}
-
 /// Runs one node.
-pub(crate) fn host(host: Host) -> ExitCode {
+pub(crate) fn host(host: &host::Host) -> ExitCode {
     tracing_subscriber::fmt().with_writer(io::stderr).with_ansi(false).init();
     let runtime = Builder::new_current_thread().enable_all().build();
-    let done = runtime
-        .map_err(|error| error.to_string())
-        .and_then(|runtime| runtime.block_on(host::run(&host.config, host.trace, host.fault_file)));
+    let done = runtime.map_err(Box::from).and_then(|runtime| runtime.block_on(host::run(host)));
     done.map_or_else(
         |error| {
             tracing::error!("{error}");
@@ -157,6 +153,8 @@ fn options(told: &Told, ground: Ground) -> io::Result<Options> {
         nodes: told.nodes,
         groups: (1..=told.groups).collect(),
         protocol: told.protocol,
+        founder: told.founder,
+        beside_pbft: told.beside_pbft,
         clients: told.clients,
         duration: Duration::try_from_secs_f64(told.minutes * 60.0)
             .map_err(|_| io::Error::other("--minutes: a number that is not negative"))?,

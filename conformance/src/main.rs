@@ -84,7 +84,7 @@ enum Command {
     Nemesis(disturb::Told),
     /// One node of `nemesis`
     #[command(hide = true)]
-    NemesisNode(disturb::Host),
+    NemesisNode(roadstead_conformance::nemesis::host::Host),
     /// Print the last records of a node on which something was wrong: 0 it is reported, 1 its steps
     /// do not give its states, 2 it cannot be read
     Show {
@@ -138,7 +138,7 @@ fn main() -> ExitCode {
         Command::Sim(options) => return simulate::run(&options),
         Command::Mutants(options) => return mutants::run(&options),
         Command::Nemesis(told) => return disturb::run(&told),
-        Command::NemesisNode(host) => return disturb::host(host),
+        Command::NemesisNode(host) => return disturb::host(&host),
         Command::Replay { folders, to_json: true, .. } => folders
             .iter()
             .try_for_each(|folder| print_records(folder))

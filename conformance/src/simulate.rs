@@ -2,8 +2,8 @@
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use roadstead::config::Protocol;
-use roadstead_conformance::sim::{self, Report, bug::Bug, plan::Plan};
+use rand::{RngExt, rngs::StdRng};
+use roadstead_conformance::sim::{self, Report, bug::Bug, mix::Mix, plan::Plan};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -24,21 +24,17 @@ pub(crate) struct Options {
     /// Seeds: one, or from A to B as A..B
     #[arg(long, default_value = "1..100", value_parser = seeds)]
     seeds: Seeds,
+    /// So many seeds from a random one on, which is printed
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["seeds", "faults", "trace"])]
+    new_seeds: Option<NonZero<u32>>,
     /// Begin no further seed after so many minutes
     #[arg(long)]
     minutes: Option<u64>,
     /// Only these faults of the seed's, by number
     #[arg(long, value_delimiter = ',')]
     faults: Option<Vec<usize>>,
-    /// How the groups are replicated
-    #[arg(long, default_value = "raft", value_parser = protocol)]
-    protocol: Protocol,
-    /// pbft groups, of which one member runs twice
-    #[arg(long, conflicts_with = "protocol")]
-    twins: bool,
-    /// Raft groups whose members change
-    #[arg(long, conflicts_with_all = ["protocol", "twins"])]
-    members: bool,
+    #[command(flatten)]
+    mix: Mix,
     /// Inject a bug of the runtime, by its name in `mutants`
     #[arg(long, value_name = "MUTANT", value_parser = bug)]
     inject: Option<Bug>,
@@ -57,10 +53,6 @@ fn bug(name: &str) -> Result<Bug, String> {
     Bug::named(name).ok_or_else(|| {
         format!("there is no mutant {name:?}; `roadstead-conformance mutants --list` shows them")
     })
-}
-
-pub(crate) fn protocol(word: &str) -> Result<Protocol, String> {
-    Protocol::parse(word).ok_or_else(|| format!("{word:?}: write {}", Protocol::ALLOWED))
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -91,29 +83,41 @@ struct Sums {
     refused: usize,
     repeated: u64,
     exposed: u64,
+    struck: u64,
+    lost: u64,
+    set_aside: u64,
+    excused: u64,
+    waiting: usize,
     lasted: u64,
 }
 
 /// Runs them: 0 all is well, 1 something is violated, 2 it cannot be run.
 pub(crate) fn run(options: &Options) -> ExitCode {
-    let Seeds { first, last } = options.seeds;
-    if options.trace.is_some() && first != last {
+    let seeds = options.new_seeds.map_or(options.seeds, new_seeds);
+    if options.trace.is_some() && seeds.first != seeds.last {
         eprintln!("error: --trace writes the records of one run; name one seed with --seeds");
         return ExitCode::from(2);
     }
     let begun = Instant::now();
-    let sums = run_all(options, begun);
+    let sums = run_all(options, seeds, begun);
     if !options.json {
         tell(&sums, begun.elapsed());
-    }
-    for (seed, report) in &sums.violated {
-        explain(*seed, report, options);
+        for (seed, report) in &sums.violated {
+            explain(*seed, report, options);
+        }
     }
     ExitCode::from(u8::from(!sums.violated.is_empty()))
 }
 
-fn run_all(options: &Options, begun: Instant) -> Sums {
-    let Seeds { first, last } = options.seeds;
+/// Says them before they run: a run that hangs is to be repeated, too.
+fn new_seeds(count: NonZero<u32>) -> Seeds {
+    let first = rand::make_rng::<StdRng>().random_range(1 << 20..1 << 48);
+    let last = first + u64::from(count.get() - 1);
+    eprintln!("sim: --seeds {first}..{last}");
+    Seeds { first, last }
+}
+
+fn run_all(options: &Options, Seeds { first, last }: Seeds, begun: Instant) -> Sums {
     let progress = progress(last - first + 1);
     let (next, sums) = (AtomicU64::new(first), Mutex::new(Sums::default()));
     let until = options.minutes.map(|minutes| begun + Duration::from_secs(60 * minutes));
@@ -141,13 +145,7 @@ fn run_all(options: &Options, begun: Instant) -> Sums {
 }
 
 fn whole_plan(seed: u64, options: &Options) -> Plan {
-    let plan = match options.protocol {
-        _ if options.twins => Plan::twins(seed),
-        _ if options.members => Plan::changing(seed),
-        Protocol::Raft => Plan::new(seed),
-        Protocol::Pbft => Plan::pbft(seed),
-    };
-    Plan { bug: options.inject, ..plan }
+    Plan { bug: options.inject, ..options.mix.plan(seed) }
 }
 
 fn plan(seed: u64, options: &Options) -> Plan {
@@ -176,6 +174,11 @@ impl Sums {
         self.refused += report.refused;
         self.repeated += report.repeated;
         self.exposed += u64::from(report.exposed);
+        self.struck += report.struck;
+        self.lost += report.lost;
+        self.set_aside += report.set_aside;
+        self.excused += u64::from(report.excused);
+        self.waiting += report.waiting;
         self.lasted += report.lasted;
         if report.violation.is_some() {
             self.violated.push((seed, report));
@@ -201,6 +204,16 @@ fn tell(sums: &Sums, took: Duration) {
         sums.exposed,
         took.as_secs_f64()
     );
+    if sums.struck > 0 {
+        println!("{} aimed faults met their moment", sums.struck);
+    }
+    if sums.lost > 0 {
+        println!(
+            "{} data folders lost, {} histories set aside; {} runs excused, in which a node that \
+             could not know it met a peer that could not either; {} groups may wait for an operator",
+            sums.lost, sums.set_aside, sums.excused, sums.waiting
+        );
+    }
 }
 
 /// The trace of a run that failed, with as few faults as are needed.
@@ -218,15 +231,10 @@ fn explain(seed: u64, report: &Report, options: &Options) {
     kept.iter()
         .filter_map(|number| whole.faults.get(*number))
         .for_each(|fault| println!("    {fault}"));
-    let protocol = match options.protocol {
-        _ if options.twins => " --twins",
-        _ if options.members => " --members",
-        Protocol::Raft => "",
-        Protocol::Pbft => " --protocol pbft",
-    };
+    let mix = options.mix.of(seed);
     let inject = options.inject.map(|bug| format!(" --inject {bug:?}")).unwrap_or_default();
     println!(
-        "  again: roadstead-conformance sim --seeds {seed} --faults {}{protocol}{inject} --trace \
+        "  again: roadstead-conformance sim --seeds {seed} --faults {}{mix}{inject} --trace \
          DIR",
         numbers.join(",")
     );
@@ -242,6 +250,11 @@ fn as_json(seed: u64, report: &Report) -> serde_json::Value {
         "unknown": report.unknown,
         "recoveries": report.recoveries,
         "refused": report.refused,
+        "struck": report.struck,
+        "lost": report.lost,
+        "set_aside": report.set_aside,
+        "excused": report.excused,
+        "waiting": report.waiting,
         "simulated_seconds": report.lasted as f64 / 1e6,
     })
 }

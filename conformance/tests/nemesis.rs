@@ -71,6 +71,17 @@ fn a_node_on_an_older_copy_comes_back() {
     );
 }
 
+/// Goal: a founder that has lost its disk serves nothing of its own after a peer has refused it,
+/// also after a restart, and comes back with `--replaces`.
+#[test]
+#[ignore = "long tier"]
+fn a_wiped_founder_comes_back() {
+    let args = ["--ground", "loopback", "--minutes", "0.4", "--founder", "--faults", "wipe"];
+    let (output, outcome) = nemesis(&[&args[..], &["--seed", "1"]].concat());
+    assert!(output.status.success(), "{}\n{outcome:#}", String::from_utf8_lossy(&output.stderr));
+    assert!(!outcome["faults"].as_array().unwrap().is_empty(), "{outcome:#}");
+}
+
 /// The outcome of a run in namespaces with one kind of fault, in which nothing is violated.
 #[track_caller]
 fn with_only(fault: &str) -> Option<Value> {

@@ -1,11 +1,14 @@
 //! Deterministic simulation: they hold, a seed repeats its run, and what is broken on purpose is
 //! noticed.
 
+use clap::Parser;
 use roadstead_conformance::sim::{
     self,
     bug::Bug,
     hunt::{hunt, words},
     injected::{CONTROLS, Injected, MUTANTS},
+    losses::Forgetting,
+    mix::Mix,
     plan::{KINDS_MIN, Plan},
 };
 use std::{collections::BTreeSet, fs, mem::discriminant, path::Path, process::Command};
@@ -32,8 +35,62 @@ fn members_that_lie_change_nothing() {
 
 #[test]
 fn members_change_under_faults() {
-    let reports = [1, 3].map(|seed| sim::run(&Plan::changing(seed), None));
+    let mix = Mix { members: true, ..Mix::default() };
+    let reports = [1, 3].map(|seed| sim::run(&mix.plan(seed), None));
     assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");
+}
+
+#[test]
+fn aimed_faults_meet_their_moments() {
+    let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
+    assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");
+}
+
+/// Goal: a founder that has forgotten that its groups grew serves no history of its own, once a
+/// peer has refused it. Method: seeds in which it did.
+#[test]
+fn a_founder_that_forgot_is_fenced() {
+    let lose = vec![Forgetting::Wipe, Forgetting::Replace, Forgetting::OldCopy];
+    let mix = Mix { founder: true, lose, ..Mix::default() };
+    for seed in [12, 14, 15] {
+        let report = sim::run(&mix.plan(seed), None);
+        assert!(report.violation.is_none() && !report.excused, "seed {seed}: {report:#?}");
+        assert!(report.lost > 0 && report.waiting == 0, "seed {seed}: {report:#?}");
+    }
+}
+
+/// Goal: new seeds differ from run to run, and what is printed repeats them. Method: no time
+/// to run any.
+#[test]
+fn new_seeds_are_printed() {
+    let printed = || {
+        let output = Command::new(env!("CARGO_BIN_EXE_roadstead-conformance"))
+            .args(["sim", "--vary", "--new-seeds", "3", "--minutes", "0"])
+            .output()
+            .unwrap();
+        let text = String::from_utf8(output.stderr).unwrap();
+        let (first, last) =
+            text.trim().strip_prefix("sim: --seeds ").unwrap().split_once("..").unwrap();
+        [first, last].map(|seed| seed.parse::<u64>().unwrap())
+    };
+    let ([first, last], again) = (printed(), printed());
+    assert_eq!(last - first, 2);
+    assert_ne!([first, last], again);
+}
+
+/// Goal: the options that are printed for a seed of `--vary` give the same plan.
+#[test]
+fn drawn_options_can_be_typed() {
+    #[derive(Parser)]
+    struct Typed {
+        #[command(flatten)]
+        mix: Mix,
+    }
+    let vary = Mix { vary: true, ..Mix::default() };
+    for seed in 1..=200 {
+        let typed = Typed::try_parse_from(format!("sim{}", vary.of(seed)).split(' ')).unwrap();
+        assert_eq!(format!("{:?}", typed.mix.plan(seed)), format!("{:?}", vary.plan(seed)));
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::{
     ground::Ground,
     large::Large,
     leads::Leads,
+    losses::Losses,
     members::Members,
     names::NameServer,
     process::{self, Common, Node, RESERVE_BYTES},
@@ -31,7 +32,8 @@ pub(super) struct Cluster {
     regroup: Regroup,
     leads: Leads,
     pub(super) members: Members,
-    groups: Vec<i32>,
+    pub(super) losses: Losses,
+    pub(super) groups: Vec<i32>,
     pub(super) large: Large,
     /// Nodes whose disk ran full since they were started last: such a node may end, for its
     /// operator to make room.
@@ -49,6 +51,8 @@ impl Cluster {
             nodes: options.nodes,
             groups: &options.groups,
             protocol: options.protocol,
+            founder: options.founder.then_some(1),
+            beside_pbft: options.beside_pbft,
             liar: options.liar(),
             by_name: options.faults.contains(&super::Kind::Names),
             // Its look at a file for every reading of the clock costs time, so only those have it
@@ -79,6 +83,8 @@ impl Cluster {
             names.start(&options.folder).await?;
         }
         nodes.iter_mut().try_for_each(Node::start)?;
+        let loses_data = options.faults.iter().any(|kind| kind.loses_data());
+        let must_meet = addresses.into_values().filter(|_| loses_data);
         Ok(Self {
             nodes,
             ground: options.ground,
@@ -87,7 +93,8 @@ impl Cluster {
             cut: BTreeSet::new(),
             regroup: Regroup::default(),
             leads: Leads::default(),
-            members: Members::default(),
+            members: Members::new(loses_data),
+            losses: Losses::new(must_meet.collect()),
             groups: options.groups.clone(),
             large,
             ran_full: BTreeSet::new(),
@@ -102,8 +109,8 @@ impl Cluster {
         self.ground.node(node)
     }
 
-    /// What happens when a fault begins; and what is wrong, if that shows.
-    pub(super) async fn apply(&mut self, fault: &Fault) -> Result<Option<String>, Failed> {
+    /// What happens when a fault begins.
+    pub(super) async fn apply(&mut self, fault: &Fault) -> Result<(), Failed> {
         match fault {
             Fault::Kill(id) => self.node(*id).kill(),
             Fault::Pause(id) => self.node(*id).signal(Signal::STOP),
@@ -136,10 +143,12 @@ impl Cluster {
                 self.members.begin(self.addresses(), self.groups.clone(), *seed)
             }
             Fault::Stop(id) => self.node(*id).ask_to_end(),
-            Fault::OldCopy(id) => return self.copy(*id).await,
+            Fault::OldCopy(id) => self.copy(*id).await?,
+            Fault::Wipe(id) => self.wipe(*id).await?,
+            Fault::Replace(id) => self.replace(*id).await?,
             Fault::Partition(_) | Fault::OneWay { .. } | Fault::Ring | Fault::Delay(_) => {}
         }
-        Ok(None)
+        Ok(())
     }
 
     /// What happens when it ends; and what is wrong, if that shows.
@@ -169,7 +178,9 @@ impl Cluster {
                 node.start()?;
             }
             Fault::OldCopy(id) => return self.go_back(*id).await,
+            Fault::Wipe(id) => self.replace(*id).await?,
             Fault::Reset
+            | Fault::Replace(_)
             | Fault::Silent
             | Fault::Partition(_)
             | Fault::OneWay { .. }

@@ -49,16 +49,16 @@ pub enum Kind {
     Lead,
     /// Members are removed, demoted and added again; removed ones delete their data.
     Members,
+    /// A node starts on an empty data folder, and some time later on another one with `--replaces`.
+    Wipe,
+    /// A node starts on an empty data folder with `--replaces`.
+    Replace,
 }
 
 impl Kind {
-    /// Whether all nodes run and reach each other meanwhile: a member that lost data comes back by
-    /// asking all others.
-    const fn leaves_all_connected(self) -> bool {
-        matches!(
-            self,
-            Self::Delay | Self::Reset | Self::Clock | Self::OldCopy | Self::Large | Self::Lead
-        )
+    /// Whether a node forgets what it has said.
+    pub(super) const fn loses_data(self) -> bool {
+        matches!(self, Self::OldCopy | Self::Wipe | Self::Replace)
     }
 }
 
@@ -115,6 +115,10 @@ pub enum Fault {
     Lead,
     /// See [`Kind::Members`]: the seed of the goals.
     Members(u64),
+    /// See [`Kind::Wipe`].
+    Wipe(u32),
+    /// See [`Kind::Replace`].
+    Replace(u32),
 }
 
 /// A way: who speaks, and who does not hear it.
@@ -157,9 +161,11 @@ impl Fault {
             Kind::Stop => Self::Stop(node),
             Kind::Lead => Self::Lead,
             Kind::Members => Self::Members(rng.random()),
+            Kind::Wipe => Self::Wipe(node),
+            Kind::Replace => Self::Replace(node),
         };
         let lasts = match kind {
-            Kind::Reset | Kind::Silent => Duration::ZERO,
+            Kind::Reset | Kind::Silent | Kind::Replace => Duration::ZERO,
             Kind::Kill | Kind::Pause | Kind::Stop => ms(rng, 200, 5_000),
             // Longer than anybody waits for a connection or an answer.
             Kind::Names => ms(rng, 7_000, 8_000),
@@ -191,6 +197,8 @@ impl Fault {
             Self::Stop(_) => Kind::Stop,
             Self::Lead => Kind::Lead,
             Self::Members(_) => Kind::Members,
+            Self::Wipe(_) => Kind::Wipe,
+            Self::Replace(_) => Kind::Replace,
         }
     }
 
@@ -203,6 +211,8 @@ impl Fault {
             | Self::FullDisk { node, .. }
             | Self::Clock(node, _)
             | Self::OldCopy(node)
+            | Self::Wipe(node)
+            | Self::Replace(node)
             | Self::Stop(node) => Some(*node),
             Self::Partition(_)
             | Self::OneWay { .. }
@@ -221,18 +231,17 @@ impl Fault {
     }
 
     /// Whether both may be there at the same time: not two of a kind, not two on one node, of which
-    /// one would undo the other, and beside an older copy none that keeps its node from asking the
-    /// others. Several kinds have the same clients with large values, and two take a disk's room.
+    /// one would undo the other, and no two losses of data. Several kinds have the same clients
+    /// with large values, two take a disk's room, and a disk without room takes no copy.
     pub(super) fn goes_with(&self, other: &Self) -> bool {
         let kinds = [self.kind(), other.kind()];
-        let can_ask =
-            !kinds.contains(&Kind::OldCopy) || kinds.into_iter().all(Kind::leaves_all_connected);
         let is_twice = kinds[0] == kinds[1]
             || kinds
                 .iter()
                 .all(|kind| matches!(kind, Kind::Large | Kind::SlowLinks | Kind::LogGrowth))
-            || kinds.iter().all(|kind| matches!(kind, Kind::FullDisk | Kind::LogGrowth));
-        !is_twice && can_ask && (self.node().is_none() || self.node() != other.node())
+            || kinds.iter().all(|kind| matches!(kind, Kind::FullDisk | Kind::LogGrowth))
+            || kinds.iter().all(|kind| kind.loses_data() || *kind == Kind::LogGrowth);
+        !is_twice && (self.node().is_none() || self.node() != other.node())
     }
 
     /// The ways between `nodes` nodes that it cuts.
@@ -297,6 +306,8 @@ impl fmt::Display for Fault {
             Self::Stop(node) => write!(f, "node {node} is told to stop"),
             Self::Lead => write!(f, "leaders pass their groups on"),
             Self::Members(_) => write!(f, "the members change"),
+            Self::Wipe(node) => write!(f, "node {node} is wiped, and gets --replaces later"),
+            Self::Replace(node) => write!(f, "node {node} is wiped, and gets --replaces"),
         }
     }
 }

@@ -46,6 +46,7 @@ pub(super) async fn settle(
 ) -> Result<Vec<String>, Failed> {
     let mut violations = cluster.revive([].into_iter())?;
     violations.extend(cluster.members.restored().await);
+    violations.extend(cluster.losses.ready().await);
     if let Err(violation) = serve(client, options).await {
         violations.push(violation);
         return Ok(violations);

@@ -17,35 +17,45 @@ const LOOK: Duration = Duration::from_millis(100);
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Changes them.
-#[derive(Debug, Default)]
-pub(super) struct Members(JoinSet<()>);
+#[derive(Debug)]
+pub(super) struct Members {
+    task: JoinSet<()>,
+    voters_min: usize,
+}
 
 impl Members {
+    /// Where nodes lose data, a quorum must be left that has not.
+    pub(super) fn new(nodes_lose_data: bool) -> Self {
+        Self { task: JoinSet::new(), voters_min: if nodes_lose_data { 3 } else { 0 } }
+    }
+
     /// From now on.
     pub(super) fn begin(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>, seed: u64) {
-        self.0 = JoinSet::from_iter([shuffle(addresses, groups, seed)]);
+        self.task = JoinSet::from_iter([shuffle(addresses, groups, self.voters_min, seed)]);
     }
 
     /// Until now.
     pub(super) fn end(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>) {
-        self.0 = JoinSet::from_iter([restore(addresses, groups)]);
+        self.task = JoinSet::from_iter([restore(addresses, groups)]);
     }
 
     /// Waits until every node is a voter of every group (I-V4). What is wrong, if that does not
     /// come.
     pub(super) async fn restored(&mut self) -> Option<String> {
-        let late = timeout(DEADLINE, self.0.join_next()).await.is_err();
+        let late = timeout(DEADLINE, self.task.join_next()).await.is_err();
         late.then(|| format!("I-V4 is violated: not all nodes are voters again after {DEADLINE:?}"))
     }
 }
 
-async fn shuffle(addresses: Vec<SocketAddr>, groups: Vec<i32>, seed: u64) {
+async fn shuffle(addresses: Vec<SocketAddr>, groups: Vec<i32>, voters_min: usize, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     loop {
         for (address, status) in leaders(&addresses, &groups).await {
             let Some(now) = status.configuration else { continue };
             let change = draw(&mut rng, now.unchanged(), addresses.len() as u32);
-            let _ = admin::change(address, status.id, &change).await; // many goals are refused
+            if change.goal().voters.len() >= voters_min {
+                let _ = admin::change(address, status.id, &change).await; // many goals are refused
+            }
         }
         sleep(Duration::from_millis(rng.random_range(0..PAUSE_MS_MAX))).await;
     }

@@ -24,9 +24,9 @@ pub mod host;
 mod large;
 mod leads;
 mod lies;
+mod losses;
 mod members;
 mod names;
-mod older_copy;
 mod page;
 mod process;
 mod regroup;
@@ -77,6 +77,10 @@ pub struct Options {
     pub groups: Vec<i32>,
     /// How they are replicated. With PBFT node 1 lies, from the start to the end.
     pub protocol: Protocol,
+    /// Node 1 founds them alone, and they grow to all nodes before the faults begin.
+    pub founder: bool,
+    /// All nodes also have a PBFT group, without clients.
+    pub beside_pbft: bool,
     /// Clients at the same time.
     pub clients: usize,
     /// How long there are faults.
@@ -207,7 +211,12 @@ pub async fn run(
     };
     let mut cluster = Cluster::start(options, Large::new(client(options.seed))).await?;
     let mut last = client(options.seed);
+    if options.founder {
+        cluster.members.end(cluster.addresses(), options.groups.clone());
+    }
     finish::serve(&mut last, options).await.map_err(Failed::NeverServed)?;
+    cluster.members.restored().await.map_or(Ok(()), |late| Err(Failed::NeverServed(late)))?;
+    cluster.losses.ready().await.map_or(Ok(()), |late| Err(Failed::NeverServed(late)))?;
     let (stop, stopped) = tokio::sync::watch::channel(false);
     let counter = tokio::spawn(counter::run(counter, stopped.clone()));
     let mut asking = JoinSet::new();
@@ -283,6 +292,9 @@ pub async fn run(
 /// # Errors
 /// The first that is not.
 pub fn check(options: &Options) -> Result<(), Failed> {
+    if options.beside_pbft && (options.nodes as usize) < PBFT_MEMBERS_MIN {
+        return Err(Failed::TooFew);
+    }
     let missing = |kind: &Kind| {
         needs(*kind, options.nodes, options.ground, options.protocol)
             .map(|needs| Failed::Needs(*kind, needs))
@@ -293,7 +305,9 @@ pub fn check(options: &Options) -> Result<(), Failed> {
 /// What a kind of fault needs and has not got; `None`: it is possible.
 pub fn needs(kind: Kind, nodes: u32, ground: Ground, protocol: Protocol) -> Option<&'static str> {
     match kind {
-        Kind::OldCopy | Kind::Lead | Kind::Members if protocol == Protocol::Pbft => {
+        Kind::OldCopy | Kind::Wipe | Kind::Replace | Kind::Lead | Kind::Members
+            if protocol == Protocol::Pbft =>
+        {
             Some("--protocol raft")
         }
         Kind::Ring if nodes < 5 => Some("five nodes (--nodes 5)"),
@@ -327,7 +341,8 @@ async fn disturb(
         (begun.elapsed() + Duration::from_secs(1), begun.elapsed() + options.duration);
     while begun.elapsed() < end {
         let now = begun.elapsed();
-        if let Some(place) = active.iter().position(|span| span.to <= now) {
+        let is_over = |span: &Span| span.to <= now && cluster.losses.may_end(&span.fault);
+        if let Some(place) = active.iter().position(is_over) {
             let span = active.swap_remove(place);
             tell(now, format!("over: {}", span.fault));
             cluster.set(active.iter().map(|span| &span.fault)).await?;
@@ -337,9 +352,10 @@ async fn disturb(
             let kind = options.faults[rng.random_range(0..options.faults.len())];
             let (fault, lasts) = Fault::draw(&mut rng, kind, options.nodes, seen.leader());
             next = now + Duration::from_millis(rng.random_range(200..2_500));
-            if active.iter().all(|span| span.fault.goes_with(&fault)) {
+            let fits = active.iter().all(|span| span.fault.goes_with(&fault));
+            if fits && cluster.losses.may_begin(&fault) {
                 tell(now, fault.to_string());
-                violations.extend(cluster.apply(&fault).await?);
+                cluster.apply(&fault).await?;
                 active.push(Span { fault, from: now, to: begun.elapsed() + lasts });
                 cluster.set(active.iter().map(|span| &span.fault)).await?;
             }
@@ -347,10 +363,12 @@ async fn disturb(
         violations.extend(cluster.revive(active.iter().map(|span| &span.fault))?);
         sleep(LOOK).await;
     }
+    cluster.set([].into_iter()).await?;
+    // An older copy waits until all nodes have met.
+    active.sort_by_key(|span| span.fault.kind() == Kind::OldCopy);
     for span in active {
         violations.extend(cluster.undo(&span.fault).await?);
         over.push(Span { to: begun.elapsed(), ..span });
     }
-    cluster.set([].into_iter()).await?;
     Ok(over)
 }

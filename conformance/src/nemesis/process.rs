@@ -23,6 +23,9 @@ use tokio::task::spawn_blocking;
 /// databases, twice, and a compaction.
 pub(super) const RESERVE_BYTES: u64 = 192 << 20;
 
+/// The PBFT group beside those of the clients.
+const PBFT_GROUP: i32 = 1_001;
+
 /// A node of the cluster.
 pub(super) struct Node {
     pub(super) id: u32,
@@ -31,8 +34,12 @@ pub(super) struct Node {
     program: PathBuf,
     ground: Ground,
     trace: PathBuf,
-    /// How often an older copy took the place of its data.
+    /// How often an older copy, or an empty folder with `--replaces`, took the place of its data.
     copies: u32,
+    /// The id of its store, once it has lost that.
+    lost: Option<String>,
+    /// Its folder is empty, and it is not told so.
+    is_wiped: bool,
     /// Preloaded, it tells the node another time.
     fake_time: Option<String>,
     child: Option<Child>,
@@ -46,6 +53,9 @@ pub(super) struct Common<'a> {
     pub(super) nodes: u32,
     pub(super) groups: &'a [i32],
     pub(super) protocol: Protocol,
+    /// The only node whose file names the groups.
+    pub(super) founder: Option<u32>,
+    pub(super) beside_pbft: bool,
     pub(super) liar: Option<u32>,
     /// Peers are known by name.
     pub(super) by_name: bool,
@@ -65,6 +75,8 @@ impl Node {
             ground: common.ground,
             trace,
             copies: 0,
+            lost: None,
+            is_wiped: false,
             fake_time: common.fake_time.clone(),
             child: None,
         };
@@ -99,7 +111,9 @@ impl Node {
         let path = self.folder.join("log");
         let log =
             File::options().create(true).append(true).open(&path).map_err(Failed::io(&path))?;
-        let trace = files::older_copy(&self.trace, self.copies);
+        // No peer hears anything of a wiped folder, and its records are another store's.
+        let trace = if self.is_wiped { &self.folder.join("wiped") } else { &self.trace };
+        let trace = files::older_copy(trace, self.copies);
         let mut words = self
             .ground
             .inside(self.id)
@@ -115,6 +129,11 @@ impl Node {
             .arg("--trace")
             .arg(trace);
         command.arg("--fault-file").arg(self.folder.join("fault"));
+        if self.is_wiped {
+            command.arg("--wiped");
+        } else if let Some(store) = &self.lost {
+            command.arg("--replaces").arg(store);
+        }
         if let Some(library) = &self.fake_time {
             command
                 .env("LD_PRELOAD", library)
@@ -150,13 +169,34 @@ impl Node {
 
     /// Copies its data, while it does not run.
     pub(super) async fn copy_data(&self) -> Result<(), Failed> {
-        replace(self.older_data(), self.data()).await
+        replace(self.older_data(), Some(self.data())).await
     }
 
     /// What [`Node::copy_data`] copied takes the place of its data, while it does not run.
     pub(super) async fn restore_data(&mut self) -> Result<(), Failed> {
         self.copies += 1;
-        replace(self.data(), self.older_data()).await
+        replace(self.data(), Some(self.older_data())).await
+    }
+
+    /// Empties its data folder, while it does not run.
+    pub(super) async fn wipe_data(&mut self) -> Result<(), Failed> {
+        if self.lost.is_none() {
+            // Where an operator finds it.
+            let path = self.data().join("identity");
+            let text = fs::read_to_string(&path).map_err(Failed::io(&path))?;
+            let store = text.lines().find_map(|line| line.strip_prefix("store = "));
+            let store = store.ok_or_else(|| Failed::io(&path)(io::Error::other("no store id")))?;
+            self.lost = Some(store.trim_matches('"').trim_start_matches("0x").to_owned());
+        }
+        self.is_wiped = true;
+        replace(self.data(), None).await
+    }
+
+    /// The same, and it starts with `--replaces` from now on.
+    pub(super) async fn replace_data(&mut self) -> Result<(), Failed> {
+        self.wipe_data().await?;
+        (self.copies, self.is_wiped) = (self.copies + 1, false);
+        Ok(())
     }
 
     fn older_data(&self) -> PathBuf {
@@ -240,10 +280,10 @@ impl Drop for Node {
     }
 }
 
-/// Replaces what a folder holds by a copy of what another one holds. The folder itself stays: it
-/// may be a disk.
+/// Replaces what a folder holds by a copy of what another one holds, or by nothing. The folder
+/// itself stays: it may be a disk.
 #[expect(clippy::disallowed_methods, reason = "copies alone use the pool of this program")]
-async fn replace(folder: PathBuf, by: PathBuf) -> Result<(), Failed> {
+async fn replace(folder: PathBuf, by: Option<PathBuf>) -> Result<(), Failed> {
     // The wires between the nodes are served by this thread.
     let copied = spawn_blocking(move || {
         fs::create_dir_all(&folder).map_err(Failed::io(&folder))?;
@@ -252,7 +292,7 @@ async fn replace(folder: PathBuf, by: PathBuf) -> Result<(), Failed> {
             if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }
                 .map_err(Failed::io(&path))?;
         }
-        copy(&by, &folder)
+        by.map_or(Ok(()), |by| copy(&by, &folder))
     });
     copied.await.map_err(|error| Failed::io("the copy of a data folder")(error.into()))?
 }
@@ -295,11 +335,18 @@ fn config(id: u32, common: &Common<'_>) -> String {
         text += &format!("\n[[peer]]\nid = {peer}\naddr = \"{address}\"\n");
         text += &format!("key = \"{}\"\n", secret(*peer).public());
     }
-    for group in common.groups {
-        text += &format!(
-            "\n[[group]]\nid = {group}\nmembers = {members:?}\nconsensus_protocol = \"{}\"\n",
-            common.protocol.name()
-        );
+    let group = |id: i32, members: &[u32], protocol: Protocol| {
+        let protocol = protocol.name();
+        format!(
+            "\n[[group]]\nid = {id}\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n"
+        )
+    };
+    let founders = common.founder.map_or_else(|| members.clone(), |founder| vec![founder]);
+    if founders.contains(&id) {
+        text.extend(common.groups.iter().map(|id| group(*id, &founders, common.protocol)));
+    }
+    if common.beside_pbft {
+        text += &group(PBFT_GROUP, &members, Protocol::Pbft);
     }
     text
 }

@@ -43,7 +43,12 @@ struct Pending {
     is_stale: bool,
     /// A write with a number: it is sent again until it is answered.
     numbered: Option<Bytes>,
+    /// Whatever this attempt is answered counts as no answer.
+    is_excused: bool,
 }
+
+/// Clients that write once, and their keys, are numbered from here on.
+const ONCE: u64 = 1_000;
 
 /// One key of one group.
 type Place = (GroupId, u64);
@@ -126,7 +131,7 @@ impl Clients {
         let drawn =
             if Some(drawn) == self.liar { NodeId(drawn.0 % self.members + 1) } else { drawn };
         if let Some(pending) = self.unanswered.remove(&client) {
-            return self.attempt(Pending { node: drawn, ..pending });
+            return self.attempt(Pending { node: drawn, is_excused: false, ..pending });
         }
         if self.reads_stale && change == Change::Read && self.rng.random_bool(0.5) {
             return self.read_stale(client, drawn, place);
@@ -155,6 +160,18 @@ impl Clients {
         self.send(client, node, place, Change::Write(Some(value)))
     }
 
+    /// The only write of a new client, to a key of its own: however many of them have no outcome,
+    /// the histories stay easy to check.
+    pub(super) fn write_once(&mut self, node: NodeId, group: GroupId) -> Sent {
+        let number = ONCE + self.moment;
+        self.write(number as usize, node, (group, number))
+    }
+
+    /// The answer to this request does not count.
+    pub(super) fn excuse(&mut self, token: u64) {
+        self.pending.entry(token).and_modify(|pending| pending.is_excused = true);
+    }
+
     fn send(&mut self, client: usize, node: NodeId, place: Place, change: Change) -> Sent {
         let operation = Operation { call: self.moment + 1, answer: None, change };
         let is_numbered = self.numbers
@@ -165,7 +182,15 @@ impl Clients {
             let stamp = Stamp { client, slot: 0, number: operation.call, floor: Index(0) };
             Numbered { stamp, signature: None, command: asked.payload() }.to_bytes().into()
         });
-        self.attempt(Pending { client, node, place, operation, is_stale: false, numbered })
+        self.attempt(Pending {
+            client,
+            node,
+            place,
+            operation,
+            is_stale: false,
+            numbered,
+            is_excused: false,
+        })
     }
 
     fn attempt(&mut self, pending: Pending) -> Sent {
@@ -248,6 +273,14 @@ impl Clients {
         self.moment += 1;
         let client = pending.client;
         match response {
+            _ if pending.is_excused => {
+                // It takes the node for the leader, as anybody would, and so it will ask it again.
+                let (group, node) = (pending.place.0, pending.node);
+                self.no_answer(pending);
+                if !matches!(response, shard::Response::Rejected(_)) {
+                    self.leaders.insert(group, node);
+                }
+            }
             _ if pending.numbered.is_none() => self.note(pending, response)?,
             shard::Response::Committed { answer: receipt, index: entry, .. } => {
                 match Receipt::from_bytes(receipt).map_err(|error| error.to_string())? {

@@ -2,18 +2,27 @@
 //! the plan's seed, so the same plan gives the same run, event by event and byte by byte.
 
 use super::{
+    aims::{Moment, Thread},
     bug::Bug,
     clients::{Clients, Sent},
     disk::{Disk, Loss},
     evidence::Evidence,
     life::{self, Birth, Life, NoStart},
+    losses::{Losses, Past},
     network::{ConnNumber, Network, Side},
+    owed::Owed,
     plan::{Fault, Micros, Plan, SECOND},
     spoil::Spoiler,
+    survey::{SURVEYS, Survey},
 };
 use crate::liar::Liar;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::shard::{Input, Operation, Rejection, ReplyTo, Request, Response};
+use roadstead::{
+    api::types::GroupStatus,
+    applier::GroupKey,
+    config::Protocol,
+    shard::{Input, Operation, Rejection, ReplyTo, Request, Response},
+};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{Lane, negotiation::Policy},
@@ -77,6 +86,22 @@ pub(super) enum Event {
         node: NodeId,
         life: u64,
     },
+    /// What a stalled thread has done reaches the event loop.
+    Late {
+        node: NodeId,
+        life: u64,
+        input: Box<Input>,
+    },
+    /// The data of a group with another history is in its file.
+    SetAside {
+        node: NodeId,
+        life: u64,
+        key: GroupKey,
+    },
+    /// All members are asked for their hashes.
+    Survey,
+    /// An operator has read that a node is refused.
+    Advice(NodeId),
     /// A client asks.
     Client(usize),
     /// A fault begins, and ends.
@@ -97,6 +122,9 @@ pub(super) struct Node {
     pub(super) life: Option<Life>,
     /// It stalls until then.
     pub(super) paused_until: Micros,
+    /// So do single threads.
+    pub(super) stalled: BTreeMap<Thread, Micros>,
+    pub(super) past: Past,
     /// Each round of its disk takes so much longer, at most.
     pub(super) disk_slow: Micros,
     /// How the connections of its next life begin.
@@ -123,6 +151,14 @@ pub(super) struct Cluster {
     /// Answers to probes.
     pub(super) probed: Vec<(NodeId, Response)>,
     pub(super) evidence: Evidence,
+    pub(super) owed: Owed,
+    /// The moment that a fault waits for, and how many have come.
+    pub(super) aim: Option<Moment>,
+    pub(super) struck: u64,
+    pub(super) losses: Losses,
+    pub(super) survey: Survey,
+    /// Groups that wait for an operator, and may.
+    pub(super) waiting: BTreeSet<GroupId>,
     pub(super) spoiler: Spoiler,
     pub(super) liar: Option<Liar>,
     pub(super) hears_twin: BTreeSet<NodeId>,
@@ -139,6 +175,8 @@ impl Cluster {
             disk: Disk::new(plan.bug),
             life: None,
             paused_until: 0,
+            stalled: BTreeMap::new(),
+            past: Past::default(),
             disk_slow: 0,
             policy: Policy::Auto,
             damaged: None,
@@ -146,7 +184,7 @@ impl Cluster {
             refused: None,
             backup: None,
         };
-        let honest = plan.members().into_iter().filter(|node| !plan.lies(*node));
+        let witnesses = plan.members().into_iter().filter(|node| plan.is_witness(*node));
         let liar = |node| Liar::new(node, &life::keys(&plan, node), &plan.groups, plan.seed);
         let mut cluster = Self {
             now: 0,
@@ -156,7 +194,13 @@ impl Cluster {
             network: Network::new(plan.tuning.network_max, seeded(0x4e45_7457)),
             clients: Clients::new(&plan),
             probed: Vec::new(),
-            evidence: Evidence::new(honest.collect(), folder),
+            evidence: Evidence::new(witnesses.collect(), folder),
+            owed: Owed::default(),
+            aim: None,
+            struck: 0,
+            losses: Losses::default(),
+            survey: Survey::default(),
+            waiting: BTreeSet::new(),
             spoiler: Spoiler::new(plan.bug),
             liar: plan.liar.filter(|_| plan.twin.is_none()).map(liar),
             hears_twin: BTreeSet::new(),
@@ -170,6 +214,9 @@ impl Cluster {
         }
         for client in 0..cluster.plan.clients {
             cluster.at(SECOND, Event::Client(client));
+        }
+        if cluster.plan.members().into_iter().any(|node| cluster.plan.forgets(node)) {
+            cluster.at(SECOND, Event::Survey);
         }
         let faults: Vec<Fault> = cluster.plan.faults.clone();
         for (number, fault) in faults.iter().enumerate() {
@@ -209,6 +256,10 @@ impl Cluster {
             Event::Apply { node, life } => self.apply(node, life),
             Event::Synced { node, life } => self.state_synced(node, life),
             Event::Read { node, life } => self.log_read(node, life),
+            Event::Late { node, life, input } => self.hand_over(node, life, *input),
+            Event::SetAside { node, life, key } => self.set_aside(node, life, key),
+            Event::Survey => self.ask_for_hashes(),
+            Event::Advice(node) => self.follow_advice(node),
             Event::Client(client) => self.client(client),
             Event::Begin(number) => self.begin(number),
             Event::End(number) => self.end(number),
@@ -226,6 +277,17 @@ impl Cluster {
         self.node(id).life.as_mut().filter(|current| current.number == life)
     }
 
+    /// What a node says of a group, if it runs and has it.
+    pub(super) fn status(&self, id: NodeId, group: GroupId) -> Option<GroupStatus> {
+        self.nodes[id.0 as usize - 1].life.as_ref()?.shard.status(group)
+    }
+
+    /// Until when a thread of a node stalls, if it does.
+    pub(super) fn stalls(&mut self, id: NodeId, thread: Thread) -> Option<Micros> {
+        let now = self.now;
+        self.node(id).stalled.get(&thread).copied().filter(|until| *until > now)
+    }
+
     /// If the node stalls, the event happens when it goes on.
     pub(super) fn postponed(&mut self, id: NodeId, event: impl FnOnce() -> Event) -> bool {
         let until = self.node(id).paused_until;
@@ -237,16 +299,28 @@ impl Cluster {
     }
 
     fn client(&mut self, client: usize) {
-        if self.busy {
+        if self.busy && client < self.plan.clients {
             let sent = self.clients.next(client);
             self.ask(sent);
         }
     }
 
-    /// Puts a request into a node's inbox.
+    /// A client asks a node.
     pub(super) fn ask(&mut self, sent: Sent) {
-        let (now, twice) = (self.now, self.plan.bug == Some(Bug::RequestTwice));
         let Sent { token, node, group, asked } = sent;
+        if self.is_unaware(node) {
+            self.clients.excuse(token);
+        }
+        let is_up = self.node(node).life.as_ref().is_some_and(|life| life.opening.is_empty());
+        if is_up && self.plan.protocol_of(group) == Protocol::Raft {
+            self.owed.asked(token, node, group, &asked);
+        }
+        self.request(token, node, group, asked);
+    }
+
+    /// Puts a request into a node's inbox.
+    pub(super) fn request(&mut self, token: u64, node: NodeId, group: GroupId, asked: Operation) {
+        let (now, twice) = (self.now, self.plan.bug == Some(Bug::RequestTwice));
         let Some(life) = self.node(node).life.as_mut().filter(|life| life.opening.is_empty())
         else {
             let refused = Response::Rejected(Rejection::ShuttingDown);
@@ -267,7 +341,7 @@ impl Cluster {
 
     /// Asks a node something of which no history is kept; the answer comes into `probed`.
     pub(super) fn probe(&mut self, node: NodeId, group: GroupId, asked: Operation) {
-        self.ask(Sent { token: PROBES + u64::from(node.0), node, group, asked });
+        self.request(PROBES + u64::from(node.0), node, group, asked);
     }
 
     /// A client has its answer.
@@ -275,6 +349,9 @@ impl Cluster {
         if token >= PROBES {
             self.probed.push((NodeId((token - PROBES) as u32), response.clone()));
             return;
+        }
+        if token >= SURVEYS {
+            return self.surveyed(token, response);
         }
         match self.clients.answer(token, response) {
             Ok(Some(client)) => self.client_goes_on(client),
@@ -306,15 +383,18 @@ impl Cluster {
             // Twins start once, and alike: or the others would know one for a copy.
             seed: if self.plan.twin.is_some() && self.plan.lies(id) { 0 } else { seed },
             policy: self.node(id).policy,
+            origin: self.node(id).past.origin.clone(),
         };
         let begun = Life::begin(&self.nodes[id.0 as usize - 1].disk, &self.plan, &birth);
         match begun {
             Ok(life) => {
                 let boot = life.boot;
                 self.node(id).life = Some(life);
-                if !self.plan.lies(id) {
+                if self.plan.is_witness(id) {
                     self.evidence.begin(id, boot);
                 }
+                self.begins_on_folder(id, number, boot);
+                self.open_port(id, number);
                 self.start_disk(id, number);
                 self.wake(id, number);
             }
@@ -351,6 +431,7 @@ impl Cluster {
             return;
         }
         self.evidence.end(id);
+        self.owed.forget(id);
         for client in self.clients.forget(id) {
             self.client_goes_on(client);
         }

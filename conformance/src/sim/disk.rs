@@ -104,6 +104,11 @@ impl Disk {
         Seams { log, state, witness: Box::new(self.witness.clone()), fresh_store, start }
     }
 
+    /// How often the witness was told to sync.
+    pub(super) fn witness_syncs(&self) -> u64 {
+        lock(&self.witness.bytes).syncs
+    }
+
     /// What the next life finds.
     pub(super) fn after(&self, loss: Loss, rng: &mut StdRng) -> Self {
         let power = Power::default();
@@ -159,11 +164,12 @@ struct FileBytes {
     now: Vec<u8>,
     /// Since the last sync.
     writes: Vec<(usize, Vec<u8>)>,
+    syncs: u64,
 }
 
 impl FileBytes {
     fn of(bytes: Vec<u8>) -> Self {
-        Self { durable: bytes.clone(), now: bytes, writes: Vec::new() }
+        Self { durable: bytes.clone(), now: bytes, writes: Vec::new(), syncs: 0 }
     }
 
     fn after(&self, loss: Loss, rng: &mut StdRng) -> Self {
@@ -206,6 +212,7 @@ impl WitnessFile for SimFile {
 
     fn sync(&mut self) -> io::Result<()> {
         self.power.spend()?;
+        lock(&self.bytes).syncs += 1;
         if matches!(self.bug, Some(Bug::AllSyncsLie | Bug::WitnessSyncLies)) {
             return Ok(());
         }

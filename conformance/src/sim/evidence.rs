@@ -43,6 +43,11 @@ pub(super) struct Evidence {
     /// How many.
     pub(super) records: u64,
     pub(super) broken: Option<Violation>,
+    /// The first thing that a node owed and did not do. It counts if nothing else breaks: what
+    /// follows from it says more.
+    pub(super) owed: Option<Violation>,
+    /// From here on nothing is promised of histories and records, see [`super::losses`].
+    pub(super) is_excused: bool,
     digest: DefaultHasher,
     recent: BTreeMap<NodeId, VecDeque<Record>>,
     boots: BTreeMap<NodeId, Boot>,
@@ -57,6 +62,8 @@ impl Evidence {
             checker: Checker::new(nodes.into_iter().collect()),
             records: 0,
             broken: None,
+            owed: None,
+            is_excused: false,
             digest: DefaultHasher::new(),
             recent: BTreeMap::new(),
             boots: BTreeMap::new(),
@@ -78,7 +85,9 @@ impl Evidence {
     /// A node's process is gone.
     pub(super) fn end(&mut self, id: NodeId) {
         self.boots.remove(&id);
-        if let Err((seat, broken)) = self.checker.boot_over(id, false) {
+        if !self.is_excused
+            && let Err((seat, broken)) = self.checker.boot_over(id, false)
+        {
             self.violated(Some(id), format!("group {}: {}: {}", seat.1, broken.rule, broken.why));
         }
     }
@@ -125,7 +134,9 @@ impl Evidence {
                 String::new()
             }
         };
-        if let Err(broken) = self.checker.hear(record) {
+        if !self.is_excused
+            && let Err(broken) = self.checker.hear(record)
+        {
             self.violated(Some(id), format!("node {id}{group}: {}: {}", broken.rule, broken.why));
         }
     }
@@ -136,11 +147,24 @@ impl Evidence {
 
     /// Something is wrong; the first one counts.
     pub(super) fn violated(&mut self, node: Option<NodeId>, what: String) {
+        if self.broken.is_none() {
+            self.broken = Some(self.violation(node, what));
+        }
+    }
+
+    /// A node has not done what it owed.
+    pub(super) fn owes(&mut self, node: NodeId, what: &str) {
+        if self.owed.is_none() {
+            self.owed = Some(self.violation(Some(node), format!("node {node}: {what}")));
+        }
+    }
+
+    fn violation(&self, node: Option<NodeId>, what: String) -> Violation {
         let timeline = node
             .and_then(|id| self.recent.get(&id))
             .map(|recent| recent.iter().map(print::record).collect())
             .unwrap_or_default();
-        self.broken.get_or_insert(Violation { at: self.now, what, timeline });
+        Violation { at: self.now, what, timeline }
     }
 
     /// Names everything that was recorded: the same for the same plan.

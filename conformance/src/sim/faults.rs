@@ -7,7 +7,7 @@ use super::{
 };
 use rand::RngExt;
 use roadstead::store::space::Room;
-use roadstead_spec::{NodeId, wire::negotiation::Policy};
+use roadstead_spec::{GroupId, NodeId, wire::negotiation::Policy};
 
 /// A node takes at least so long to start again.
 const START_MIN: Micros = 5 * MILLI;
@@ -41,6 +41,11 @@ impl Cluster {
             }
             FaultKind::HearsTwin => self.switch_twins(node),
             FaultKind::Members => self.shuffle(node),
+            FaultKind::Grow => drop(self.grow(node)),
+            FaultKind::Loses(way) => self.begin_loss(number, node, way),
+            FaultKind::Aimed(moment) => self.aim(node, moment),
+            FaultKind::Burst { group, writes } => self.burst(node, group, writes),
+            FaultKind::Compact(group) => self.compact(node, group),
             FaultKind::Reset => self.reset(node),
             FaultKind::Forgotten => self.forget_connections(node),
             FaultKind::SlowNetwork { by_ms } => drop(self.network.slow.insert(node, by_ms * MILLI)),
@@ -90,15 +95,21 @@ impl Cluster {
                 self.start_soon(node);
             }
             FaultKind::HearsTwin => self.switch_twins(node),
+            FaultKind::Loses(_) => self.end_loss(number, node),
+            FaultKind::Aimed(_) => self.aim = None,
             FaultKind::Pause
             | FaultKind::Members
+            | FaultKind::Grow
+            | FaultKind::Burst { .. }
+            | FaultKind::Compact(_)
             | FaultKind::Reset
             | FaultKind::Forgotten
             | FaultKind::ClockJump { .. } => {}
         }
     }
 
-    fn back(&mut self, node: NodeId) {
+    /// One fault less keeps a node down.
+    pub(super) fn back(&mut self, node: NodeId) {
         let kept = &mut self.node(node).kept_down;
         *kept = kept.saturating_sub(1);
         self.start_soon(node);
@@ -158,6 +169,14 @@ impl Cluster {
         if let Some(life) = &mut self.node(node).life {
             let clock = life.clock(now);
             life.shard.set_room(clock, room);
+        }
+    }
+
+    fn compact(&mut self, node: NodeId, group: GroupId) {
+        if let Some(life) = &mut self.node(node).life {
+            let _ = life.shard.take_snapshot(group); // the group may not run there
+            let number = life.number;
+            self.wake(node, number);
         }
     }
 

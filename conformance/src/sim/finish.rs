@@ -3,13 +3,10 @@
 use super::{
     cluster::Cluster,
     plan::{Micros, SECOND},
+    survey::{hash_of, question},
 };
-use roadstead::{
-    api::types::{GroupState, Role},
-    service::kv::{Answer, HashKvRequest, Request, Response, decode},
-    shard::Operation,
-};
-use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
+use roadstead::api::types::{GroupState, Role};
+use roadstead_spec::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// All faults and what they delay is over so long after the last one has begun.
@@ -27,11 +24,12 @@ pub(super) fn run(cluster: &mut Cluster) {
     cluster.run(until);
     cluster.run(until + QUIET);
     cluster.busy = false;
-    let bound = cluster.now + CATCH_UP_MAX;
-    while cluster.evidence.broken.is_none() && !cluster.restore_members() {
+    let mut bound = cluster.now + CATCH_UP_MAX;
+    while cluster.evidence.broken.is_none()
+        && let Some(group) = cluster.restore_members().pop()
+    {
         if cluster.now > bound {
-            let all: Vec<_> = cluster.plan.groups.iter().map(|it| states(cluster, *it)).collect();
-            cluster.violated(None, format!("I-V4 is violated: {}", all.join("\n  ")));
+            late(cluster, group, "has not all nodes as voters, so I-V4 is violated", &mut bound);
         }
         cluster.run(cluster.now + LOOK);
     }
@@ -41,18 +39,23 @@ pub(super) fn run(cluster: &mut Cluster) {
         last_reads(cluster);
         all_end(cluster);
     }
-    if let Some(node) = accused(cluster).into_iter().find(|node| !cluster.plan.lies(*node)) {
+    if let Some(node) = accused(cluster).into_iter().find(|node| cluster.plan.is_witness(*node)) {
         cluster.violated(Some(node), format!("node {node} does not lie, and is accused of it"));
     }
     if cluster.evidence.broken.is_none()
+        && !cluster.evidence.is_excused
         && let Err((seat, broken)) = cluster.evidence.checker.finish()
     {
         cluster.violated(Some(seat.0), format!("group {}: {}", seat.1, broken.why));
     }
     if cluster.evidence.broken.is_none()
+        && !cluster.evidence.is_excused
         && let Err(why) = cluster.clients.check()
     {
         cluster.violated(None, why);
+    }
+    if cluster.evidence.broken.is_none() {
+        cluster.evidence.broken = cluster.evidence.owed.take();
     }
 }
 
@@ -66,10 +69,10 @@ pub(super) fn accused(cluster: &Cluster) -> BTreeSet<NodeId> {
 
 /// Writes to every group until one is acknowledged, then waits until all members that take part
 /// hold the same.
-fn catch_up(cluster: &mut Cluster, bound: Micros) {
+fn catch_up(cluster: &mut Cluster, mut bound: Micros) {
     for (number, group) in cluster.plan.groups.clone().into_iter().enumerate() {
         let mut tries = 0;
-        loop {
+        while goes_on(cluster, group) {
             let before = cluster.clients.answered;
             let nodes = taking_part(cluster);
             let Some(node) = nodes.get(tries % nodes.len().max(1)).copied() else {
@@ -79,25 +82,35 @@ fn catch_up(cluster: &mut Cluster, bound: Micros) {
             let sent = cluster.clients.write(cluster.plan.clients + number, node, (group, 0));
             cluster.ask(sent);
             cluster.run(cluster.now + LOOK);
-            if cluster.evidence.broken.is_some() || cluster.clients.answered > before {
+            if cluster.clients.answered > before {
                 break;
             }
             if cluster.now > bound {
-                return late(cluster, group, "accepted no write");
+                late(cluster, group, "accepted no write", &mut bound);
             }
         }
     }
     for group in cluster.plan.groups.clone() {
-        while cluster.evidence.broken.is_none() && !is_even(cluster, group) {
+        while goes_on(cluster, group) && !is_even(cluster, group) {
             if cluster.now > bound {
-                return late(cluster, group, "did not become the same on all members");
+                late(cluster, group, "did not become the same on all members", &mut bound);
             }
             cluster.run(cluster.now + LOOK);
         }
     }
 }
 
-fn late(cluster: &mut Cluster, group: GroupId, what: &str) {
+fn goes_on(cluster: &Cluster, group: GroupId) -> bool {
+    cluster.evidence.broken.is_none() && !cluster.waiting.contains(&group)
+}
+
+/// A group has not done in time what it should. If it may wait, the others get their time anew.
+fn late(cluster: &mut Cluster, group: GroupId, what: &str, bound: &mut Micros) {
+    if cluster.may_wait(group) {
+        cluster.waiting.insert(group);
+        *bound = cluster.now + CATCH_UP_MAX / 3;
+        return;
+    }
     let why = format!(
         "{} s after the faults were over group {group} {what}: {}",
         CATCH_UP_MAX / SECOND,
@@ -134,6 +147,7 @@ fn is_even(cluster: &Cluster, group: GroupId) -> bool {
                 applied.insert((last, status.commit, status.applied));
             }
             _ if node.refused.is_some() || node.damaged.is_some() => {}
+            Some(_) if cluster.plan.pbft_groups.contains(&group) && cluster.plan.forgets(id) => {}
             _ => return false,
         }
     }
@@ -143,24 +157,22 @@ fn is_even(cluster: &Cluster, group: GroupId) -> bool {
 
 /// Asks every member alone for a hash of its data: all must be the same.
 fn compare(cluster: &mut Cluster) {
-    let hash = Request::HashKv(HashKvRequest::default()).encode();
     for group in cluster.plan.groups.clone() {
         for node in taking_part(cluster) {
-            cluster.probe(
-                node,
-                group,
-                Operation::Query { bytes: hash.clone(), consistency: Consistency::Stale },
-            );
+            cluster.probe(node, group, question());
         }
         cluster.run(cluster.now + LOOK);
         let answers = std::mem::take(&mut cluster.probed);
-        let mut hashes = BTreeMap::new();
+        // The members of a group that waits may be at different places.
+        let waits = cluster.waiting.contains(&group);
+        let mut places = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
         for (node, response) in &answers {
-            if let Some(hash) = hash_of(response) {
-                hashes.entry(hash).or_insert_with(Vec::new).push(*node);
+            if let Some((at, hash)) = hash_of(response) {
+                let hashes = places.entry(waits.then_some(at)).or_default();
+                hashes.entry(hash).or_default().push(*node);
             }
         }
-        if hashes.len() > 1 {
+        if let Some(hashes) = places.values().find(|hashes| hashes.len() > 1) {
             return cluster.violated(
                 None,
                 format!(
@@ -169,20 +181,12 @@ fn compare(cluster: &mut Cluster) {
                 ),
             );
         }
-        if hashes.is_empty() {
+        if places.is_empty() && !waits {
             return cluster.violated(
                 None,
                 format!("no member of group {group} reports a hash of its data: {answers:?}"),
             );
         }
-    }
-}
-
-fn hash_of(response: &roadstead::shard::Response) -> Option<(u32, i64)> {
-    let roadstead::shard::Response::Answered { answer, .. } = response else { return None };
-    match decode::<Answer>(answer) {
-        Ok(Ok(Response::HashKv(hash))) => Some((hash.hash, hash.revision)),
-        _ => None,
     }
 }
 

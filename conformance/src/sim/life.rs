@@ -4,7 +4,9 @@
 
 use super::{
     bug::Bug,
+    control::Awaited,
     disk::Disk,
+    losses::Origin,
     network::ConnNumber,
     plan::{MILLI, Micros, Plan},
     signatures,
@@ -17,15 +19,18 @@ use roadstead::{
     service,
     shard::{Input, LogRead, Millis, OpenGroup, Shard, ShardOptions},
     store::{
-        Backlog, Expected, GroupRecord, LogReader, NewGroup, OpenError, OpenedGroup, Protocol,
-        Recovered, Registry, RegistryError, Storage, Store, Submission, Write, registry::Change,
+        self, Backlog, Expected, GroupRecord, LogReader, NewGroup, OpenError, OpenedGroup,
+        Protocol, Recovered, Registry, RegistryError, Storage, Store, Submission, Write,
+        registry::Change,
     },
 };
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
+    fence::Witnesses,
+    raft::HardState,
     wire::{
-        self, ClusterId, FEATURE_LANES, FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER, Lane,
-        StoreId,
+        self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
+        FEATURE_NUMBERS, FEATURE_TRANSFER, Lane, Starts, StoreId,
         negotiation::{Known, Local, Policy},
     },
 };
@@ -68,7 +73,7 @@ pub(super) struct Life {
     /// How many times as fast as it should its clock goes.
     pace: u64,
     pub(super) boot: u64,
-    local: Local,
+    pub(super) local: Local,
     pub(super) shard: Shard,
     pub(super) registry: Registry,
     pub(super) inbox: Vec<Input>,
@@ -95,6 +100,13 @@ pub(super) struct Life {
     pub(super) unsettled: BTreeMap<NodeId, u64>,
     /// Those of them that can be sent to.
     pub(super) held_up: BTreeSet<NodeId>,
+    /// What follows when a change of the registry is durable, by its ticket.
+    pub(super) awaited: BTreeMap<u64, Awaited>,
+    /// Who has refused this node's folder, and the starts that single peers are shown since.
+    pub(super) witnesses: Witnesses,
+    pub(super) shown: BTreeMap<NodeId, (u64, Starts)>,
+    /// Groups that have stopped because their history is not the others'.
+    pub(super) yielding: BTreeSet<GroupId>,
     next_ticket: u64,
     /// The next turn that is on the calendar.
     pub(super) wake: Option<Micros>,
@@ -107,14 +119,18 @@ pub(super) struct Birth {
     pub(super) now: Micros,
     pub(super) seed: u64,
     pub(super) policy: Policy,
+    pub(super) origin: Origin,
 }
 
 impl Life {
     /// Opens everything on a disk, as `roadstead node` does. Groups of the plan that are not there
     /// yet are made.
     pub(super) fn begin(disk: &Disk, plan: &Plan, birth: &Birth) -> Result<Self, NoStart> {
-        let fresh_store = u128::from(plan.seed) << 32 | u128::from(birth.node.0);
-        let store = Store::open_with(
+        let Origin { wipes, replaces, .. } = birth.origin;
+        let fresh_store =
+            u128::from(wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(birth.node.0);
+        let open = if replaces { Store::replace_with } else { Store::open_with };
+        let store = open(
             disk.seams(fresh_store, birth.seed),
             Expected { cluster: CLUSTER, node: birth.node },
         )?;
@@ -131,7 +147,12 @@ impl Life {
                 store: StoreId(store.identity.store),
                 boot: store.boot,
                 starts: store.registry.lives().starts,
-                features: FEATURE_LANES | FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS,
+                features: FEATURE_LANES
+                    | FEATURE_TRANSFER
+                    | FEATURE_NUMBERS
+                    | FEATURE_MEMBERS
+                    | FEATURE_HISTORY
+                    | FEATURE_DIGESTS,
                 policy: birth.policy,
             },
             shard: Shard::new(options, birth.seed),
@@ -152,9 +173,14 @@ impl Life {
             takes_bulk: BTreeSet::new(),
             unsettled: BTreeMap::new(),
             held_up: BTreeSet::new(),
+            awaited: BTreeMap::new(),
+            witnesses: Witnesses::default(),
+            shown: BTreeMap::new(),
+            yielding: BTreeSet::new(),
             next_ticket: 0,
             wake: None,
         };
+        life.use_stores();
         life.open_groups(store.groups, plan)?;
         Ok(life)
     }
@@ -162,31 +188,53 @@ impl Life {
     fn open_groups(&mut self, recovered: Vec<OpenedGroup>, plan: &Plan) -> Result<(), NoStart> {
         let mut groups = recovered;
         for group in &plan.groups {
-            if self.registry.group(*group).is_none() {
+            let is_founder = plan.founders_of(*group).contains(&self.local.node);
+            if is_founder && self.registry.group(*group).is_none() {
                 let (record, change) = self.registry.plan_create(new_group(*group, plan))?;
                 self.submit_change(change);
-                groups.push(fresh(record));
+                let hard = HardState::default();
+                let forgot = self.registry.lives().may_have_held(record.protocol);
+                groups.push(empty(record, if forgot { hard.forgotten() } else { hard }));
             }
         }
-        for OpenedGroup { record, state_epoch, log, size } in groups {
-            let group = record.group;
-            let machine =
-                service::create(SERVICE).ok_or_else(|| format!("there is no service {SERVICE}"));
-            let recovered = log.map_err(|damage| damage.to_string());
-            self.opening.insert(group);
-            // The registry of the store and that of the shard hold the same groups.
-            let _ = self.shard.open(
-                Millis(0),
-                OpenGroup { record, recovered, size, epoch: StateEpoch(state_epoch), machine },
-            );
+        for group in groups {
+            self.opening.insert(group.record.group);
+            self.open(Millis(0), group);
         }
         Ok(())
+    }
+
+    pub(super) fn open(
+        &mut self,
+        now: Millis,
+        OpenedGroup { record, state_epoch, log, size }: OpenedGroup,
+    ) {
+        let machine =
+            service::create(SERVICE).ok_or_else(|| format!("there is no service {SERVICE}"));
+        let (recovered, epoch) = (log.map_err(|it| it.to_string()), StateEpoch(state_epoch));
+        // The registry of the store and that of the shard hold the same groups.
+        let _ = self.shard.open(now, OpenGroup { record, recovered, size, epoch, machine });
+    }
+
+    /// The ticket of the last change of the registry.
+    pub(super) const fn newest_ticket(&self) -> u64 {
+        REGISTRY_TICKETS | self.next_ticket
+    }
+
+    /// Whether one is on its way to the disk.
+    pub(super) fn changes_registry(&self) -> bool {
+        self.round.iter().chain(&self.waiting).any(|it| it.ticket & REGISTRY_TICKETS != 0)
+    }
+
+    /// The group with this local number.
+    pub(super) fn group_at(&self, local: store::Local) -> Option<GroupId> {
+        self.registry.groups().find(|record| record.local == local).map(|record| record.group)
     }
 
     /// Gives a change to the disk and returns its ticket.
     pub(super) fn submit_change(&mut self, change: Change) -> u64 {
         self.next_ticket += 1;
-        let ticket = REGISTRY_TICKETS | self.next_ticket;
+        let ticket = self.newest_ticket();
         self.waiting.push(Submission {
             local: change.local(),
             incarnation: Incarnation::default(),
@@ -221,14 +269,10 @@ impl Life {
         if self.waiting.len() < WAITING_MAX { Backlog::Light } else { Backlog::Full }
     }
 
-    /// Who this node says that it is.
-    pub(super) const fn local(&self) -> Local {
-        self.local
-    }
-
-    /// The same, where it dials for this lane.
-    pub(super) const fn local_for(&self, lane: Lane) -> Local {
-        Local { features: lane.offered_by(self.local.features), ..self.local }
+    /// Who this node tells a peer that it is.
+    pub(super) fn local_for(&self, peer: NodeId) -> Local {
+        let shown = self.shown.get(&peer);
+        shown.map_or(self.local, |&(boot, starts)| Local { boot, starts, ..self.local })
     }
 
     /// What it knows of a node that introduces itself.
@@ -294,7 +338,7 @@ fn options(plan: &Plan, node: NodeId, boot: u64) -> ShardOptions {
             .into_iter()
             .map(|member| (member, format!("node-{member}")))
             .collect(),
-        keys: (plan.protocol == config::Protocol::Pbft).then(|| keys(plan, node)),
+        keys: plan.has_pbft().then(|| keys(plan, node)),
         traced: true,
     }
 }
@@ -307,13 +351,13 @@ pub(super) fn keys(plan: &Plan, node: NodeId) -> Arc<Keyring> {
 }
 
 pub(super) fn new_group(group: GroupId, plan: &Plan) -> NewGroup {
-    let members = plan.members();
+    let members = plan.founders_of(group);
     NewGroup {
         group,
         generation: 1,
         incarnation: Incarnation::of(CLUSTER, group, 1, &members),
         service: SERVICE.to_owned(),
-        protocol: match plan.protocol {
+        protocol: match plan.protocol_of(group) {
             config::Protocol::Raft => Protocol::Raft,
             config::Protocol::Pbft => Protocol::Pbft,
         },
@@ -322,10 +366,10 @@ pub(super) fn new_group(group: GroupId, plan: &Plan) -> NewGroup {
     }
 }
 
-fn fresh(record: GroupRecord) -> OpenedGroup {
+pub(super) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
     let log = Recovered {
         history: Default::default(),
-        hard: Default::default(),
+        hard,
         base: Default::default(),
         runs: Vec::new(),
         last: Default::default(),

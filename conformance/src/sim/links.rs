@@ -12,7 +12,7 @@ use super::{
 use rand::RngExt;
 use roadstead::{
     port::{
-        Frame,
+        CloseReason, Frame, PortEvent, of_refusal,
         session::{Remote, Session, Turn},
     },
     shard::Input,
@@ -21,7 +21,7 @@ use roadstead::{
 use roadstead_spec::{
     NodeId,
     trace::Linked,
-    wire::{FEATURE_LANES, Lane, Version},
+    wire::{FEATURE_LANES, Lane, Version, negotiation::Local},
 };
 
 /// Longest wait before a peer is dialled again.
@@ -45,9 +45,10 @@ impl Cluster {
         {
             return;
         }
+        let local = current.local_for(peer);
         let (session, turn) = Session::dial(
             current.since_start(now),
-            current.local_for(lane),
+            Local { features: lane.offered_by(local.features), ..local },
             session_limits(),
             peer,
             current.met(peer),
@@ -108,7 +109,7 @@ impl Cluster {
         let Some(current) = self.node(id).life.as_ref() else { return };
         let (life, session) = (
             current.number,
-            Session::accept(current.since_start(now), current.local(), session_limits()),
+            Session::accept(current.since_start(now), current.local, session_limits()),
         );
         if let Some(end) = self.network.conns.get_mut(&conn).map(|conn| conn.end(Side::Acceptor)) {
             end.life = life;
@@ -119,9 +120,9 @@ impl Cluster {
 
     fn receive(&mut self, conn: ConnNumber, side: Side, bytes: &[u8]) {
         let (now, nodes) = (self.now, self.plan.nodes);
-        let Some(end) = self.network.conns.get_mut(&conn).map(|conn| conn.end(side)) else {
-            return;
-        };
+        let Some(ends) = self.network.conns.get_mut(&conn) else { return };
+        let peer = ends.end(side.other()).node;
+        let end = ends.end(side);
         if end.closed {
             return;
         }
@@ -134,6 +135,7 @@ impl Cluster {
             return;
         };
         let Some(session) = &mut end.session else { return };
+        session.answer_as(current.local_for(peer));
         let turn = session
             .on_bytes(current.since_start(now), &mut end.buffer, |node| current.known(node, nodes));
         self.carry_out_session(conn, side, turn);
@@ -149,24 +151,46 @@ impl Cluster {
         if !frames.is_empty() {
             self.frames(conn, side, frames);
         }
-        if close.is_some() {
+        if let Some(reason) = close {
+            self.closes_for(conn, side, &reason);
             self.close(conn, side);
         }
     }
 
-    /// It is settled who is at the other end.
-    fn settled(&mut self, conn: ConnNumber, side: Side, remote: Remote) {
-        let Some(end) = self.network.conns.get_mut(&conn).map(|conn| conn.end(side)) else {
+    /// A session ends. That matters if a peer that was dialled has refused this node's data folder.
+    fn closes_for(&mut self, conn: ConnNumber, side: Side, reason: &CloseReason) {
+        let Some(ends) = self.network.conns.get_mut(&conn).filter(|_| side == Side::Dialer) else {
             return;
         };
+        let peer = self.plan.node_on(ends.end(Side::Acceptor).node);
+        let end = ends.end(side);
+        let (id, life) = (end.node, end.life);
+        let event =
+            end.session.as_ref().and_then(|session| of_refusal(peer, session.boot(), reason));
+        let Some(PortEvent::Outdated { loss, boot: told, .. }) = event else { return };
+        let Some(current) = self.life(id, life) else { return };
+        let (boot, pbft) = (current.registry.lives().boot, current.registry.pbft_groups(peer));
+        let fence = current.witnesses.refused(peer, loss, (told, boot), pbft);
+        self.tell_of_loss(id, life, peer, fence);
+    }
+
+    /// It is settled who is at the other end.
+    fn settled(&mut self, conn: ConnNumber, side: Side, remote: Remote) {
+        let Some(ends) = self.network.conns.get_mut(&conn) else { return };
+        let other_life = ends.end(side.other()).life;
+        let end = ends.end(side);
         end.remote = Some(remote);
         let (id, life) = (end.node, end.life);
         let Remote::Node { peer, identity, version, lane } = remote else { return };
         if let Some(identity) = identity {
+            let met = Met { store: identity.store.0, start: identity.start };
+            self.meets(id, (peer, other_life), met);
+            if !self.remember(id, life, peer, met) {
+                return self.close(conn, side);
+            }
             if let Some(current) = self.life(id, life) {
                 current.inbox.push(Input::Introduced { peer, features: identity.features });
             }
-            self.remember(id, life, peer, Met { store: identity.store.0, start: identity.start });
         }
         let untold = self.plan.bug == Some(Bug::UpUntold);
         let Some(current) = self.life(id, life) else { return };
@@ -203,21 +227,26 @@ impl Cluster {
         self.wake(id, life);
     }
 
-    /// Nothing of a peer counts before its folder and its start are durable.
-    fn remember(&mut self, id: NodeId, life: u64, peer: NodeId, met: Met) {
-        let Some(current) = self.life(id, life) else { return };
+    /// Nothing of a peer counts before its folder and its start are durable. False if the peer is
+    /// refused.
+    fn remember(&mut self, id: NodeId, life: u64, peer: NodeId, met: Met) -> bool {
+        let Some(current) = self.life(id, life) else { return false };
         match current.registry.plan_peer(peer, met) {
             Ok(None) => {}
             Ok(Some(change)) => {
                 let ticket = current.submit_change(change);
                 current.unsettled.insert(peer, ticket);
+                current.use_stores();
                 self.start_disk(id, life);
             }
+            // Its other folder became known during the negotiation.
+            Err(_) if self.plan.forgets(peer) => return false,
             Err(error) => self.violated(
                 Some(id),
                 format!("the port of node {id} let in whom it knows otherwise: {error}"),
             ),
         }
+        true
     }
 
     /// A change of the registry is durable.
@@ -249,10 +278,16 @@ impl Cluster {
         if let Some(members) = wrong_sender {
             peer = members.into_iter().find(|other| ![id, peer].contains(other)).unwrap_or(peer);
         }
+        let is_closed = end.closed;
+        let is_unsettled = self.life(id, life).is_some_and(|it| it.unsettled.contains_key(&peer));
+        if is_closed || (version == Version::Extended && is_unsettled) {
+            return;
+        }
+        self.hears(id, &frames);
+        self.aim_at_frames(id, peer, &frames);
         let Some(current) = self.life(id, life) else { return };
         let conn = conn_id(conn);
         match (version, side) {
-            (Version::Extended, _) if current.unsettled.contains_key(&peer) => return,
             (Version::Extended, _) => {
                 if twice {
                     current.inbox.push(Input::PeerFrames { peer, frames: frames.clone() });
@@ -364,11 +399,14 @@ impl Cluster {
                 }
                 self.redial(id, life, peer, lane);
             }
-            (Side::Acceptor, Some(Remote::Node { peer, lane, .. })) => {
+            (Side::Acceptor, Some(Remote::Node { peer, lane, version, .. })) => {
                 if current.accepted.get(&(peer, lane)) == Some(&conn) {
                     current.accepted.remove(&(peer, lane));
                 }
-                current.inbox.push(Input::Gone(conn_id(conn)));
+                current.inbox.push(match version {
+                    Version::Extended => Input::AnswersLost(peer),
+                    Version::Legacy => Input::Gone(conn_id(conn)),
+                });
             }
             (Side::Acceptor, _) => {}
         }

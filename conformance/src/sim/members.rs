@@ -8,23 +8,31 @@ use super::{
 use crate::nemesis::draw_goal;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::api::types::MembersChange;
-use roadstead_spec::{Index, NodeId};
+use roadstead_spec::{GroupId, Index, NodeId};
+use std::collections::BTreeSet;
 
 /// Requests in a run. Many are refused.
 const CHANGES: usize = 20;
 
 impl Plan {
-    /// The same seed with changes of the members. Every node comes back, and speaks version 1.
-    pub fn changing(seed: u64) -> Self {
-        let (mut plan, mut rng) = (Self::new(seed), StdRng::seed_from_u64(!seed));
-        plan.faults.retain(|it| !matches!(it.kind, FaultKind::BitFlip | FaultKind::OldRelease));
+    /// Changes of the members. Every node comes back, and speaks version 1.
+    pub(super) fn add_changes(&mut self) {
+        let mut rng = StdRng::seed_from_u64(!self.seed);
+        self.keep_all_nodes();
         for _ in 0..CHANGES {
-            let at = rng.random_range(SECOND..plan.faults_until);
-            let node = NodeId(rng.random_range(1..=plan.nodes));
-            plan.faults.push(Fault { at, lasts: 0, node, kind: FaultKind::Members });
+            let at = rng.random_range(SECOND..self.faults_until);
+            let node = NodeId(rng.random_range(1..=self.nodes));
+            self.faults.push(Fault { at, lasts: 0, node, kind: FaultKind::Members });
         }
-        plan.faults.sort_by_key(|fault| fault.at);
-        plan
+    }
+
+    /// Node 1 is the only voter of the Raft groups at first, and has writes before they grow.
+    pub(super) fn begin_with_founder(&mut self) {
+        let node = NodeId(1);
+        self.keep_all_nodes();
+        self.founder = Some(node);
+        let grow = |at| Fault { at, lasts: 0, node, kind: FaultKind::Grow };
+        self.faults.extend([3 * SECOND / 2, 2 * SECOND, 4 * SECOND].map(grow));
     }
 }
 
@@ -32,40 +40,53 @@ impl Cluster {
     /// Asks a node for other members of each group.
     pub(super) fn shuffle(&mut self, node: NodeId) {
         let (mut rng, nodes) = (StdRng::seed_from_u64(self.rng.random()), self.plan.nodes);
-        self.change(node, |change| draw_goal(&mut rng, change, nodes));
+        // A group whose only voter loses its data waits for an operator, which shows little.
+        let has_losses = self.plan.members().into_iter().any(|node| self.plan.forgets(node));
+        let voters_min = if has_losses && !self.plan.seed.is_multiple_of(4) { 2 } else { 0 };
+        self.change(node, |change| {
+            let drawn = draw_goal(&mut rng, change.clone(), nodes);
+            if drawn.goal().voters.len() >= voters_min { drawn } else { change }
+        });
     }
 
-    /// Asks for all nodes as voters of all groups. True when they are.
-    pub(super) fn restore_members(&mut self) -> bool {
-        if self.plan.faults.iter().all(|fault| fault.kind != FaultKind::Members) {
-            return true;
+    /// Asks for all nodes as voters of all Raft groups. Those of which they are not yet.
+    pub(super) fn restore_members(&mut self) -> Vec<GroupId> {
+        let changes = self.plan.faults.iter().any(|fault| fault.kind == FaultKind::Members);
+        if !changes && self.plan.founder.is_none() {
+            return Vec::new();
         }
-        let nodes = self.plan.nodes;
-        let all = |change| (1..=nodes).fold(change, MembersChange::with_voter);
-        self.plan.members().into_iter().filter(|node| !self.change(*node, all)).count() == 0
+        let late: BTreeSet<_> =
+            self.plan.members().into_iter().flat_map(|it| self.grow(it)).collect();
+        late.into_iter().filter(|group| !self.waiting.contains(group)).collect()
     }
 
-    /// True if all groups run on the node, and have these members already.
+    /// Asks a node for that.
+    pub(super) fn grow(&mut self, node: NodeId) -> Vec<GroupId> {
+        let nodes = self.plan.nodes;
+        self.change(node, |change| (1..=nodes).fold(change, MembersChange::with_voter))
+    }
+
+    /// The Raft groups that do not run on the node with these members yet.
     fn change(
         &mut self,
         node: NodeId,
         mut edit: impl FnMut(MembersChange) -> MembersChange,
-    ) -> bool {
-        let (now, groups) = (self.now, self.plan.groups.clone());
-        let Some(life) = &mut self.node(node).life else { return false };
-        let mut arrived = 0;
-        for group in &groups {
+    ) -> Vec<GroupId> {
+        let (now, mut groups) = (self.now, self.plan.groups.clone());
+        groups.retain(|group| !self.plan.pbft_groups.contains(group));
+        let Some(life) = &mut self.node(node).life else { return groups };
+        for group in &groups.clone() {
             let Some(status) = life.shard.status(*group) else { continue };
             let Some(seen) = &status.configuration else { continue };
             let goal = edit(seen.unchanged()).goal();
             if goal == seen.goal() {
-                arrived += usize::from(status.is_settled());
+                groups.retain(|other| other != group || !status.is_settled());
             } else {
                 let _ = life.shard.change(life.clock(now), *group, Index(seen.index), goal);
             }
         }
         let number = life.number;
         self.wake(node, number);
-        arrived == groups.len()
+        groups
     }
 }

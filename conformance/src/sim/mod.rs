@@ -13,9 +13,11 @@
 //!
 //! A failing run is made small by leaving out faults ([`shrink`]), and told as one command.
 
+pub mod aims;
 pub mod bug;
 mod clients;
 mod cluster;
+mod control;
 mod disk;
 mod engine;
 mod evidence;
@@ -25,12 +27,16 @@ pub mod hunt;
 pub mod injected;
 mod life;
 mod links;
+pub mod losses;
 mod members;
+pub mod mix;
 mod network;
+mod owed;
 mod places;
 pub mod plan;
 mod signatures;
 mod spoil;
+mod survey;
 mod turns;
 mod twins;
 
@@ -67,6 +73,16 @@ pub struct Report {
     pub exposed: bool,
     /// Numbered writes that were sent again, and answered from the client table.
     pub repeated: u64,
+    /// Aimed faults that met their moment.
+    pub struck: u64,
+    /// Data folders that were wiped, replaced, or exchanged for an older copy.
+    pub lost: u64,
+    /// Histories that a member has set aside.
+    pub set_aside: u64,
+    /// A node that could not know of its loss met a peer that could not either, see [`losses`].
+    pub excused: bool,
+    /// Groups that rightly wait for an operator in the end.
+    pub waiting: usize,
 }
 
 /// Executes a plan. With a folder every node's records are also written there, for `replay`.
@@ -91,6 +107,11 @@ pub fn run(plan: &Plan, folder: Option<PathBuf>) -> Report {
         recoveries: cluster.evidence.checker.recoveries,
         exposed: !finish::accused(&cluster).is_empty(),
         repeated: cluster.clients.repeated,
+        struck: cluster.struck,
+        lost: cluster.losses.count,
+        set_aside: cluster.losses.set_aside,
+        excused: cluster.evidence.is_excused,
+        waiting: cluster.waiting.len(),
         refused: cluster.nodes.iter().filter(|node| node.refused.is_some()).count(),
     }
 }

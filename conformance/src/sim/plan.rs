@@ -2,7 +2,7 @@
 //! moment. A fault can be left out without a change of the others, which is how a failing run is
 //! made small.
 
-use super::bug::Bug;
+use super::{aims::Moment, bug::Bug, losses::Forgetting};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use roadstead::config::Protocol;
 use roadstead_spec::{GroupId, NodeId};
@@ -78,6 +78,21 @@ pub enum FaultKind {
     HearsTwin,
     /// The node is asked for other members of each group.
     Members,
+    /// The node is asked to make all nodes voters of each group.
+    Grow,
+    /// The node loses its data folder.
+    Loses(Forgetting),
+    /// A fault waits for this moment, on any node.
+    Aimed(Moment),
+    /// Further clients write through the node, all at once.
+    Burst {
+        /// To which group.
+        group: GroupId,
+        /// How many.
+        writes: u64,
+    },
+    /// The node is asked to compact the log of this group.
+    Compact(GroupId),
 }
 
 /// A fault with its place and time.
@@ -129,8 +144,10 @@ pub struct Plan {
     pub bug: Option<Bug>,
     /// Limits of the nodes.
     pub tuning: Tuning,
-    /// How all groups are replicated.
-    pub protocol: Protocol,
+    /// The groups of PBFT; the others are Raft's.
+    pub pbft_groups: Vec<GroupId>,
+    /// The node that founds the Raft groups alone. Without one, all nodes found them.
+    pub founder: Option<NodeId>,
     /// A node that lies, see `liar.rs`.
     pub liar: Option<NodeId>,
     /// A machine on which that node runs a second time, see `twins.rs`. Then that is all its lie.
@@ -184,7 +201,8 @@ impl Plan {
             faults,
             bug: None,
             tuning,
-            protocol: Protocol::Raft,
+            pbft_groups: Vec::new(),
+            founder: None,
             liar: None,
             twin: None,
         }
@@ -211,14 +229,48 @@ impl Plan {
             };
             Fault { node, kind, ..*fault }
         };
+        let groups: Vec<_> = (1..=plan.groups.len() as i32).filter_map(GroupId::new).collect();
         Self {
             nodes: PBFT_NODES,
-            groups: (1..=plan.groups.len() as i32).filter_map(GroupId::new).collect(),
+            pbft_groups: groups.clone(),
+            groups,
             faults: faults.map(moved).collect(),
-            protocol: Protocol::Pbft,
             liar,
             ..plan
         }
+    }
+
+    /// One more group, of PBFT, and enough nodes for it.
+    pub(super) fn add_pbft_group(&mut self) {
+        self.keep_all_nodes();
+        self.nodes = self.nodes.max(PBFT_NODES);
+        self.pbft_groups.extend(GroupId::new(self.groups.len() as i32));
+        self.groups.extend(&self.pbft_groups);
+    }
+
+    /// Leaves out the faults after which a node stays away, or speaks the legacy header.
+    pub(super) fn keep_all_nodes(&mut self) {
+        self.faults.retain(|it| !matches!(it.kind, FaultKind::BitFlip | FaultKind::OldRelease));
+    }
+
+    pub(super) fn has_pbft(&self) -> bool {
+        !self.pbft_groups.is_empty()
+    }
+
+    pub(super) fn protocol_of(&self, group: GroupId) -> Protocol {
+        if self.pbft_groups.contains(&group) { Protocol::Pbft } else { Protocol::Raft }
+    }
+
+    /// Whether a node's records are checked. Those of one that lies prove nothing, and one that
+    /// forgets contradicts its own.
+    pub(super) fn is_witness(&self, node: NodeId) -> bool {
+        !self.lies(node) && !self.forgets(node)
+    }
+
+    /// The nodes whose files name a group.
+    pub(super) fn founders_of(&self, group: GroupId) -> Vec<NodeId> {
+        let founder = self.founder.filter(|_| self.protocol_of(group) == Protocol::Raft);
+        founder.map_or_else(|| self.members(), |founder| vec![founder])
     }
 
     /// Only these of the faults, by number; the rest of the run is drawn as before.

@@ -1,6 +1,7 @@
 //! What is around a node's machines: in production its event loop and its threads.
 
 use super::{
+    aims::Thread,
     bug::Bug,
     cluster::{Cluster, Event},
     disk::Loss,
@@ -11,8 +12,8 @@ use super::{
 use rand::RngExt;
 use roadstead::{
     applier::Done,
-    shard::{Input, Lifecycle, Millis, Outputs},
-    store::{Backlog, Completion},
+    shard::{Input, Lifecycle, Millis, Outputs, Response},
+    store::{Backlog, Completion, Submission},
 };
 use roadstead_spec::{GroupId, NodeId, wire::Lane};
 use std::time::Duration;
@@ -44,12 +45,19 @@ impl Cluster {
         {
             return;
         }
-        let Some(current) = self.life(id, life) else { return };
+        let Some(current) = self.nodes[id.0 as usize - 1].life.as_mut() else { return };
         current.wake = None;
         let (clock, backlog) =
             (current.clock(now), if no_room { Backlog::Full } else { current.backlog() });
+        self.owed.before_turn(id, current);
         let outputs = current.shard.turn(clock, backlog, &mut current.inbox);
+        let owed = self.owed.after_turn(id, current, &outputs);
+        self.aim_at_outputs(id, &outputs);
         self.carry_out(id, life, outputs);
+        self.has_heard(id);
+        if let Err(what) = owed {
+            self.evidence.owes(id, &what);
+        }
         let Some(current) = self.life(id, life) else { return };
         let deadline = current.shard.next_deadline();
         if deadline != Millis::NEVER
@@ -62,6 +70,11 @@ impl Cluster {
     /// In the order of production: the record, the disk, the frames, the jobs.
     fn carry_out(&mut self, id: NodeId, life: u64, outputs: Outputs) {
         self.record(id, &outputs.trace);
+        let acknowledges =
+            outputs.local.iter().any(|it| matches!(it.1, Response::Committed { .. }));
+        if acknowledges || !outputs.peers.is_empty() {
+            self.node(id).past.spoke.insert(life);
+        }
         let Some(current) = self.life(id, life) else { return };
         current.waiting.extend(outputs.submissions);
         current.jobs.extend(outputs.jobs);
@@ -104,29 +117,46 @@ impl Cluster {
             Lifecycle::Opened(group) => self.opened(id, life, group),
             // Whoever lies may fall for it.
             Lifecycle::Failed(group, _)
-                if self.node(id).damaged.is_some() || self.plan.lies(id) =>
+                if self.node(id).damaged.is_some()
+                    || self.plan.lies(id)
+                    || self.may_stop(id, group) =>
             {
                 self.opened(id, life, group)
             }
             Lifecycle::Failed(group, reason) => {
                 self.violated(Some(id), format!("group {group} has stopped on node {id}: {reason}"))
             }
+            Lifecycle::Invited(group, incarnation, invitation) => {
+                let Some(current) = self.life(id, life) else { return };
+                current.join(group, incarnation, invitation);
+                self.start_disk(id, life);
+            }
+            Lifecycle::Stores(stores) => {
+                self.life(id, life).into_iter().for_each(|it| it.learn_stores(&stores));
+                self.start_disk(id, life);
+            }
+            Lifecycle::Lost(_, leader) => {
+                let fence = self.life(id, life).and_then(|it| it.witnesses.accused());
+                self.tell_of_loss(id, life, leader, fence);
+            }
+            Lifecycle::Diverged(key, group) => self.yields(id, life, key, group),
             Lifecycle::SnapshotTaken(..)
             | Lifecycle::Destroyed(_)
-            | Lifecycle::Invited(..)
             | Lifecycle::Removed(_)
             | Lifecycle::Left(..)
-            | Lifecycle::Diverged(..)
-            | Lifecycle::Lost(..)
-            | Lifecycle::Stores(..)
             | Lifecycle::Addresses(_) => {}
         }
     }
 
-    /// When all groups are open the port is, too.
     fn opened(&mut self, id: NodeId, life: u64, group: GroupId) {
-        let Some(current) = self.life(id, life) else { return };
-        if current.opening.remove(&group) && current.opening.is_empty() {
+        if self.life(id, life).is_some_and(|current| current.opening.remove(&group)) {
+            self.open_port(id, life);
+        }
+    }
+
+    /// When all groups are open the port is, too.
+    pub(super) fn open_port(&mut self, id: NodeId, life: u64) {
+        if self.life(id, life).is_some_and(|current| current.opening.is_empty()) {
             for peer in self.plan.members().into_iter().filter(|peer| *peer != id) {
                 self.at(self.now, Event::Dial { node: id, life, peer, lane: Lane::Control });
             }
@@ -157,7 +187,7 @@ impl Cluster {
         }
     }
 
-    fn disk_moment(&mut self, id: NodeId) -> Micros {
+    pub(super) fn disk_moment(&mut self, id: NodeId) -> Micros {
         let slow = self.node(id).disk_slow;
         let longest = self.plan.tuning.disk_max + slow;
         self.now + self.rng.random_range(MILLI / 20..=longest)
@@ -173,8 +203,7 @@ impl Cluster {
         if self.plan.bug == Some(Bug::EarlyDurable)
             && let Some(current) = self.life(id, life)
         {
-            let early =
-                current.round.iter().map(roadstead::store::Submission::completion).collect();
+            let early = current.round.iter().map(Submission::completion).collect();
             self.durable(id, life, early);
         }
         let moment = self.disk_moment(id);
@@ -185,13 +214,23 @@ impl Cluster {
         if self.postponed(id, || Event::Disk { node: id, life }) {
             return;
         }
+        if let Some(until) = self.stalls(id, Thread::Storage) {
+            return self.at(until, Event::Disk { node: id, life });
+        }
         let due = Bug::is_due(self.events());
         let Some(current) = self.life(id, life) else { return };
         let mut round = std::mem::take(&mut current.round);
         let omitted = self.spoiler.round(due, &mut round);
+        self.aim_at_round(id, &round);
+        let has_vote = round.iter().any(Submission::carries_hard_state);
+        let witnessed = self.node(id).disk.witness_syncs();
         let Some(current) = self.life(id, life) else { return };
         match current.storage.turn(&mut round) {
             Ok(written) => {
+                if has_vote && self.node(id).disk.witness_syncs() == witnessed {
+                    self.evidence
+                        .owes(id, "a term or a vote is reported before the witness has it");
+                }
                 let mut completions = [omitted, written].concat();
                 self.spoiler.completions(&mut completions);
                 self.durable(id, life, completions);
@@ -206,9 +245,25 @@ impl Cluster {
             completions.into_iter().partition(|done| done.ticket & REGISTRY_TICKETS != 0);
         for done in registry {
             self.peer_settled(id, life, done.ticket);
+            self.has_written(id, life, done.ticket);
+            let now = self.now;
+            self.life(id, life).into_iter().for_each(|it| it.change_durable(now, done.ticket));
         }
+        self.hand_over(id, life, Input::Durable(groups));
+    }
+
+    /// What a stalled thread says comes afterwards, and keeps its order.
+    fn answer_of(&mut self, thread: Thread, id: NodeId, life: u64, input: Input) {
+        match self.node(id).stalled.get(&thread).copied().filter(|until| *until >= self.now) {
+            Some(until) => self.at(until, Event::Late { node: id, life, input: input.into() }),
+            None => self.hand_over(id, life, input),
+        }
+    }
+
+    /// A thread tells the event loop something.
+    pub(super) fn hand_over(&mut self, id: NodeId, life: u64, input: Input) {
         if let Some(current) = self.life(id, life) {
-            current.inbox.push(Input::Durable(groups));
+            current.inbox.push(input);
             self.wake(id, life);
         }
     }
@@ -246,6 +301,9 @@ impl Cluster {
             || self.postponed(id, || Event::Apply { node: id, life })
         {
             return;
+        }
+        if let Some(until) = self.stalls(id, Thread::Applier) {
+            return self.at(until, Event::Apply { node: id, life });
         }
         let Some(current) = self.life(id, life) else { return };
         current.apply_at = None;
@@ -298,11 +356,8 @@ impl Cluster {
     fn done(&mut self, id: NodeId, life: u64, mut done: Vec<Done>) {
         let due = Bug::is_due(self.events());
         self.spoiler.done(id, due, &mut done);
-        if !done.is_empty()
-            && let Some(current) = self.life(id, life)
-        {
-            current.inbox.push(Input::Done(done));
-            self.wake(id, life);
+        if !done.is_empty() {
+            self.answer_of(Thread::Answers, id, life, Input::Done(done));
         }
     }
 
@@ -321,10 +376,8 @@ impl Cluster {
         let mut entries =
             current.reader.read(read.key.local, from, read.entries_max, read.bytes_max);
         if spoiler.read(entries.as_deref_mut().unwrap_or_default()) {
-            current
-                .inbox
-                .push(Input::LogRead { read, entries: entries.map_err(|error| error.to_string()) });
-            self.wake(id, life);
+            let input = Input::LogRead { read, entries: entries.map_err(|it| it.to_string()) };
+            self.answer_of(Thread::Reader, id, life, input);
         }
     }
 

@@ -1,0 +1,144 @@
+//! Data folders that are wiped, replaced, or exchanged for an older copy, beside any other fault.
+//!
+//! Nothing is excused here, so a loss waits for two things. All other nodes have met what is going
+//! to be forgotten, or none of them could tell. And the node of the loss before has its data again:
+//! members that lack data at once wait for each other, and for an operator
+//! (`docs/decisions/0018-members-that-forgot.md`).
+
+use super::{
+    Failed, admin,
+    cluster::Cluster,
+    fault::{Fault, Kind},
+};
+use roadstead::api::types::{GroupState, GroupStatus, PeerState};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+/// What a cluster without faults has not done by then it does not do.
+const DEADLINE: Duration = Duration::from_secs(60);
+const LOOK: Duration = Duration::from_millis(50);
+/// Within this a peer has stored whom it has met, also on a slow disk.
+const STORED: Duration = Duration::from_secs(2);
+
+/// What the next loss waits for.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    waits: JoinSet<()>,
+    /// In words.
+    what: String,
+}
+
+impl Losses {
+    /// Of a cluster that has just started.
+    pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
+        Self { waits: addresses.into_iter().map(is_met).collect(), what: "all nodes meet".into() }
+    }
+
+    fn wait(&mut self, what: String, until: impl Future<Output = ()> + Send + 'static) {
+        *self = Self { waits: JoinSet::from_iter([until]), what };
+    }
+
+    fn is_ready(&mut self) -> bool {
+        while self.waits.try_join_next().is_some() {}
+        self.waits.is_empty()
+    }
+
+    /// Whether a fault may begin now.
+    pub(super) fn may_begin(&mut self, fault: &Fault) -> bool {
+        !fault.kind().loses_data() || self.is_ready()
+    }
+
+    /// Whether it may end now.
+    pub(super) fn may_end(&mut self, fault: &Fault) -> bool {
+        fault.kind() != Kind::OldCopy || self.is_ready()
+    }
+
+    /// Waits until a loss could follow. What is wrong, if that does not come.
+    pub(super) async fn ready(&mut self) -> Option<String> {
+        let all = async { while self.waits.join_next().await.is_some() {} };
+        let is_late = timeout(DEADLINE, all).await.is_err();
+        is_late.then(|| format!("not within {DEADLINE:?} after the last fault: {}", self.what))
+    }
+}
+
+impl Cluster {
+    /// Copies a node's data, and starts it again.
+    pub(super) async fn copy(&mut self, id: u32) -> Result<(), Failed> {
+        let node = self.node(id);
+        node.kill();
+        node.copy_data().await?;
+        node.start()?;
+        self.losses.wait(format!("node {id} reaches all others"), is_met(self.address(id)));
+        Ok(())
+    }
+
+    /// Starts a node on that copy. What is wrong, if the others have never met it since.
+    pub(super) async fn go_back(&mut self, id: u32) -> Result<Option<String>, Failed> {
+        if let Some(late) = self.losses.ready().await {
+            return Ok(Some(late));
+        }
+        self.node(id).kill();
+        self.node(id).restore_data().await?;
+        self.bring_back(id).map(|()| None)
+    }
+
+    /// Starts a node on an empty folder, without `--replaces`.
+    pub(super) async fn wipe(&mut self, id: u32) -> Result<(), Failed> {
+        self.losses.wait(format!("node {id} is replaced"), std::future::pending());
+        let node = self.node(id);
+        node.kill();
+        node.wipe_data().await?;
+        node.start()
+    }
+
+    /// Starts a node on an empty folder, with `--replaces`.
+    pub(super) async fn replace(&mut self, id: u32) -> Result<(), Failed> {
+        self.node(id).kill();
+        self.node(id).replace_data().await?;
+        self.bring_back(id)
+    }
+
+    fn bring_back(&mut self, id: u32) -> Result<(), Failed> {
+        let back = is_back(self.address(id), self.addresses(), self.groups.clone());
+        self.losses.wait(format!("the members of node {id} have their data again"), back);
+        self.node(id).start()
+    }
+}
+
+/// Ends when all peers of a node have stored the start that it is in.
+async fn is_met(node: SocketAddr) {
+    let reaches_all = async || {
+        let peers = admin::peers(node).await.unwrap_or_default();
+        !peers.is_empty() && peers.iter().all(|peer| peer.state == PeerState::Connected)
+    };
+    loop {
+        let reached = reaches_all().await;
+        sleep(if reached { STORED } else { LOOK }).await;
+        if reached && reaches_all().await {
+            return;
+        }
+    }
+}
+
+/// Ends when a node follows a leader in all groups, and has applied what was committed at first.
+async fn is_back(node: SocketAddr, all: Vec<SocketAddr>, groups: Vec<i32>) {
+    let mut committed: BTreeMap<i32, u64> = groups.into_iter().map(|group| (group, 0)).collect();
+    for address in all {
+        for status in admin::groups(address).await.unwrap_or_default() {
+            committed.entry(status.id).and_modify(|known| *known = status.commit.max(*known));
+        }
+    }
+    let has_all = |status: &&GroupStatus| {
+        let holds = committed.get(&status.id).is_some_and(|commit| status.applied >= *commit);
+        holds && status.state == GroupState::Running && status.leader.is_some()
+    };
+    while admin::groups(node).await.unwrap_or_default().iter().filter(has_all).count()
+        < committed.len()
+    {
+        sleep(LOOK).await;
+    }
+    is_met(node).await;
+}

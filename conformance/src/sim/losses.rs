@@ -1,0 +1,344 @@
+//! Nodes that lose their data folder, or get an older copy of it; and what is excused then.
+//!
+//! A node that starts on such a folder without `--replaces` is *unaware*: nothing tells it from one
+//! that is new or was only down, until it meets a peer that remembers what it has forgotten. From
+//! then on it must know, and once its disk has had a round, also after a restart. Excused is:
+//!
+//! - what an unaware node answers by itself, as the only voter that it believes to be;
+//! - the rest of a run in which a node has heard votes or entries from a peer, and is still
+//!   unaware. The two may be a quorum. Members that serve must still be equal in the end.
+//!
+//! A group may wait for an operator if it has no quorum that kept its data, if two members lack
+//! data at once, or if peers remember different folders of one node.
+
+use super::{
+    cluster::{Cluster, Event},
+    disk::{Disk, Loss},
+    plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
+};
+use clap::ValueEnum;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead::{applier::GroupKey, config::Protocol, port::Frame, store::Met};
+use roadstead_spec::{
+    GroupId, NodeId,
+    fence::Fence,
+    wire::{Header, MessageType, Start},
+};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// An operator reads within this time that a node is refused.
+const OPERATOR_MAX: Micros = 3 * SECOND;
+
+/// How a node loses data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Forgetting {
+    /// It starts on an empty folder. When a peer refuses that, an operator uses `--replaces`.
+    Wipe,
+    /// It starts on an empty folder with `--replaces`.
+    Replace,
+    /// It is killed, its folder is copied, and it runs on. Later it starts on the copy.
+    OldCopy,
+    /// The same with a copy that is made while it runs.
+    LiveCopy,
+}
+
+/// Where a node's data folder comes from.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Origin {
+    /// Part of its store id.
+    pub(super) wipes: u32,
+    /// It is made with `--replaces`.
+    pub(super) replaces: bool,
+    /// The lives that have run on it.
+    lives: BTreeSet<u64>,
+    /// The life in whose middle it was copied.
+    torn: Option<u64>,
+}
+
+/// What the simulation knows of a node, and the node may not.
+#[derive(Debug, Default)]
+pub(super) struct Past {
+    pub(super) origin: Origin,
+    /// Lives that have said something to a peer, or acknowledged a write.
+    pub(super) spoke: BTreeSet<u64>,
+    /// The first of its stores that a peer has met.
+    known_as: Option<u32>,
+    /// It has forgotten a life that spoke, and its disk does not say so.
+    is_unaware: bool,
+    told: Option<Told>,
+    /// Votes or entries are in its inbox.
+    hears: bool,
+}
+
+/// An unaware node was refused.
+#[derive(Clone, Copy, Debug)]
+struct Told {
+    life: u64,
+    /// The newest change of its registry then.
+    ticket: u64,
+    /// The boot that it went on with, if that is a new one.
+    boot: Option<u64>,
+}
+
+/// The losses of a run.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    /// By the number of their fault.
+    copies: BTreeMap<usize, (Disk, Origin)>,
+    /// The life that introduced itself with a start.
+    lives: HashMap<(NodeId, Start), u64>,
+    /// Members that have lost data, and have not served since.
+    pub(super) lacking: BTreeSet<(NodeId, GroupId)>,
+    /// Peers have met different stores of one node.
+    is_disputed: bool,
+    /// Folders that were lost.
+    pub(super) count: u64,
+    pub(super) set_aside: u64,
+}
+
+impl Plan {
+    /// One to three losses, from the first moment on. Mostly they hit one node; always, if there is
+    /// a pbft group, in which that node is the faulty one.
+    pub(super) fn add_losses(&mut self, ways: &[Forgetting]) {
+        let mut rng = StdRng::seed_from_u64(self.seed ^ 0x6c6f_7365);
+        self.keep_all_nodes();
+        let any = |rng: &mut StdRng| NodeId(rng.random_range(1..=self.nodes));
+        let first = self.founder.filter(|_| rng.random_bool(0.7)).unwrap_or_else(|| any(&mut rng));
+        let second = if self.has_pbft() { first } else { any(&mut rng) };
+        let mut faults = Vec::new();
+        for _ in 0..rng.random_range(1..=3) {
+            let node = if rng.random_bool(0.7) { first } else { second };
+            let way = ways[rng.random_range(0..ways.len())];
+            let (at, lasts) = if matches!(way, Forgetting::OldCopy | Forgetting::LiveCopy) {
+                // Often a copy from the time in which a founder was alone.
+                let latest = if rng.random() { 2 * SECOND } else { self.faults_until - 2 * SECOND };
+                let at = rng.random_range(0..latest);
+                (at, rng.random_range(20 * MILLI..self.faults_until - at))
+            } else {
+                (rng.random_range(0..self.faults_until), rng.random_range(0..SECOND))
+            };
+            faults.push(Fault { at, lasts, node, kind: FaultKind::Loses(way) });
+            // It meets nobody for a while, or not everybody; or it has just heard, and is killed.
+            let (at, other) = (at + lasts, NodeId(node.0 % self.nodes + 1));
+            let (at, kind) = match rng.random_range(0..6) {
+                0 => (at, FaultKind::Isolated),
+                1 => (at, FaultKind::Partition { other }),
+                2 => {
+                    let at = at + rng.random_range(0..SECOND / 2);
+                    faults.push(Fault { at, lasts: MILLI, node, kind: FaultKind::Kill });
+                    (at, FaultKind::Isolated)
+                }
+                _ => continue,
+            };
+            faults.push(Fault { at, lasts: rng.random_range(0..2 * SECOND), node, kind });
+        }
+        self.faults.extend(faults);
+    }
+
+    /// Whether a node loses data at some time.
+    pub(super) fn forgets(&self, node: NodeId) -> bool {
+        self.faults.iter().any(|it| it.node == node && matches!(it.kind, FaultKind::Loses(_)))
+    }
+}
+
+impl Cluster {
+    /// The fault begins.
+    pub(super) fn begin_loss(&mut self, number: usize, id: NodeId, way: Forgetting) {
+        if way != Forgetting::LiveCopy {
+            self.crash(id, Loss::Process);
+        }
+        match way {
+            Forgetting::OldCopy | Forgetting::LiveCopy => {
+                let node = &self.nodes[id.0 as usize - 1];
+                let torn = node.life.as_ref().map(|life| life.number).or(node.past.origin.torn);
+                let origin = Origin { torn, ..node.past.origin.clone() };
+                let disk = node.disk.after(Loss::Process, &mut self.rng);
+                self.losses.copies.insert(number, (disk, origin));
+                self.start_soon(id);
+            }
+            Forgetting::Wipe => {
+                self.node(id).kept_down += 1;
+                let origin = Origin { wipes: self.losses.count as u32 + 1, ..Origin::default() };
+                self.exchange(id, Disk::new(self.plan.bug), origin);
+            }
+            Forgetting::Replace => {
+                self.node(id).kept_down += 1;
+                self.replace(id);
+            }
+        }
+    }
+
+    /// The fault ends: the node starts on the other folder.
+    pub(super) fn end_loss(&mut self, number: usize, id: NodeId) {
+        let Some((disk, origin)) = self.losses.copies.remove(&number) else { return self.back(id) };
+        self.crash(id, Loss::Process);
+        self.exchange(id, disk, origin);
+        self.start_soon(id);
+    }
+
+    /// An operator does what the refusal of a wiped folder advises.
+    pub(super) fn follow_advice(&mut self, id: NodeId) {
+        let past = &self.node(id).past;
+        if past.known_as.is_some_and(|known| known != past.origin.wipes) {
+            self.crash(id, Loss::Process);
+            self.replace(id);
+            self.start_soon(id);
+        }
+    }
+
+    fn replace(&mut self, id: NodeId) {
+        let past = &self.node(id).past;
+        let wipes = past.known_as.unwrap_or(past.origin.wipes);
+        let origin = Origin { wipes, replaces: true, ..Origin::default() };
+        self.exchange(id, Disk::new(self.plan.bug), origin);
+        self.node(id).past.is_unaware = false;
+    }
+
+    fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin) {
+        self.losses.count += 1;
+        self.lacks_data(id);
+        let node = self.node(id);
+        node.disk = disk;
+        let has = |life: &u64| origin.lives.contains(life) && origin.torn != Some(*life);
+        node.past.is_unaware = !node.past.spoke.iter().all(has);
+        (node.past.origin, node.past.told) = (origin, None);
+    }
+
+    fn lacks_data(&mut self, id: NodeId) {
+        self.losses.lacking.extend(self.plan.groups.iter().map(|group| (id, *group)));
+        self.survey.forget(id);
+    }
+
+    /// A life begins, on a disk that may have what the one before was told.
+    pub(super) fn begins_on_folder(&mut self, id: NodeId, life: u64, boot: u64) {
+        let past = &mut self.node(id).past;
+        past.origin.lives.insert(life);
+        past.hears = false;
+        if past.told.take().and_then(|told| told.boot).is_some_and(|told| boot > told) {
+            past.is_unaware = false;
+        }
+    }
+
+    /// Whether a node cannot know that it has forgotten something.
+    pub(super) fn is_unaware(&self, id: NodeId) -> bool {
+        let past = &self.nodes[id.0 as usize - 1].past;
+        past.is_unaware && past.told.is_none()
+    }
+
+    /// A peer says that a node has lost data. The node decides on this fence; with or without one,
+    /// it is excused no longer.
+    pub(super) fn tell_of_loss(&mut self, id: NodeId, life: u64, by: NodeId, fence: Option<Fence>) {
+        if !self.plan.forgets(id) && !self.plan.lies(id) && !self.evidence.is_excused {
+            return self.violated(Some(id), format!("node {by} says that node {id} has lost data"));
+        }
+        let (now, start) = (self.now, self.rng.random());
+        let Some(current) = self.life(id, life) else { return };
+        fence.into_iter().for_each(|fence| current.fence(now, by, fence, start));
+        let boot = Some(current.registry.lives().boot).filter(|boot| *boot != current.boot);
+        let (ticket, is_written) = (current.newest_ticket(), !current.changes_registry());
+        self.lacks_data(id);
+        self.node(id).past.told.get_or_insert(Told { life, ticket, boot });
+        if is_written {
+            self.has_written(id, life, ticket);
+        }
+        let moment = self.now + self.rng.random_range(0..=OPERATOR_MAX);
+        self.at(moment, Event::Advice(id));
+        self.start_disk(id, life);
+        self.wake(id, life);
+    }
+
+    /// A member finds that its history is not the group's. Only a loss can bring that about.
+    pub(super) fn yields(&mut self, id: NodeId, life: u64, key: GroupKey, group: GroupId) {
+        if !self.plan.forgets(id) && !self.evidence.is_excused {
+            let why =
+                format!("node {id} has lost nothing, and gives up its history of group {group}");
+            return self.violated(Some(id), why);
+        }
+        let Some(current) = self.life(id, life) else { return };
+        current.yielding.insert(group);
+        self.losses.lacking.insert((id, group));
+        self.survey.forget(id);
+        let moment = self.disk_moment(id);
+        self.at(moment, Event::SetAside { node: id, life, key });
+    }
+
+    pub(super) fn set_aside(&mut self, id: NodeId, life: u64, key: GroupKey) {
+        let now = self.now;
+        let Some(current) = self.life(id, life) else { return };
+        current.begin_without_data(now, key);
+        self.losses.set_aside += 1;
+        self.start_disk(id, life);
+    }
+
+    /// A change of a node's registry is durable.
+    pub(super) fn has_written(&mut self, id: NodeId, life: u64, ticket: u64) {
+        let past = &mut self.node(id).past;
+        past.is_unaware &=
+            !past.told.is_some_and(|told| told.life == life && told.ticket <= ticket);
+    }
+
+    /// A node has accepted the introduction of a peer's life. It must not remember more of that
+    /// peer than the peer does.
+    pub(super) fn meets(&mut self, id: NodeId, (peer, life): (NodeId, u64), met: Met) {
+        self.losses.lives.insert((peer, met.start), life);
+        let before = self.node(id).life.as_ref().and_then(|it| it.registry.peer(peer));
+        let before = before.and_then(|it| self.losses.lives.get(&(peer, it.start)).copied());
+        let past = &mut self.node(peer).past;
+        let wipes = (met.store >> 96) as u32;
+        let is_other = *past.known_as.get_or_insert(wipes) != wipes;
+        let has = |life| past.origin.lives.contains(&life);
+        if past.is_unaware && has(life) && before.is_some_and(|before| !has(before)) {
+            let why = format!("node {id} remembers what node {peer} has forgotten, and accepts it");
+            self.violated(Some(id), why);
+        }
+        self.losses.is_disputed |= is_other;
+    }
+
+    /// Frames reach a node, from a peer that has accepted it.
+    pub(super) fn hears(&mut self, id: NodeId, frames: &[Frame]) {
+        let counts = |frame: &Frame| {
+            let Header::Extended(header) = frame.header else { return false };
+            matches!(
+                header.message_type,
+                MessageType::RequestVote
+                    | MessageType::RequestVoteResponse
+                    | MessageType::AppendEntries
+                    | MessageType::AppendEntriesResponse
+                    | MessageType::InstallSnapshot
+            )
+        };
+        self.node(id).past.hears |= frames.iter().any(counts);
+    }
+
+    /// The node has had a turn, in which those frames may have shown it its loss.
+    pub(super) fn has_heard(&mut self, id: NodeId) {
+        let hears = std::mem::take(&mut self.node(id).past.hears);
+        self.evidence.is_excused |= hears && self.is_unaware(id);
+    }
+
+    /// Whether a group may have stopped on a node: a pbft member that forgot never signs again.
+    pub(super) fn may_stop(&self, id: NodeId, group: GroupId) -> bool {
+        let life = self.nodes[id.0 as usize - 1].life.as_ref();
+        self.evidence.is_excused
+            || life.is_some_and(|life| life.yielding.contains(&group))
+            || (self.plan.protocol_of(group) == Protocol::Pbft && self.plan.forgets(id))
+    }
+
+    /// Whether a group may wait for an operator.
+    pub(super) fn may_wait(&self, group: GroupId) -> bool {
+        let lacks = |id: &NodeId| self.losses.lacking.contains(&(*id, group));
+        let (lacking, whole): (Vec<_>, Vec<_>) = self.plan.members().into_iter().partition(lacks);
+        let views = whole.iter().filter_map(|id| self.status(*id, group));
+        let newest = views.max_by_key(|it| it.configuration.as_ref().map(|it| it.index));
+        let is_quorum =
+            |all: &[u32]| 2 * all.iter().filter(|id| !lacks(&NodeId(**id))).count() > all.len();
+        // During a change the voters that stay are a quorum of their own, as are those that were.
+        let has_quorum = newest.is_some_and(|it| {
+            is_quorum(&it.members) && it.configuration.is_none_or(|goal| is_quorum(&goal.voters))
+        });
+        self.evidence.is_excused
+            || self.losses.is_disputed
+            || lacking.len() > 1
+            || (lacking.len() == 1 && !has_quorum)
+    }
+}

@@ -1,0 +1,122 @@
+//! Which kind of cluster a seed runs, and which faults it has beside the usual ones.
+
+use super::{losses::Forgetting, plan::Plan};
+use clap::{Args, ValueEnum};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead::config::Protocol;
+use std::fmt;
+
+/// The options of `sim` that choose a plan. Those of Raft combine freely.
+#[derive(Args, Clone, Debug, Default)]
+pub struct Mix {
+    /// How the groups are replicated; default: raft
+    #[arg(long, value_parser = protocol, conflicts_with_all = RAFT)]
+    pub protocol: Option<Protocol>,
+    /// pbft groups, of which one member runs twice
+    #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "aimed"])]
+    pub twins: bool,
+    /// Raft groups whose members change
+    #[arg(long)]
+    pub members: bool,
+    /// Raft groups that node 1 founds alone, and that grow
+    #[arg(long)]
+    pub founder: bool,
+    /// A pbft group beside the Raft groups, on the same nodes
+    #[arg(long)]
+    pub beside_pbft: bool,
+    /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
+    #[arg(long)]
+    pub aimed: bool,
+    /// Nodes lose their data folders in these ways
+    #[arg(long, value_delimiter = ',')]
+    pub lose: Vec<Forgetting>,
+    /// Each seed draws the options above; those of --lose from that list, if there is one
+    #[arg(
+        long,
+        conflicts_with_all = ["protocol", "twins", "members", "founder", "beside_pbft", "aimed"]
+    )]
+    pub vary: bool,
+}
+
+/// Options for Raft groups alone.
+const RAFT: [&str; 4] = ["members", "founder", "beside_pbft", "lose"];
+
+/// Reads `--protocol`.
+///
+/// # Errors
+/// When the word names none.
+pub fn protocol(word: &str) -> Result<Protocol, String> {
+    Protocol::parse(word).ok_or_else(|| format!("{word:?}: write {}", Protocol::ALLOWED))
+}
+
+impl Mix {
+    /// What a seed runs with these options.
+    pub fn plan(&self, seed: u64) -> Plan {
+        let mix = self.of(seed);
+        let mut plan = match mix.protocol {
+            _ if mix.twins => Plan::twins(seed),
+            Some(Protocol::Pbft) => Plan::pbft(seed),
+            Some(Protocol::Raft) | None => Plan::new(seed),
+        };
+        if mix.beside_pbft {
+            plan.add_pbft_group();
+        }
+        if mix.aimed {
+            plan.add_aims();
+        }
+        if mix.members {
+            plan.add_changes();
+        }
+        if mix.founder {
+            plan.begin_with_founder();
+        }
+        if !mix.lose.is_empty() {
+            plan.add_losses(&mix.lose);
+        }
+        plan.faults.sort_by_key(|fault| fault.at);
+        plan
+    }
+
+    /// The options of one seed: with `vary`, those that it draws.
+    #[must_use]
+    pub fn of(&self, seed: u64) -> Self {
+        if !self.vary {
+            return self.clone();
+        }
+        let mut rng = StdRng::seed_from_u64(seed ^ 0x0076_6172);
+        let (aimed, kind) = (rng.random_bool(0.5), rng.random_range(0..20));
+        let lose = match kind {
+            _ if !self.lose.is_empty() => self.lose.clone(),
+            0 => return Self { twins: true, ..Self::default() },
+            1 | 2 => return Self { protocol: Some(Protocol::Pbft), aimed, ..Self::default() },
+            3..10 => Forgetting::value_variants().to_vec(),
+            _ => Vec::new(),
+        };
+        let [members, founder, beside_pbft] = [0.3, 0.3, 0.2].map(|part| rng.random_bool(part));
+        Self { members, founder, beside_pbft, aimed, lose, ..Self::default() }
+    }
+}
+
+/// As on the command line, each option behind a space.
+impl fmt::Display for Mix {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(protocol) = self.protocol {
+            write!(f, " --protocol {}", protocol.name())?;
+        }
+        let flags = [
+            (self.twins, "twins"),
+            (self.members, "members"),
+            (self.founder, "founder"),
+            (self.beside_pbft, "beside-pbft"),
+            (self.aimed, "aimed"),
+            (self.vary, "vary"),
+        ];
+        flags
+            .iter()
+            .filter(|(is_on, _)| *is_on)
+            .try_for_each(|(_, name)| write!(f, " --{name}"))?;
+        let ways = self.lose.iter().filter_map(ValueEnum::to_possible_value);
+        let ways: Vec<String> = ways.map(|way| way.get_name().to_owned()).collect();
+        if ways.is_empty() { Ok(()) } else { write!(f, " --lose {}", ways.join(",")) }
+    }
+}

@@ -1,0 +1,240 @@
+//! What a node owes whoever waits for it. A client that is left waiting gets "unknown" at its
+//! deadline, which no history contradicts. So the requests to Raft groups are followed through the
+//! inputs and outputs of each turn, and the turn that learns an outcome must answer.
+
+use super::life::Life;
+use bytes::Bytes;
+use roadstead::{
+    api::types::Role,
+    applier::{Done, Outcome},
+    service::kv::{self, decode},
+    shard::{Input, Operation, Outputs, Response},
+    store::{Append, Write},
+};
+use roadstead_spec::{
+    GroupId, Index, NodeId,
+    wire::{
+        self, Header, MessageType, Version,
+        body::{Consistency, Forward, ForwardResponse},
+        next_frame,
+    },
+};
+use std::collections::BTreeMap;
+
+/// How far a request has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// A write that only one client can have sent, so that its bytes tell where it goes.
+    Arrived,
+    /// Any other write.
+    Untraced,
+    /// The node has appended it as leader.
+    Proposed(Index),
+    /// It went to a leader, with this boot and number.
+    Forwarded(NodeId, (u64, u64)),
+    /// A linearizable read.
+    Read,
+    /// The node has learned this in the turn that is running.
+    Due(&'static str),
+}
+
+#[derive(Debug)]
+struct Waiter {
+    node: NodeId,
+    group: GroupId,
+    command: Bytes,
+    stage: Stage,
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Owed {
+    /// By token; tokens grow.
+    waiters: BTreeMap<u64, Waiter>,
+    /// What any node has appended at an index.
+    entries: BTreeMap<(GroupId, Index), Vec<Bytes>>,
+}
+
+impl Owed {
+    /// A request goes into a node's inbox.
+    pub(super) fn asked(&mut self, token: u64, node: NodeId, group: GroupId, asked: &Operation) {
+        let stage = match asked {
+            Operation::Query { consistency: Consistency::Stale, .. } => return,
+            Operation::Query { .. } => Stage::Read,
+            Operation::Write(command) => match decode::<kv::Request>(command) {
+                Ok(kv::Request::DeleteRange(_)) => Stage::Untraced,
+                _ => Stage::Arrived,
+            },
+            Operation::Numbered(_) => Stage::Untraced,
+        };
+        self.waiters.insert(token, Waiter { node, group, command: asked.payload().clone(), stage });
+    }
+
+    /// A node's process is gone.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.waiters.retain(|_, waiter| waiter.node != node);
+    }
+
+    /// A turn is about to take the inbox.
+    pub(super) fn before_turn(&mut self, node: NodeId, life: &Life) {
+        for input in &life.inbox {
+            match input {
+                Input::PeerDown(peer) | Input::AnswersLost(peer) => {
+                    self.settle(
+                        node,
+                        "the connection with the leader broke",
+                        |_, stage| matches!(stage, Stage::Forwarded(to, _) if to == *peer),
+                    );
+                }
+                Input::PeerFrames { peer, frames } => {
+                    for frame in frames {
+                        if let Header::Extended(header) = frame.header
+                            && header.message_type == MessageType::ForwardResponse
+                            && let Ok((_, it)) = ForwardResponse::decode(&header, &frame.body)
+                        {
+                            let asked = Stage::Forwarded(*peer, (it.origin_boot, it.request));
+                            self.settle(node, "the leader has answered", |group, stage| {
+                                (group, stage) == (header.group, asked)
+                            });
+                        }
+                    }
+                }
+                Input::Done(all) => {
+                    for done in all {
+                        if let Done::Group(key, Outcome::Applied { through, .. }) = done {
+                            let (group, last) = (life.group_at(key.local), through.index);
+                            self.settle_entries(node, group, "its entry is applied", |it| {
+                                it <= last
+                            });
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// The turn is over.
+    ///
+    /// # Errors
+    /// An answer that it owes and did not give, or that is another request's.
+    pub(super) fn after_turn(
+        &mut self,
+        node: NodeId,
+        life: &Life,
+        outputs: &Outputs,
+    ) -> Result<(), String> {
+        for submission in &outputs.submissions {
+            let group = life.group_at(submission.local);
+            match &submission.write {
+                Write::Persist { truncate_from, append, .. } => {
+                    if let Some(from) = truncate_from {
+                        self.settle_entries(node, group, "its entry is cut off", |it| it >= *from);
+                    }
+                    if let Some((group, append)) = group.zip(append.as_ref()) {
+                        self.appended(node, life, group, append);
+                    }
+                }
+                Write::Install { at, keep_suffix, .. } => {
+                    let is_gone = |index| !keep_suffix || index <= at.index;
+                    self.settle_entries(node, group, "a snapshot replaced its entry", is_gone);
+                }
+                _ => {}
+            }
+        }
+        for ((to, _), frames) in &outputs.peers {
+            self.sent(node, *to, frames);
+        }
+        for (token, response) in &outputs.local {
+            self.answered(*token, response)?;
+        }
+        self.waiters.values().try_for_each(|waiter| match waiter.stage {
+            Stage::Due(why) => {
+                Err(format!("a client of group {} is not answered, although {why}", waiter.group))
+            }
+            _ => Ok(()),
+        })
+    }
+
+    fn appended(&mut self, node: NodeId, life: &Life, group: GroupId, append: &Append) {
+        for (index, entry) in (append.first.0..).map(Index).zip(&append.entries) {
+            let known = self.entries.entry((group, index)).or_default();
+            if !known.contains(&entry.payload) {
+                known.push(entry.payload.clone());
+            }
+            // A write that went to a leader with the legacy header comes back as its entry.
+            let is_own = || {
+                let status = life.shard.status(group);
+                status.is_some_and(|it| it.role == Role::Leader && it.epoch == entry.term.0)
+            };
+            if let Some(waiter) = self.arrived(node, &entry.payload).filter(|_| is_own()) {
+                waiter.stage = Stage::Proposed(index);
+            }
+        }
+    }
+
+    fn sent(&mut self, node: NodeId, to: NodeId, mut frames: &[u8]) {
+        while let Ok(Some(span)) = next_frame(Version::Extended, frames, &wire::Limits::default()) {
+            if let Header::Extended(header) = span.header
+                && header.message_type == MessageType::Forward
+                && let Ok((_, forward)) = Forward::decode(&header, &frames[span.body.clone()])
+                && let Some(waiter) = self.arrived(node, forward.command)
+            {
+                waiter.stage = Stage::Forwarded(to, (forward.origin_boot, forward.request));
+            }
+            frames = &frames[span.len()..];
+        }
+    }
+
+    fn answered(&mut self, token: u64, response: &Response) -> Result<(), String> {
+        let Some(Waiter { node, group, command, .. }) = self.waiters.remove(&token) else {
+            return Ok(());
+        };
+        match response {
+            Response::Committed { index, .. }
+                if !self.entries.get(&(group, *index)).is_some_and(|it| it.contains(&command)) =>
+            {
+                return Err(format!(
+                    "a client of group {group} hears that its write is entry {index}, which is \
+                     another one"
+                ));
+            }
+            // What confirms a read confirms all that came before it.
+            Response::Answered { .. } => {
+                let earlier = self.waiters.range_mut(..token).map(|(_, waiter)| waiter);
+                earlier
+                    .filter(|it| (it.node, it.group, it.stage) == (node, group, Stage::Read))
+                    .for_each(|it| it.stage = Stage::Due("a later read is"));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn arrived(&mut self, node: NodeId, command: &[u8]) -> Option<&mut Waiter> {
+        let mut waiters = self.waiters.values_mut();
+        waiters.find(|it| it.node == node && it.stage == Stage::Arrived && it.command == command)
+    }
+
+    fn settle_entries(
+        &mut self,
+        node: NodeId,
+        group: Option<GroupId>,
+        why: &'static str,
+        is_such: impl Fn(Index) -> bool,
+    ) {
+        self.settle(node, why, |of, stage| {
+            Some(of) == group && matches!(stage, Stage::Proposed(index) if is_such(index))
+        });
+    }
+
+    fn settle(
+        &mut self,
+        node: NodeId,
+        why: &'static str,
+        is_such: impl Fn(GroupId, Stage) -> bool,
+    ) {
+        let such = self.waiters.values_mut().filter(|it| it.node == node);
+        such.filter(|it| is_such(it.group, it.stage)).for_each(|it| it.stage = Stage::Due(why));
+    }
+}

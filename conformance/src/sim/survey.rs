@@ -1,0 +1,82 @@
+//! Members that serve hold the same. Where nodes lose data, every member is asked for the hash of
+//! its state again and again, and any two that answer at one index must agree.
+
+use super::{
+    cluster::{Cluster, Event},
+    plan::{MILLI, Micros},
+};
+use roadstead::{
+    service::kv::{Answer, HashKvRequest, Request, Response as KvResponse, decode},
+    shard::{Operation, Response},
+};
+use roadstead_spec::{GroupId, Index, NodeId, wire::body::Consistency};
+use std::collections::BTreeMap;
+
+const EVERY: Micros = 400 * MILLI;
+
+/// Its requests are numbered from here on.
+pub(super) const SURVEYS: u64 = 1 << 60;
+
+/// Hash and revision of a state.
+pub(super) type Hash = (u32, i64);
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    sent: u64,
+    asked: BTreeMap<u64, (NodeId, GroupId)>,
+    /// The first answer at each index.
+    hashes: BTreeMap<(GroupId, Index), (NodeId, Hash)>,
+}
+
+impl Survey {
+    /// What a node was asked so far does not count.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.asked.retain(|_, (asked, _)| *asked != node);
+    }
+}
+
+impl Cluster {
+    pub(super) fn ask_for_hashes(&mut self) {
+        for node in self.plan.members() {
+            for group in self.plan.groups.clone() {
+                self.survey.sent += 1;
+                let token = SURVEYS + self.survey.sent;
+                if !self.is_unaware(node) {
+                    self.survey.asked.insert(token, (node, group));
+                    self.request(token, node, group, question());
+                }
+            }
+        }
+        self.at(self.now + EVERY, Event::Survey);
+    }
+
+    pub(super) fn surveyed(&mut self, token: u64, response: &Response) {
+        let Some((node, group)) = self.survey.asked.remove(&token) else { return };
+        let Some((at, hash)) = hash_of(response) else { return };
+        self.losses.lacking.remove(&(node, group));
+        let (other, first) = *self.survey.hashes.entry((group, at)).or_insert((node, hash));
+        if first != hash && !self.evidence.is_excused {
+            let why = format!(
+                "nodes {other} and {node} serve different data of group {group} at index {at}: \
+                 hash and revision {first:?} and {hash:?}"
+            );
+            self.violated(Some(node), why);
+        }
+    }
+}
+
+/// Asks a member alone for the hash of its data.
+pub(super) fn question() -> Operation {
+    let bytes = Request::HashKv(HashKvRequest::default()).encode();
+    Operation::Query { bytes, consistency: Consistency::Stale }
+}
+
+/// The answer, and how far the member had applied.
+pub(super) fn hash_of(response: &Response) -> Option<(Index, Hash)> {
+    let Response::Answered { answer, applied, .. } = response else { return None };
+    match decode::<Answer>(answer) {
+        Ok(Ok(KvResponse::HashKv(hash))) => Some((*applied, (hash.hash, hash.revision))),
+        _ => None,
+    }
+}
