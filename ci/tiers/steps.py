@@ -54,7 +54,15 @@ def simulate(programs: str, options: str, first: int, last: int) -> str:
     return f"{programs}/roadstead-conformance sim {options} --seeds {first}..{last}"
 
 
-SIMULATIONS = {"--protocol raft": 300, "--protocol pbft": 100, "--members": 100, "--twins": 200}
+SIMULATIONS = {
+    "--protocol raft": 300,
+    "--protocol pbft": 100,
+    "--members": 100,
+    "--twins": 200,
+    "--aimed": 100,
+    "--vary --lose wipe,replace,old-copy,live-copy": 100,
+}
+FORGETTING = "--founder --beside-pbft --faults wipe,replace,old-copy,kill,partition,members"
 
 
 def simulation_pieces() -> list[str]:
@@ -273,7 +281,10 @@ PARTS = {
         Step(
             "nemesis",
             "fault injection on real nodes, with both protocols",
-            f"{nemesis(CHECKED, '--minutes 1.5')}; {nemesis(CHECKED, '--minutes 0.5 --protocol pbft --nodes 4')}",
+            "; ".join(
+                nemesis(CHECKED, f"--minutes {it}")
+                for it in ["1.5", "0.5 --protocol pbft --nodes 4", f"1 {FORGETTING}"]
+            ),
             15,
             OPTIMIZED,
             pieces=lambda: [nemesis(DEBUG, "--minutes 0.3 --protocol pbft --nodes 4")],
@@ -294,6 +305,14 @@ PARTS = {
             "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams",
             15,
             OPTIMIZED,
+        ),
+    ],
+    "seeds": [
+        Step(
+            "new-seeds",
+            "10,000 seeds of the simulation that never ran before",
+            f"cargo build --profile checked --workspace; {CHECKED}/roadstead-conformance sim --vary --new-seeds 10000",
+            60,
         ),
     ],
     "bugs": [
