@@ -152,7 +152,8 @@ impl Life {
                     | FEATURE_NUMBERS
                     | FEATURE_MEMBERS
                     | FEATURE_HISTORY
-                    | FEATURE_DIGESTS,
+                    | FEATURE_DIGESTS
+                    | wire::body::FEATURE_USERS,
                 policy: birth.policy,
             },
             shard: Shard::new(options, birth.seed),
