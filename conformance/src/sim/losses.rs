@@ -49,7 +49,7 @@ pub(super) struct Origin {
     pub(super) wipes: u32,
     /// It is made with `--replaces`.
     pub(super) replaces: bool,
-    /// The lives that have run on it.
+    /// The lives that have run on it, and those that it knows to have lost.
     lives: BTreeSet<u64>,
     /// The life in whose middle it was copied.
     torn: Option<u64>,
@@ -59,7 +59,8 @@ pub(super) struct Origin {
 #[derive(Debug, Default)]
 pub(super) struct Past {
     pub(super) origin: Origin,
-    /// Lives that have said something to a peer, or acknowledged a write.
+    lives: BTreeSet<u64>,
+    /// Those that have said something to a peer, or acknowledged a write.
     pub(super) spoke: BTreeSet<u64>,
     /// The first of its stores that a peer has met.
     known_as: Option<u32>,
@@ -68,6 +69,14 @@ pub(super) struct Past {
     told: Option<Told>,
     /// Votes or entries are in its inbox.
     hears: bool,
+}
+
+impl Past {
+    /// Its disk says that it has lost data.
+    fn knows_of_loss(&mut self) {
+        self.is_unaware = false;
+        (self.origin.lives, self.origin.torn) = (self.lives.clone(), None);
+    }
 }
 
 /// An unaware node was refused.
@@ -191,7 +200,7 @@ impl Cluster {
         let wipes = past.known_as.unwrap_or(past.origin.wipes);
         let origin = Origin { wipes, replaces: true, ..Origin::default() };
         self.exchange(id, Disk::new(self.plan.bug), origin);
-        self.node(id).past.is_unaware = false;
+        self.node(id).past.knows_of_loss();
     }
 
     fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin) {
@@ -212,10 +221,11 @@ impl Cluster {
     /// A life begins, on a disk that may have what the one before was told.
     pub(super) fn begins_on_folder(&mut self, id: NodeId, life: u64, boot: u64) {
         let past = &mut self.node(id).past;
+        past.lives.insert(life);
         past.origin.lives.insert(life);
         past.hears = false;
         if past.told.take().and_then(|told| told.boot).is_some_and(|told| boot > told) {
-            past.is_unaware = false;
+            past.knows_of_loss();
         }
     }
 
@@ -273,8 +283,9 @@ impl Cluster {
     /// A change of a node's registry is durable.
     pub(super) fn has_written(&mut self, id: NodeId, life: u64, ticket: u64) {
         let past = &mut self.node(id).past;
-        past.is_unaware &=
-            !past.told.is_some_and(|told| told.life == life && told.ticket <= ticket);
+        if past.told.is_some_and(|told| told.life == life && told.ticket <= ticket) {
+            past.knows_of_loss();
+        }
     }
 
     /// A node has accepted the introduction of a peer's life. It must not remember more of that
@@ -286,8 +297,8 @@ impl Cluster {
         let past = &mut self.node(peer).past;
         let wipes = (met.store >> 96) as u32;
         let is_other = *past.known_as.get_or_insert(wipes) != wipes;
-        let has = |life| past.origin.lives.contains(&life);
-        if past.is_unaware && has(life) && before.is_some_and(|before| !has(before)) {
+        let is_forgotten = before.is_some_and(|before| !past.origin.lives.contains(&before));
+        if past.is_unaware && past.lives.last() == Some(&life) && is_forgotten {
             let why = format!("node {id} remembers what node {peer} has forgotten, and accepts it");
             self.violated(Some(id), why);
         }
