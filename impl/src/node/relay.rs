@@ -20,7 +20,7 @@ pub(crate) enum RelayCommand {
         reply: oneshot::Sender<Response>,
     },
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
-    CloseGates(Vec<GroupId>),
+    Route(Vec<GroupId>),
     OpenGate(GroupId, u64, oneshot::Sender<()>),
 }
 
@@ -46,10 +46,11 @@ impl Handle {
         self.ask(|reply| Command::Relay(RelayCommand::PeersMet(reply))).await.unwrap_or_default()
     }
 
-    /// Keeps clients out of these groups. To be called before the event loop runs: then the queue
-    /// of commands has room, and no request is ahead of this one.
-    pub(crate) fn close_gates(&self, groups: Vec<GroupId>) {
-        let _ = self.commands.try_send(Command::Relay(RelayCommand::CloseGates(groups)));
+    /// Names the routed groups, the one that decides about users first. If there are several,
+    /// clients are kept out of them. To be called before the event loop runs: then the queue of
+    /// commands has room, and no request is ahead of this one.
+    pub(crate) fn route(&self, groups: Vec<GroupId>) {
+        let _ = self.commands.try_send(Command::Relay(RelayCommand::Route(groups)));
     }
 
     /// Lets clients into one generation of a group.
@@ -70,8 +71,12 @@ impl EventLoop {
                 self.parts.shard.request_as_node(now, via, group, request);
             }
             RelayCommand::PeersMet(reply) => drop(reply.send(self.parts.shard.peers_met())),
-            RelayCommand::CloseGates(groups) => {
-                groups.into_iter().for_each(|group| self.parts.shard.set_gate(group, None));
+            RelayCommand::Route(groups) => {
+                let shard = &mut self.parts.shard;
+                groups.first().into_iter().for_each(|first| shard.set_users_group(*first));
+                if groups.len() > 1 {
+                    groups.into_iter().for_each(|group| shard.set_gate(group, None));
+                }
             }
             RelayCommand::OpenGate(group, generation, reply) => {
                 self.parts.shard.set_gate(group, Some(generation));

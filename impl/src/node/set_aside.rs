@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     applier::{self, GroupKey, StateEpoch},
-    service::kv::{self, Answer, BackupWriter, ExportRequest, Kv, Request, Response},
+    service::kv::{self, Answer, Asker, BackupWriter, ExportRequest, Kv, Request, Response},
     state_machine::{StateMachine, StateRead},
     store::{
         self, GroupRecord,
@@ -88,8 +88,8 @@ impl EventLoop {
             file.map_or("no file: this node has no folder".into(), |it| it.display().to_string());
         tracing::error!(
             %group,
-            "this member had another history than its group, with writes that the group lacks; its \
-             data is set aside in {file}, and it recovers from the other members"
+            "this member had another history than its group, and may hold writes that the group \
+             lacks; its data is set aside in {file}, and it recovers from the other members"
         );
         let Some(record) = self.parts.registry.group(group).cloned() else { return };
         self.parts.shard.close(self.now(), group);
@@ -151,7 +151,7 @@ fn write_backup(group: GroupId, state: &dyn StateRead, out: &mut dyn Write) -> W
     out.write_all(&backup.begin())?;
     let mut request = ExportRequest::default();
     loop {
-        let answer = machine.query(&Request::Export(request).encode(), state)?;
+        let answer = machine.query(&Request::Export(request).encode_for(&Asker::Node), state)?;
         let Response::Export(page) = kv::decode::<Answer>(&answer)?? else {
             return Err("an export was answered by something else".into());
         };

@@ -102,6 +102,7 @@ pub struct Shard {
     /// How many data folders the last announcement named.
     announced: usize,
     gates: relay::Gates,
+    users_group: Option<GroupId>,
 }
 
 /// When the state database is synced.
@@ -138,6 +139,7 @@ impl Shard {
             announcement_due: Millis(0),
             announced: 0,
             gates: relay::Gates::new(),
+            users_group: None,
         }
     }
 

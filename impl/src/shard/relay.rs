@@ -28,6 +28,11 @@ impl Shard {
         self.gates.insert(group, open_for);
     }
 
+    /// Peers that ask for [`Relay::USERS`] reach this group.
+    pub(crate) fn set_users_group(&mut self, group: GroupId) {
+        self.users_group = Some(group);
+    }
+
     /// Whether a gate stops a request. What a peer sends has passed the gate there.
     pub(super) fn is_gated(&self, group: GroupId, local: Local, reply: ReplyTo) -> bool {
         let Some(open_for) = self.gates.get(&group) else { return false };
@@ -115,7 +120,9 @@ impl Shard {
             }
         };
         let deadline = self.ctx.now.plus(relay.timeout_ms.into());
-        self.request(header.group, Request { operation, deadline, reply });
+        let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
+        let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
+        self.request(group, Request { operation, deadline, reply });
         Ok(())
     }
 

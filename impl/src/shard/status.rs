@@ -174,7 +174,7 @@ impl Replica {
             return Some(format!(
                 "this node's data folder is an older copy of itself, or new; its member takes part \
                  again when all others have said how far it was: {verb} node {}; one that runs \
-                 and waits itself cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
+                 and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
                 silent.join(", ")
             ));
         }

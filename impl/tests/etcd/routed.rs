@@ -14,7 +14,12 @@ use roadstead_proto::{
     etcdserverpb as pb,
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
+use roadstead_spec::{
+    Index,
+    raft::{Goal, NodeSet},
+};
 use std::time::Duration;
+use tonic::Code;
 
 const ONE: NodeId = NODES[0];
 const PATIENT: Duration = Duration::from_secs(30);
@@ -116,6 +121,60 @@ async fn a_group_without_a_quorum_keeps_nothing_from_the_others() {
     let is_refused =
         || async { ann.put("/b/x").await.err().filter(|it| it.message().contains("token")) };
     until("group 2 to fetch the change", is_refused).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn nobody_adds_a_key_to_a_lease_whose_keys_elsewhere_are_not_his() {
+    let cluster = start(PATIENT, &[(1, &[1]), (2, &[1])], routes(1, &[("/b/", 2)])).await;
+    let root = Client::at(&cluster, ONE).await.turn_users_on().await;
+    root.add_user("carl").await.unwrap();
+    let name = "carl".to_owned();
+    let permission = kv::Permission {
+        access: kv::Access::ReadWrite,
+        key: "carl".into(),
+        range_end: Default::default(),
+    };
+    auth(&cluster, 1, AuthRequest::AddRole(name.clone())).await;
+    auth(&cluster, 1, AuthRequest::GrantPermission { role: name.clone(), permission }).await;
+    auth(&cluster, 1, AuthRequest::GrantRole { user: name.clone(), role: name }).await;
+    let carl = root.login("carl").await;
+    root.grant(7, 600).await.unwrap();
+    root.grant(8, 600).await.unwrap();
+    root.put_with("/b/lock", 7).await.unwrap();
+    assert_eq!(carl.put_with("carl", 7).await.unwrap_err().code(), Code::PermissionDenied);
+    carl.put_with("carl", 8).await.unwrap();
+    cluster.shutdown().await;
+}
+
+/// Method: node 2 is down while users are turned on, and is then the only survivor.
+#[tokio::test]
+async fn a_default_group_that_has_lost_its_users_opens_no_other() {
+    let groups: [(i32, &[u32]); 2] = [(1, &[1, 2]), (2, &[3])];
+    let mut cluster = start(PATIENT, &groups, routes(1, &[("/b/", 2)])).await;
+    let [_, two, three] = NODES;
+    let nobody = Client::at(&cluster, three).await;
+    until("a write", || async { nobody.put("/b/x").await.ok() }).await;
+    let learner = Goal { voters: NodeSet::of(ONE), learners: NodeSet::of(two) };
+    cluster.node(ONE).handle().change_members(group(1), Index(0), &learner).await.unwrap();
+    until("one voter", || async {
+        (cluster.node(two).handle().group(group(1)).await?.is_settled()).then_some(())
+    })
+    .await;
+    cluster.stop_node(two).await;
+    Client::at(&cluster, ONE).await.turn_users_on().await;
+    cluster.stop_node(ONE).await;
+    cluster.start_node(two).await;
+    let survivor = Client::at(&cluster, two).await;
+    let mut watch = survivor.watch("a").await;
+    until("the recovery", || async { cluster.node(two).handle().recover(group(1)).await.ok() })
+        .await;
+    // Its revisions are used again.
+    assert!(watch.message().await.unwrap().unwrap().canceled);
+
+    until("a write", || async { survivor.put("a").await.ok() }).await;
+    assert!(refusal(survivor.add_user("bob").await).contains("so it keeps them"));
+    assert_eq!(refusal(nobody.put("/b/x").await), NOBODY);
     cluster.shutdown().await;
 }
 

@@ -6,10 +6,12 @@ use crate::{
     cluster::{Cluster, roadstead, until},
     copies::{copy_while_running, replace_disk, restore},
 };
+use serde_json::json;
 use std::fs;
 
 const ADD: &str = "group add 9 --members 1 --consensus-protocol raft";
-const IN_FILE: &str = "[[group]]\nid = 9\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
+const IN_FILE: &str =
+    "[etcd]\ndefault_group = 9\n[[group]]\nid = 9\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
 
 impl Cluster {
     /// Three running nodes. `extra` is added to the file of node 1.
@@ -123,6 +125,15 @@ fn diverged(others: &[u32]) -> Cluster {
     restore(cluster.node(1), &backup);
     cluster.node(1).start();
     cluster.put_at(1, "key", "founder");
+    let calls = [
+        ("user/add", json!({ "name": "root", "password": "secret" })),
+        ("user/grant", json!({ "user": "root", "role": "root" })),
+        ("enable", json!({})),
+    ];
+    // They must not keep the node from its own data.
+    for (call, body) in calls {
+        admin::send(cluster.endpoint(1), "POST", &format!("/v3/auth/{call}"), &body).unwrap();
+    }
     cluster
 }
 
@@ -139,7 +150,10 @@ fn a_second_history_is_set_aside_in_a_backup() {
     let file = cluster.nodes[0].folder.join(file);
     cluster.does("group add 10 --members 1,2,3 --consensus-protocol raft");
     cluster.does(&format!("kv restore {} --group 10", file.display()));
-    assert_eq!(cluster.does("kv get key --group 10 --value-only").trim(), "founder");
+    assert_eq!(
+        cluster.does("kv get key --group 10 --value-only --user root:secret").trim(),
+        "founder"
+    );
 }
 
 /// Node 2 cannot be elected without node 1, and is believed all the same.

@@ -4,7 +4,7 @@
 use super::Refusal;
 use crate::{
     access::{Credentials, LoginAnswer},
-    api::types::{GroupState, GroupStatus},
+    api::types::{GroupState, GroupStatus, PeerState},
     config::Protocol,
     jwt::{self, Jwt},
     node::{Handle, NodeOptions},
@@ -12,7 +12,10 @@ use crate::{
     shard::{Operation, Rejection, Response},
     tls::ClientName,
 };
-use roadstead_spec::{GroupId, wire::body::Consistency};
+use roadstead_spec::{
+    GroupId,
+    wire::body::{Consistency, Relay},
+};
 use sha2::{Digest, Sha256};
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -96,7 +99,22 @@ impl Users {
                 None => {}
             }
         }
-        found
+        if found.0.is_none() { (None, self.of_peers(identity).await) } else { found }
+    }
+
+    /// What the peers say, of a node that has no routed group: it is new, or has lost its disk. What
+    /// an operator does here reaches them, as addresses do.
+    async fn of_peers(&self, identity: &Identity) -> Standing {
+        match self.standing(Relay::USERS, Consistency::Linearizable, identity).await {
+            Ok(standing) => standing,
+            Err(Rejection::NoSuchGroup) => {
+                let Some(node) = self.handle.status().await else { return Standing::Unknown };
+                let is_cut_off = node.peers.iter().all(|it| it.state != PeerState::Connected);
+                let waits = node.groups.total == 0 && !node.peers.is_empty() && is_cut_off;
+                if waits { Standing::Unknown } else { Standing::Off }
+            }
+            Err(_) => Standing::Unknown,
+        }
     }
 
     /// `None` if no such group of keys is here. Without a quorum this member's last state decides,
@@ -268,7 +286,7 @@ impl Users {
         let answer = match consistency {
             Consistency::Linearizable => {
                 let query = Operation::Query { bytes, consistency };
-                match timeout(PATIENCE, self.handle.request(group, query, PATIENCE)).await {
+                match timeout(PATIENCE, self.query(group, query)).await {
                     Ok(Response::Answered { answer, .. }) => Some(answer),
                     Ok(Response::Rejected(Rejection::DeadlineExceeded)) => None,
                     Ok(Response::Rejected(rejection)) => return Err(rejection),
@@ -285,6 +303,14 @@ impl Users {
             Ok(Err(KvError::Auth(why))) => Ok(Err(why)),
             _ => Err(unknown()),
         }
+    }
+
+    async fn query(&self, group: GroupId, query: Operation) -> Response {
+        #[cfg(feature = "etcd")]
+        if group == Relay::USERS && self.handle.group(group).await.is_none() {
+            return self.etcd.ask_users_elsewhere(query, PATIENCE).await;
+        }
+        self.handle.request(group, query, PATIENCE).await
     }
 
     /// For a node whose peers need no certificate: warns once that this undoes users and the token.

@@ -26,6 +26,16 @@ impl Etcd {
         group: GroupId,
         request: &Request,
     ) -> Result<Answered, Status> {
+        let mut ids = BTreeSet::new();
+        match request {
+            Request::Put(put) if put.lease != 0 => ids.extend([put.lease]),
+            Request::Txn(txn) => leases_of(txn, &mut ids),
+            _ => {}
+        }
+        ids.remove(&0);
+        if asked.asker.is_some() && !ids.is_empty() {
+            self.may_attach(asked, group, &Vec::from_iter(ids.iter().copied())).await?;
+        }
         let answered = self.0.write(asked, group, request).await?;
         if answered.refusal() != Some(KvError::LeaseNotFound)
             || !self.0.other_groups().contains(&group)
@@ -33,16 +43,38 @@ impl Etcd {
             return Ok(answered);
         }
         // A request that is refused has changed nothing.
-        let (mut ids, mut has_more) = (BTreeSet::new(), false);
-        match request {
-            Request::Put(put) => ids.extend([put.lease]),
-            Request::Txn(txn) => leases_of(txn, &mut ids),
-            _ => {}
-        }
-        for id in ids.into_iter().filter(|id| *id != 0) {
+        let mut has_more = false;
+        for id in ids {
             has_more |= self.borrow(asked, group, id).await?;
         }
         if has_more { self.0.write(asked, group, request).await } else { Ok(answered) }
+    }
+
+    /// Whether the user may write the keys that these leases have in other groups than this one.
+    /// Their owner could not renew a lease any more that has a stranger's key. A group that does
+    /// not answer stops no write.
+    async fn may_attach(&self, asked: &Asked, group: GroupId, ids: &[i64]) -> Result<(), Status> {
+        let groups = self.0.all_groups().unwrap_or_default();
+        let Some(&first) = groups.first().filter(|_| groups.len() > 1 && groups.contains(&group))
+        else {
+            return Ok(());
+        };
+        let mut holders = self.holders(asked, first, ids, true).await;
+        let own = &Asked::by_this_node().within(SHORT_WAIT);
+        if group != first {
+            holders.extend(self.held(own, first, ids, true).await.map(|held| (first, held)));
+        }
+        let asked = &asked.within(SHORT_WAIT);
+        for (holder, held) in holders.into_iter().filter(|(holder, _)| *holder != group) {
+            for lease in held.iter().filter(|lease| lease.keys > 0) {
+                let request = Request::Lease(LeaseRequest::MayRevoke { id: lease.id });
+                match self.may(asked, holder, &request).await {
+                    Err(status) if status.code() == Code::PermissionDenied => return Err(status),
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Whether the first group has the lease; then this one has it now.

@@ -99,7 +99,11 @@ impl Etcd {
         let provenance = provenance_of_copy(version).filter(|_| can_name);
         if !force && !follows(own, version.enabled, provenance) {
             let (_, ours) = self.read_users(asked, group).await?;
-            if !ours.is_related_to(&users) {
+            // A decider that has lost data may be back in the time before users were turned on. If
+            // they were turned off since, it still has the key.
+            let is_named = !matches!(own.origin(), None | Some(Origin::Unrouted));
+            let may_be_older = is_named && !version.enabled && !ours.has_key_of(&users);
+            if may_be_older || !ours.is_related_to(&users) {
                 return Err(Status::failed_precondition(format!(
                     "roadstead: users are on in group {group}, and they do not come from group \
                      {first}, so it keeps them; its root can give them up (docs/etcd.md, Users in \
@@ -246,13 +250,13 @@ fn provenance_of_copy(original: UsersVersion) -> Option<Provenance> {
 }
 
 /// Whether a group takes the users that are offered, whatever they are. Users that are on make way
-/// only for those of the decider that they name. If they name none, as those of a backup, they make
-/// way for any that are on.
+/// only for others that are on: those of the decider that they name, or any if they name none, as
+/// those of a backup.
 fn follows(own: UsersVersion, are_on: bool, offered: Option<Provenance>) -> bool {
     match own.origin() {
         _ if !own.enabled => true,
         None | Some(Origin::Unrouted) => are_on,
-        named => named == offered.map(|it| it.origin),
+        named => are_on && named == offered.map(|it| it.origin),
     }
 }
 

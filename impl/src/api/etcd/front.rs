@@ -1,13 +1,15 @@
 //! What [`crate::api::access`] needs of etcd's interface: its users' groups, its thread for
 //! passwords, and refusals in its form.
 
-use super::{Etcd, error, gateway};
+use super::{Etcd, asked::Asked, error, gateway};
 use crate::{
     api::{access::Refusal, error::ApiError},
     budget::Taker,
+    shard::{self, Operation},
 };
 use axum::response::{IntoResponse, Response};
-use roadstead_spec::GroupId;
+use roadstead_spec::{GroupId, wire::body::Relay};
+use std::time::Duration;
 use tonic::{Code, Status};
 
 /// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
@@ -27,6 +29,16 @@ impl Etcd {
     /// The groups that keys are routed to, the default group first.
     pub(in crate::api) fn routed_groups(&self) -> Vec<GroupId> {
         self.0.all_groups().unwrap_or_default()
+    }
+
+    /// Asks the users' group of the first peer that has it, and waits for no leader.
+    pub(in crate::api) async fn ask_users_elsewhere(
+        &self,
+        query: Operation,
+        timeout: Duration,
+    ) -> shard::Response {
+        let asked = Asked { timeout, require_leader: true, ..Asked::by_this_node() };
+        self.0.ask_members(&asked, Relay::USERS, query, true).await
     }
 
     pub(in crate::api) fn password_check(&self) -> PasswordCheck {

@@ -31,9 +31,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// Closes the gates of the routed groups, and starts the tasks. They end with the node.
 pub(super) fn start(etcd: &Etcd) {
     let shared = Arc::downgrade(&etcd.0);
+    etcd.0.handle.route(etcd.0.all_groups().unwrap_or_default());
     // A single group shares nothing.
     let routed = etcd.0.all_groups().ok().filter(|groups| groups.len() > 1).unwrap_or_default();
-    etcd.0.handle.close_gates(routed.clone());
     for group in &routed {
         etcd.0.reach.set_closed(*group, true);
         tokio::spawn(keep_users(shared.clone(), *group));

@@ -1,7 +1,10 @@
 //! Who may change groups and members.
 
 use super::{ADMIN_TOKEN, Caller, PASSWORD, Site, base64, turn_users_on};
-use crate::{free_port::free_address, http::config_showing};
+use crate::{
+    free_port::free_address,
+    http::{config, config_showing},
+};
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     client::{Client, ClientOptions, KvClient},
@@ -25,6 +28,34 @@ async fn is_operator(caller: &Caller) -> bool {
     let answer = caller.ask("DELETE /v1/groups/9").await;
     assert!([403, 404].contains(&answer.status), "{answer:?}");
     answer.status == 404
+}
+
+/// What is done on such a node reaches the others, as addresses do.
+#[tokio::test]
+async fn a_node_without_groups_goes_by_the_users_of_its_peers() {
+    let address = free_address();
+    let peer = |it: &mut NodeOptions| drop(it.peers.insert(NodeId(2), address.to_string()));
+    let site = Site::start(Some(Demands::STRICT), peer).await.with_users().await;
+    let options = NodeOptions {
+        tls: Some(site.certificates.options(2)),
+        peers: [(NodeId(1), site.address.to_string())].into(),
+        ..NodeOptions::in_memory(NodeId(2), address)
+    };
+    let _new = Launcher::bind(address, options).await.unwrap();
+    let caller = async |user| {
+        Caller::connect(address, Some(config(&site.certificates, Some(user), &["h2"]))).await
+    };
+    let (guest, root, begun) = (caller("guest").await, caller("root").await, Instant::now());
+    loop {
+        let route = "DELETE /v1/groups/9";
+        let statuses = [guest.ask(route).await.status, root.ask(route).await.status];
+        assert!([403, 503].contains(&statuses[0]), "{statuses:?}");
+        if statuses == [403, 404] {
+            return;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(60), "{statuses:?}");
+        tokio::task::yield_now().await;
+    }
 }
 
 /// Goal: a certificate is an identity, not a right. Method: a node with and without an admin token,

@@ -2,7 +2,7 @@
 
 use super::{Operation, Route, agree, decode_group, encode_group, in_frame};
 use crate::{
-    Incarnation,
+    GroupId, Incarnation,
     wire::{error::WireError, header::ExtendedHeader, message_type::MessageType},
 };
 use alloc::vec::Vec;
@@ -30,6 +30,10 @@ pub struct Relay<'a> {
 impl<'a> Relay<'a> {
     /// The incarnation in request and answer: the node that asks does not know the group's.
     pub const INCARNATION: Incarnation = Incarnation(u64::MAX);
+
+    /// Stands for the group that decides about the receiver's users, unless it has a group of this
+    /// number. A node without groups may not know which that is.
+    pub const USERS: GroupId = GroupId::new(i32::MAX).expect("it is not negative");
 
     /// Appends a whole frame.
     pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {

@@ -147,19 +147,42 @@ async fn run(
     mut moved: tokio::sync::watch::Receiver<roadstead_spec::Index>,
 ) {
     let asked = &Asked::by_this_node();
-    loop {
-        let Some(feed) = feed.upgrade() else { return };
-        match feed.read_on(&etcd, asked).await {
-            Ok(true) => continue,
-            Ok(false) => {}
-            Err(refused) => return feed.end(refused),
+    let mut stopped = moved.clone();
+    let follow = async {
+        loop {
+            let Some(feed) = feed.upgrade() else { return };
+            match feed.read_on(&etcd, asked).await {
+                Ok(true) => continue,
+                Ok(false) => {}
+                Err(refused) => return feed.end(refused),
+            }
+            drop(feed);
+            if moved.changed().await.is_err() {
+                return std::future::pending().await;
+            }
         }
-        drop(feed);
-        if moved.changed().await.is_err() {
-            // The group has stopped or was removed: the next read says which.
-            tokio::time::sleep(PAUSE).await;
-        }
+    };
+    tokio::select! {
+        biased;
+        _ = stopped.wait_for(|_| false) => {}
+        () = follow => return,
     }
+    // The group has stopped or was removed, and a read says which. If it is back already, its
+    // revisions may be those of another history.
+    let Some(feed) = feed.upgrade() else { return };
+    tokio::time::sleep(PAUSE).await;
+    let refused = etcd.0.revision(asked, feed.group, true).await.err();
+    feed.end(refused.filter(|it| !is_busy(it)).unwrap_or_else(|| {
+        Status::aborted(format!(
+            "roadstead: group {} may have another history on this node now; read its keys again, \
+             and watch from there",
+            feed.group
+        ))
+    }));
+}
+
+fn is_busy(status: &Status) -> bool {
+    [error::TOO_MANY_REQUESTS, error::TIMEOUT].contains(&status.message())
 }
 
 /// Repeats a read of this member's store while the member is too busy for it. Clients give up a
@@ -170,7 +193,7 @@ where
 {
     loop {
         match read().await {
-            Err(busy) if [error::TOO_MANY_REQUESTS, error::TIMEOUT].contains(&busy.message()) => {
+            Err(status) if is_busy(&status) => {
                 tokio::time::sleep(PAUSE).await;
             }
             outcome => return outcome,

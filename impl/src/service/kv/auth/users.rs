@@ -45,7 +45,13 @@ impl Users {
     #[cfg(feature = "etcd")]
     pub(crate) fn is_related_to(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(|it| it.users.get(ROOT)?.password.as_deref());
-        self.secret == other.secret || (ours.is_some_and(|it| !it.is_empty()) && ours == theirs)
+        self.has_key_of(other) || (ours.is_some_and(|it| !it.is_empty()) && ours == theirs)
+    }
+
+    /// Whether one key signs the tokens of both.
+    #[cfg(feature = "etcd")]
+    pub(crate) fn has_key_of(&self, other: &Self) -> bool {
+        self.secret == other.secret
     }
 
     /// The next revision, in which another key signs tokens.
