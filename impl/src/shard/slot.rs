@@ -366,7 +366,7 @@ impl Replica {
     /// The log may be compacted behind the state that is durable.
     pub(crate) fn take_snapshot(&mut self, ctx: &mut Context) {
         let at = self.durable_state;
-        if at.index > self.apply.applied.index {
+        if self.state.log.base().index > self.apply.applied.index {
             return; // a snapshot that is being installed: the log begins behind it already
         }
         self.snapshot = at.max(self.snapshot);
