@@ -15,6 +15,9 @@ const QUIET: Micros = 3 * SECOND;
 /// Within this everybody has caught up: some elections, and a snapshot where one is needed.
 const CATCH_UP_MAX: Micros = 30 * SECOND;
 
+/// A change of members that takes longer than this waits for something.
+const STUCK: Micros = 8 * SECOND;
+
 /// How often is looked.
 const LOOK: Micros = SECOND / 4;
 
@@ -25,9 +28,14 @@ pub(super) fn run(cluster: &mut Cluster) {
     cluster.run(until + QUIET);
     cluster.busy = false;
     let mut bound = cluster.now + CATCH_UP_MAX;
+    let mut is_stuck_at = cluster.now + STUCK;
     while cluster.evidence.broken.is_none()
         && let Some(group) = cluster.restore_members().pop()
     {
+        if cluster.now > is_stuck_at && !cluster.plan.pbft_groups.is_empty() {
+            cluster.move_leader(group);
+            is_stuck_at = cluster.now + STUCK;
+        }
         if cluster.now > bound {
             late(cluster, group, "has not all nodes as voters, so I-V4 is violated", &mut bound);
         }

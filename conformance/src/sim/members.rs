@@ -7,7 +7,7 @@ use super::{
 };
 use crate::nemesis::draw_goal;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::api::types::MembersChange;
+use roadstead::api::types::{MembersChange, Role};
 use roadstead_spec::{GroupId, Index, NodeId};
 use std::collections::BTreeSet;
 
@@ -60,7 +60,23 @@ impl Cluster {
         late.into_iter().filter(|group| !self.waiting.contains(group)).collect()
     }
 
-    /// Asks a node for that.
+    /// What an operator does beside PBFT groups, where a member that was away does not hear a leader
+    /// that was added meanwhile: `group lead`, to the next node that can take over.
+    pub(super) fn move_leader(&mut self, group: GroupId) {
+        let (now, nodes) = (self.now, self.plan.nodes);
+        for node in self.plan.members() {
+            let Some(life) = &mut self.node(node).life else { continue };
+            if life.shard.status(group).is_some_and(|it| it.role == Role::Leader) {
+                let (now, number) = (life.clock(now), life.number);
+                let mut others = (node.0..node.0 + nodes - 1).map(|it| NodeId(it % nodes + 1));
+                if others.any(|to| life.shard.pass_on(now, group, to).is_ok()) {
+                    return self.wake(node, number);
+                }
+            }
+        }
+    }
+
+    /// Asks a node for all nodes as voters.
     pub(super) fn grow(&mut self, node: NodeId) -> Vec<GroupId> {
         let nodes = self.plan.nodes;
         self.change(node, |change| (1..=nodes).fold(change, MembersChange::with_voter))

@@ -324,7 +324,8 @@ impl Session {
                 buffer.advance(consumed.min(buffer.len()));
                 self.settle_acceptor(now, turn);
             }
-            Phase::Dialing { dialer, .. } => {
+            Phase::Dialing { dialer, peer } => {
+                dialer.update(known(*peer));
                 let consumed = dialer.receive(buffer);
                 buffer.advance(consumed.min(buffer.len()));
                 self.settle_dialer(now, turn);

@@ -8,9 +8,9 @@ use roadstead::port::session::{Remote, Session, SessionLimits, Turn};
 use roadstead::port::{CloseReason, Frame};
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::{
-    Caller, Dialer, FEATURES, Known, Link, Local, Policy, Target,
+    Caller, Dialer, FEATURES, Known, Link, Local, Policy, Refusal, Target,
 };
-use roadstead_spec::wire::{FEATURE_LANES, Lane, Limits, MessageType, StoreId, Version};
+use roadstead_spec::wire::{FEATURE_LANES, Lane, Limits, MessageType, Start, StoreId, Version};
 use std::time::Duration;
 
 const LIMITS: SessionLimits = SessionLimits {
@@ -203,6 +203,21 @@ fn a_dialer_refuses_another_data_folder() {
     let turn = dialer.on_bytes(Duration::ZERO, &mut BytesMut::from(&answer.write[..]), known);
     assert!(
         turn.opened.is_none() && matches!(turn.close, Some(CloseReason::Refused(_))),
+        "{turn:?}"
+    );
+}
+
+/// The peer is met on another connection while the offer is on its way.
+#[test]
+fn a_dialer_judges_the_answer_by_what_it_knows_then() {
+    let unmet = Known::Peer { store: None, start: None };
+    let (mut dialer, first) = Session::dial(Duration::ZERO, local(2), LIMITS, NodeId(1), unmet, 77);
+    let (_, answer) = accepted(&first.write);
+    let later = Start { boot: local(1).boot + 1, number: 9 };
+    let met = |_| Known::Peer { store: Some(local(1).store), start: Some(later) };
+    let turn = dialer.on_bytes(Duration::ZERO, &mut BytesMut::from(&answer.write[..]), met);
+    assert!(
+        matches!(turn.close, Some(CloseReason::Refused(Refusal::OlderCopy { .. }))),
         "{turn:?}"
     );
 }

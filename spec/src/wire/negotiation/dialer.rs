@@ -1,7 +1,7 @@
 //! The end that opens the connection.
 
 use super::{
-    Caller, Link, Policy, Recollection, Refusal, RefusalCode, VERSION, negotiation_limits,
+    Caller, Known, Link, Policy, Recollection, Refusal, RefusalCode, VERSION, negotiation_limits,
     recognise,
 };
 use crate::NodeId;
@@ -82,6 +82,14 @@ impl Dialer {
             Ok(()) => Self::Offered { caller, target, nonce },
             Err(LegacyError::Frame(error)) => Self::Done(Err(error.into())),
             Err(_) => Self::Done(Err(Refusal::Contradiction("the offer does not fit a frame"))),
+        }
+    }
+
+    /// Has the answer judged by what is known now: the other node may have been met on another
+    /// connection since the offer, in a start that the one who answers has forgotten.
+    pub fn update(&mut self, known: Known) {
+        if let (Self::Offered { target, .. }, Known::Peer { store, start }) = (self, known) {
+            (target.store, target.start) = (store, start);
         }
     }
 
