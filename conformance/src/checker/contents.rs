@@ -2,7 +2,7 @@
 
 use crate::verdict::{Broken, Rule, ensure};
 use roadstead_spec::{
-    Index, Term,
+    Index, NodeId, Term,
     trace::{Content, Digest},
 };
 use std::collections::{BTreeMap, VecDeque};
@@ -19,11 +19,40 @@ pub(super) struct Contents {
     newest: VecDeque<Option<(Term, Digest)>>,
     /// Others with the same index, and another term.
     others: BTreeMap<(Index, Term), Digest>,
+    newest_term: Term,
+    /// Terms whose entries one node has given to its disk, and to nobody else.
+    private: BTreeMap<Term, NodeId>,
 }
 
 impl Contents {
-    /// Sees consecutive entries.
+    /// Sees consecutive entries that a node gives to its disk.
+    pub(super) fn see_issued(&mut self, node: NodeId, content: &Content) -> Result<(), Broken> {
+        let new = content.entries.iter().filter(|(term, _)| *term > self.newest_term);
+        self.private.extend(new.map(|(term, _)| (*term, node)));
+        self.compare(content)
+    }
+
+    /// Sees consecutive entries that travel or are applied.
     pub(super) fn see(&mut self, content: &Content) -> Result<(), Broken> {
+        for (term, _) in &content.entries {
+            self.private.remove(term);
+        }
+        self.compare(content)
+    }
+
+    /// A node starts in `term`. A sole voter leads before its term is durable; if it crashes then, it
+    /// leads that term again, and the entries of the first time never were.
+    pub(super) fn restarts(&mut self, node: NodeId, term: Term) {
+        let is_lost = |of: Term| of > term && self.private.get(&of) == Some(&node);
+        for slot in &mut self.newest {
+            slot.take_if(|(of, _)| is_lost(*of));
+        }
+        self.others.retain(|(_, of), _| !is_lost(*of));
+    }
+
+    fn compare(&mut self, content: &Content) -> Result<(), Broken> {
+        let terms = content.entries.iter().map(|(term, _)| *term);
+        self.newest_term = terms.fold(self.newest_term, Term::max);
         (content.first.0..)
             .zip(&content.entries)
             .try_for_each(|(index, (term, digest))| self.see_one(Index(index), *term, *digest))
@@ -39,7 +68,7 @@ impl Contents {
         let place = index.0 - self.first.0;
         if place >= (self.newest.len() + REMEMBERED_MAX) as u64 {
             // Far ahead, as behind a snapshot: nothing in between will be compared.
-            *self = Self { first: index, ..Self::default() };
+            (self.first, self.newest, self.others) = (index, VecDeque::new(), BTreeMap::new());
             self.newest.push_back(Some((term, digest)));
             return Ok(());
         }
@@ -95,6 +124,22 @@ mod tests {
             see(&mut contents, 100, &[(3, 1)]) && !see(&mut contents, 7, &[(1, 71)]),
             "a gap forgets nothing"
         );
+    }
+
+    #[test]
+    fn a_term_that_never_left_a_node_nor_reached_its_disk_may_be_used_again() {
+        let opening = |digest| Content::new(Index(5), [(Term(2), Digest(digest))]);
+        for (was_sent, starts, term, may) in
+            [(false, 1, 1, true), (true, 1, 1, false), (false, 1, 2, false), (false, 2, 1, false)]
+        {
+            let mut contents = Contents::default();
+            contents.see_issued(NodeId(1), &opening(7)).unwrap();
+            if was_sent {
+                contents.see(&opening(7)).unwrap();
+            }
+            contents.restarts(NodeId(starts), Term(term));
+            assert_eq!(contents.see_issued(NodeId(1), &opening(8)).is_ok(), may);
+        }
     }
 
     #[test]

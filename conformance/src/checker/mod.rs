@@ -278,8 +278,16 @@ impl Checker {
 
     fn fact(&mut self, seat: Seat, fact: Fact) -> Result<(), Broken> {
         let (node, group, incarnation) = seat;
-        if let Some(content) = content_of(&fact) {
-            self.contents.entry((group, incarnation)).or_default().see(content)?;
+        let contents = self.contents.entry((group, incarnation)).or_default();
+        match &fact {
+            Fact::Issued { content, .. } => contents.see_issued(node, content)?,
+            Fact::Sent { content, .. }
+            | Fact::Received { content, .. }
+            | Fact::Applied { content } => {
+                contents.see(content)?;
+            }
+            Fact::Recovered { state, .. } => contents.restarts(node, state.hard.term),
+            _ => {}
         }
         match &fact {
             Fact::Sent { to, message, content, translated: false, .. } => {
@@ -324,16 +332,6 @@ impl Checker {
         let before = Before::of(member, &fact);
         member.hear(fact)?;
         self.whole(seat, &before)
-    }
-}
-
-fn content_of(fact: &Fact) -> Option<&Content> {
-    match fact {
-        Fact::Issued { content, .. }
-        | Fact::Sent { content, .. }
-        | Fact::Received { content, .. }
-        | Fact::Applied { content } => Some(content),
-        _ => None,
     }
 }
 

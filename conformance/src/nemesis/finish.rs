@@ -51,6 +51,8 @@ pub(super) async fn settle(
         violations.push(violation);
         return Ok(violations);
     }
+    // A member passes writes on while it still waits for a snapshot, but cannot read.
+    violations.extend(level(options).await.err());
     let (ids, addresses): (Vec<_>, Vec<_>) = options.honest().into_iter().unzip();
     let in_use = book.lock().in_use();
     for (place, node) in
@@ -63,7 +65,6 @@ pub(super) async fn settle(
             ));
         }
     }
-    violations.extend(level(options).await.err());
     violations.extend(delivered(book).await.err());
     for group in &options.groups {
         match clients::hashes(&addresses, *group).await {

@@ -414,6 +414,7 @@ impl Cluster {
 
     /// Ends a node's process.
     pub(super) fn crash(&mut self, id: NodeId, loss: Loss) {
+        self.note_sole_voter(id);
         let life = self.node(id).life.take();
         if let Some(life) = &life {
             self.drop_connections(id, life.number, loss);

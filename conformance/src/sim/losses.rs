@@ -6,7 +6,9 @@
 //!
 //! - what an unaware node answers by itself, as the only voter that it believes to be;
 //! - the rest of a run in which a node has heard votes or entries from a peer, and is still
-//!   unaware. The two may be a quorum. Members that serve must still be equal in the end.
+//!   unaware. The two may be a quorum. Members that serve must still be equal in the end;
+//! - the rest of a run in which a group has shrunk to one voter, and that one loses data. Former
+//!   voters may go on without what it has acknowledged alone.
 //!
 //! A group may wait for an operator if it has no quorum that kept its data, if two members lack
 //! data at once, or if peers remember different folders of one node.
@@ -67,6 +69,8 @@ pub(super) struct Past {
     /// It has forgotten a life that spoke, and its disk does not say so.
     is_unaware: bool,
     told: Option<Told>,
+    /// When it ran last, a group had shrunk to it as the only voter.
+    is_sole_voter: bool,
     /// Votes or entries are in its inbox.
     hears: bool,
 }
@@ -203,8 +207,22 @@ impl Cluster {
         self.node(id).past.knows_of_loss();
     }
 
+    /// A life ends. Notes whether a group has shrunk to this node as its only voter.
+    pub(super) fn note_sole_voter(&mut self, id: NodeId) {
+        if self.node(id).life.is_none() {
+            return;
+        }
+        let is_alone = |group: &GroupId| {
+            let status = self.status(id, *group);
+            status.is_some_and(|it| it.members == [id.0] && self.plan.founder != Some(id))
+        };
+        let is_alone = self.plan.groups.iter().any(is_alone);
+        self.node(id).past.is_sole_voter = is_alone;
+    }
+
     fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin) {
         self.losses.count += 1;
+        self.evidence.is_excused |= self.node(id).past.is_sole_voter;
         self.lacks_data(id);
         let node = self.node(id);
         node.disk = disk;
@@ -298,7 +316,9 @@ impl Cluster {
         let wipes = (met.store >> 96) as u32;
         let is_other = *past.known_as.get_or_insert(wipes) != wipes;
         let is_forgotten = before.is_some_and(|before| !past.origin.lives.contains(&before));
-        if past.is_unaware && past.lives.last() == Some(&life) && is_forgotten {
+        // An introduction may arrive after the folder that made it is gone.
+        let is_current = past.lives.last() == Some(&life) && past.origin.lives.contains(&life);
+        if past.is_unaware && is_current && is_forgotten {
             let why = format!("node {id} remembers what node {peer} has forgotten, and accepts it");
             self.violated(Some(id), why);
         }

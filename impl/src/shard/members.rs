@@ -100,12 +100,18 @@ impl Replica {
         self.params.config(&self.state.log)
     }
 
-    /// Whether this group and a peer talk. A node that this log does not name may be a member that
-    /// was added later. One that may lie is not believed that, except by a member that is joining.
+    /// Whether this group and a peer talk. A removed member has no more to lose than a node that is
+    /// invited, and hears whichever leader adds it again.
     pub(super) fn talks_to(&self, ctx: &Context, peer: NodeId) -> bool {
-        let is_joining = self.state.hard.held > self.state.log.last_id();
         (self.state.log.configs().is_empty() || !ctx.is_too_old(peer))
-            && (self.config().part(peer).is_some() || is_joining || !ctx.may_lie.contains(&peer))
+            && (self.believes(ctx, peer) || self.removed.is_some())
+    }
+
+    /// A node that this log does not name may be a member that was added later. One that may lie is
+    /// not believed that, except by a member that is joining.
+    fn believes(&self, ctx: &Context, peer: NodeId) -> bool {
+        let is_joining = self.state.hard.held > self.state.log.last_id();
+        self.config().part(peer).is_some() || is_joining || !ctx.may_lie.contains(&peer)
     }
 
     /// Begins a change, or asks the leader to.
@@ -205,7 +211,9 @@ impl Replica {
         match message {
             Message::PreVote { .. } | Message::Recovery { .. } => self.tell_if_removed(ctx, from),
             // It was added again. If the message is only late, the next timeout finds that out.
-            Message::AppendEntries { .. } if self.removed.is_some() && self.talks_to(ctx, from) => {
+            Message::AppendEntries { .. }
+                if self.talks_to(ctx, from) && self.believes(ctx, from) =>
+            {
                 self.removed = None;
             }
             _ => {}
