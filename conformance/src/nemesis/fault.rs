@@ -331,17 +331,18 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_can_ask_all_others() {
+    fn one_folder_is_lost_at_a_time_beside_other_faults() {
         let copy = Fault::OldCopy(1);
-        assert!(copy.goes_with(&Fault::Reset) && Fault::Large.goes_with(&copy));
-        for other in [
-            Fault::Kill(2),
-            Fault::Ring,
-            Fault::SlowDisk(2, Duration::ZERO),
-            Fault::Clock(1, 0),
-            Fault::OldCopy(2),
+        for (other, may) in [
+            (Fault::Reset, true),
+            (Fault::Kill(2), true),
+            (Fault::Ring, true),
+            (Fault::SlowDisk(2, Duration::ZERO), true),
+            (Fault::Clock(1, 0), false),
+            (Fault::OldCopy(2), false),
+            (Fault::Wipe(2), false),
         ] {
-            assert!(!copy.goes_with(&other) && !other.goes_with(&copy), "{other}");
+            assert_eq!([copy.goes_with(&other), other.goes_with(&copy)], [may; 2], "{other}");
         }
     }
 
