@@ -42,7 +42,7 @@ Examples:
                                                        something was wrong
   roadstead-conformance tla run-1 --group 1 --out out  the beginning of group 1's run, for \
                                                        `tla/check traces out`
-  roadstead-conformance steps run-1 --group 1 | proof/check runs  is it a run of the protocol that \
+  roadstead-conformance steps run-1 --group 1 | model/proof/check runs  is it a run of the protocol that \
                                                                   is proved?";
 
 /// Check recorded runs of real nodes
@@ -115,7 +115,7 @@ enum Command {
         #[arg(long, default_value_t = 200)]
         events: usize,
     },
-    /// Print one group's run as it is seen from outside, for `proof/check runs`: 0 it is printed, 2
+    /// Print one group's run as it is seen from outside, for `model/proof/check runs`: 0 it is printed, 2
     /// it cannot be
     Steps {
         /// Folder with the *.trace files of all nodes

@@ -1,4 +1,4 @@
-//! A recorded run as it is seen from outside, for `proof/check runs`: what the model shows of its
+//! A recorded run as it is seen from outside, for `model/proof/check runs`: what the model shows of its
 //! steps ([`roadstead_model::raft::observation`]), here of real nodes.
 
 use crate::{

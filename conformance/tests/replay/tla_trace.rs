@@ -24,7 +24,7 @@ fn check(folder: &Path) -> BTreeMap<String, String> {
     assert_ne!(
         done.status.code(),
         Some(2),
-        "this test needs what `tla/check` needs (`ci/java` installs Java): {error}"
+        "this test needs what `tla/check` needs (`.ci/java` installs Java): {error}"
     );
     let rows = String::from_utf8(done.stdout).unwrap();
     let rows = rows.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());

@@ -1,8 +1,8 @@
-//! Everything that fuzzing has kept, in an ordinary test run: `fuzz/corpus` holds inputs that
+//! Everything that fuzzing has kept, in an ordinary test run: `conformance/fuzz/corpus` holds inputs that
 //! together reach all that was reached, and what once broke something.
 
 #[expect(unreachable_pub, reason = "a crate of its own when it is fuzzed")]
-#[path = "../../../fuzz/src/lib.rs"]
+#[path = "../../../conformance/fuzz/src/lib.rs"]
 mod fuzz;
 
 use std::{
@@ -11,7 +11,7 @@ use std::{
 };
 
 fn corpus() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../conformance/fuzz/corpus")
 }
 
 fn replay(name: &str) {

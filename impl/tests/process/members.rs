@@ -427,7 +427,7 @@ fn a_ticket_is_sent_again_after_an_unknown_outcome() {
     assert!(cluster.does("kv get key --json").contains("\"version\":1"));
 }
 
-/// Through a follower, in all routed groups. `ci/programs` compares the refusals with etcd's.
+/// Through a follower, in all routed groups. `conformance/programs` compares the refusals with etcd's.
 #[test]
 fn clients_of_etcd_add_promote_and_remove_members() {
     let routes = "[etcd]\ndefault_group = 1\n[[route]]\nprefix = \"a\"\ngroup = 2";

@@ -36,7 +36,7 @@ impl Mounts {
             said.trim(),
             "mounted",
             "this test mounts something in a mount namespace of its own, which needs root or user \
-             namespaces, and `unshare`, `nsenter` and `mount` (ci/fault-tools installs them); see \
+             namespaces, and `unshare`, `nsenter` and `mount` (.ci/fault-tools installs them); see \
              above for what was refused"
         );
         let pid = holder.id();

@@ -16,7 +16,7 @@ pub(crate) fn is_inside(test: &str, mbit: u32) -> bool {
     if env::var_os(INSIDE).is_some() {
         return true;
     }
-    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../ci/slow-network"));
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/slow-network"));
     command.arg(mbit.to_string()).arg(env::current_exe().unwrap());
     command.args([test, "--exact", "--include-ignored", "--nocapture"]).stdin(Stdio::null());
     let output = command.output().unwrap();

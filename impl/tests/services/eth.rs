@@ -1,4 +1,4 @@
-//! Ethereum's JSON-RPC, byte by byte. `ci/services/run` asks through ethers.
+//! Ethereum's JSON-RPC, byte by byte. `conformance/services/run` asks through ethers.
 
 use crate::{
     contract::{CHAIN, alice, deploy_token, genesis, give},

@@ -1,4 +1,4 @@
-//! GraphQL of `kv` and `ledger` groups. `ci/services/run` asks through a browser.
+//! GraphQL of `kv` and `ledger` groups. `conformance/services/run` asks through a browser.
 
 use crate::{
     cluster::DEADLINE,

@@ -1,4 +1,4 @@
-//! `roadstead-model steps`: every step of small models, for `proof/check runs`.
+//! `roadstead-model steps`: every step of small models, for `model/proof/check runs`.
 
 use std::{
     collections::HashMap,
@@ -28,8 +28,8 @@ which (null: no further step is taken there), the numbers of what was seen, and 
 is called in the state that it leads to.
 
 Examples:
-  roadstead-model steps | proof/check runs
-  roadstead-model steps conflicts --mutant B-C01 | proof/check runs    the proof notices the bug";
+  roadstead-model steps | model/proof/check runs
+  roadstead-model steps conflicts --mutant B-C01 | model/proof/check runs    the proof notices the bug";
 
 /// Print every step of small models as it is seen from outside, for the proof to check
 #[derive(ClapArgs, Debug)]

@@ -8,7 +8,7 @@
 //! - [`PbftModel`] is a [`Model`] under [`Bounds`], built of a [`Build`]: production's functions,
 //!   or a bug put back from outside.
 //! - [`Group`] is its state.
-//! - [`steps`] shows its steps to `proof/check runs`.
+//! - [`steps`] shows its steps to `model/proof/check runs`.
 //!
 //! What it leaves out: bytes and signatures, time, catching up, and whether fetched entries are
 //! still there. Votes that complete no quorum change nothing that others see, so a quorum is heard

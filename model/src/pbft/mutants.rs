@@ -1,5 +1,5 @@
 //! Bugs of other systems in the decisions of the PBFT core, and of our own drafts. The ids of those
-//! that `proof/mutants` has as well are the same there.
+//! that `model/proof/mutants` has as well are the same there.
 
 use super::Build;
 use crate::bug::Bug;

@@ -1,4 +1,4 @@
-//! Every step of a small model, as it is seen from outside: what `proof/runs.py` checks.
+//! Every step of a small model, as it is seen from outside: what `model/proof/runs.py` checks.
 
 use super::{Action, Bounds, Build, Content, Disk, Group, Member, Pace, PbftModel, Said};
 use crate::{Model, Moved, Seen};

@@ -1,7 +1,7 @@
 //! What can be seen of a group without looking into a member's reasons: what disks hold, which
 //! messages leave, what clients hear; and of leaders, which log they lead with.
 //!
-//! `proof/runs.py` finds the rules of `proof/raft.py` that explain it. So nothing here names a
+//! `model/proof/runs.py` finds the rules of `model/proof/raft.py` that explain it. So nothing here names a
 //! rule.
 
 use roadstead_spec::{

@@ -1,5 +1,5 @@
 //! Bounds so small that others can check every step: `tla/Raft.tla` (`tests/agreement`), and the
-//! rules of `proof/raft.py` (`roadstead-model steps`).
+//! rules of `model/proof/raft.py` (`roadstead-model steps`).
 
 use super::{Bounds, Budget, Pace, PreVotes, TIGHT};
 use roadstead_spec::{Term, raft::Limits};

@@ -19,7 +19,7 @@ pub(crate) fn vectors(name: &str) -> Option<BTreeSet<Vector>> {
     let error = String::from_utf8_lossy(&done.stderr);
     assert!(
         done.status.success(),
-        "this test needs what `tla/check` needs (`ci/java` installs Java): {error}"
+        "this test needs what `tla/check` needs (`.ci/java` installs Java): {error}"
     );
     let row: Value = serde_json::from_slice(&done.stdout).expect("one configuration has this name");
     println!("TLC, {name}: {} states, {} s", row["distinct"], row["seconds"]);

@@ -8,7 +8,7 @@
 //! The core sees no signature, no key and no bytes of an entry. Its driver delivers a message only
 //! if `from` has signed it, and a certificate only if a quorum has signed it.
 //!
-//! What it may do is proved in `proof/pbft.py`, for any number of members, views and entries. Why
+//! What it may do is proved in `model/proof/pbft.py`, for any number of members, views and entries. Why
 //! it is as it is: `docs/decisions/0025-pbft-one-log.md`.
 //!
 //! Source: Castro & Liskov, "Practical Byzantine Fault Tolerance" (OSDI 1999): "the paper", by

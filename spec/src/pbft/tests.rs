@@ -342,7 +342,7 @@ fn a_restart_keeps_promises() {
     assert!(cut.to_string().contains("synced entries were lost; this member must not vote"));
 }
 
-/// Goal: `proof/pbft.py` assumes of quorums that any two share a member that does not lie; and
+/// Goal: `model/proof/pbft.py` assumes of quorums that any two share a member that does not lie; and
 /// those that do not lie must be one, or the group stands still. Method: all pairs of all group
 /// sizes.
 #[test]

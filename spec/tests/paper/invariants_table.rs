@@ -50,11 +50,13 @@ fn the_table_holds_every_invariant_and_nothing_else() {
 }
 
 /// Goal: the document calls nothing proved that is not. Method: the ids that it calls so are those
-/// of the properties that `proof/check` proves.
+/// of the properties that `model/proof/check` proves.
 #[test]
 fn what_is_called_proved_is_proved() {
-    let protocols =
-        [include_str!("../../../proof/raft.py"), include_str!("../../../proof/dispatcher.py")];
+    let protocols = [
+        include_str!("../../../model/proof/raft.py"),
+        include_str!("../../../model/proof/dispatcher.py"),
+    ];
     let proved: BTreeSet<&str> = protocols
         .iter()
         .flat_map(|text| text.split("\"I-").skip(1))

@@ -1,4 +1,4 @@
-//! All that `proof/` assumes of quorums: any two of a group share a member.
+//! All that `model/proof/` assumes of quorums: any two of a group share a member.
 
 use roadstead_spec::{
     NodeId,

@@ -1,5 +1,5 @@
 //! Data that earlier releases stored opens whole. Each archive here was made by its release's own
-//! program, see `ci/releases/fixture.py`, and never changes.
+//! program, see `conformance/releases/fixture.py`, and never changes.
 
 mod migration;
 

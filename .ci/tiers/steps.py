@@ -1,0 +1,339 @@
+"""What is checked, and in which tier. Commands run in bash, at the root of the tree."""
+
+import json
+import re
+import shlex
+import subprocess
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[2]
+DEBUG, CHECKED = "target/debug", "target/checked"
+# Workspaces of their own. Cargo locks a folder, and a step beside must not hold up the others.
+APART = "--locked --target-dir target/apart --manifest-path"
+
+
+@dataclass(frozen=True)
+class Step:
+    name: str
+    about: str
+    command: str
+    # After this time it has hung. A step beside needs more, since it may get no core for long.
+    minutes: int
+    # Steps that run before it, also when it is asked for alone.
+    needs: tuple[str, ...] = ()
+    # It computes and needs no answer in time, so it runs on the cores that other steps leave idle.
+    beside: bool = False
+    # Commands that check a piece of it on the debug build, in about a minute at most.
+    pieces: Callable[[], list[str]] | None = None
+
+
+def readme_tests() -> str:
+    """The README's test command, to the letter."""
+    (command,) = re.findall(r"^(cargo test[^#\n]*?) *(?:#.*)?$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    return str(command)
+
+
+def lines(command: str) -> list[str]:
+    return subprocess.check_output(["bash", "-o", "pipefail", "-c", command], cwd=ROOT, text=True).splitlines()
+
+
+def each(template: str, listing: str) -> Callable[[], list[str]]:
+    """One piece for each line that a command prints."""
+    return lambda: [template.format(shlex.quote(line)) for line in lines(listing)]
+
+
+def light(name: str, about: str, command: str, needs: tuple[str, ...] = (), beside: bool = False) -> Step:
+    """A step that is its own only piece."""
+    return Step(name, about, command, 45 if beside else 15, needs, beside, lambda: [command])
+
+
+def simulate(programs: str, options: str, first: int, last: int) -> str:
+    return f"{programs}/roadstead-conformance sim {options} --seeds {first}..{last}"
+
+
+SIMULATIONS = {
+    "--protocol raft": 300,
+    "--protocol pbft": 100,
+    "--members": 100,
+    "--twins": 200,
+    "--aimed": 100,
+    "--vary --lose wipe,replace,old-copy,live-copy": 100,
+}
+FORGETTING = "--founder --beside-pbft --faults wipe,replace,old-copy,kill,partition,members"
+
+
+def simulation_pieces() -> list[str]:
+    return [
+        simulate(DEBUG, options, first, first + 3)
+        for options, seeds in SIMULATIONS.items()
+        for first in range(1, seeds, 4)
+    ]
+
+
+def listed(kind: str) -> list[dict[str, Any]]:
+    """The configurations or the mutants of all models."""
+    return [it for line in lines(f"{DEBUG}/roadstead-model list --json") for it in json.loads(line)[kind]]
+
+
+def model_pieces() -> list[str]:
+    return [f"{DEBUG}/roadstead-model check {it['name']}" for it in listed("configurations") if it["tier"] == "ci"]
+
+
+def model_mutant_pieces() -> list[str]:
+    return [f"{DEBUG}/roadstead-model mutants {it['id']}" for it in listed("mutants")]
+
+
+def nemesis(programs: str, options: str) -> str:
+    return f'{programs}/roadstead-conformance nemesis {options} --dir "$(mktemp -d)"'
+
+
+def tie(programs: str) -> str:
+    run = f"{programs}/roadstead-conformance"
+    return (
+        f'folder=$(mktemp -d); {run} nemesis --nodes 3 --minutes 0.2 --faults kill,pause,partition --dir "$folder"; '
+        f'{run} steps "$folder/trace" --group 1 | model/proof/check runs'
+    )
+
+
+# With a bug in the core, the proved protocol refuses its steps.
+REFUSED = [
+    f"steps {name} --mutant {bug} | model/proof/check runs --bug"
+    for name, bug in [
+        ("conflicts", "B-C01"),
+        ("replication", "B-C09"),
+        ("replication", "B-C10"),
+        ("replication", "B-E02.raft"),
+        ("reads", "B-R02"),
+    ]
+]
+COMPARE = f"ROADSTEAD=$PWD/{CHECKED}/roadstead ROUNDS=1 SECONDS_EACH=1 WARMUP=0 QUIET_WAIT=0 RATE=100"
+BUILT, OPTIMIZED = ("tools", "build"), ("tools", "optimized")
+
+# Every run has these, in this order.
+ALWAYS = [
+    Step("tools", "etcd, Java, TLC, z3, and what tests of faults need", ".ci/tools", 10),
+    Step(
+        "format",
+        "the code is formatted",
+        "cargo fmt --all --check; cargo fmt --check --manifest-path impl/proto/generate/Cargo.toml",
+        2,
+    ),
+    Step("scripts", "ruff, mypy, shellcheck and actionlint find nothing", ".ci/lint", 5),
+    Step("frozen", "the records of what was released have only grown", ".ci/frozen", 1),
+    Step("proof", "the protocols are proved", "model/proof/check", 30, ("tools",), beside=True),
+    Step(
+        "tla-short",
+        "TLC checks Raft with pre-votes",
+        "tla/check small Raft.small-prevote.cfg",
+        30,
+        ("tools",),
+        beside=True,
+    ),
+    Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 25),
+    Step(
+        "lints",
+        "clippy finds nothing",
+        "cargo clippy --workspace --all-targets --target-dir target/lints -- -D warnings",
+        30,
+        beside=True,
+    ),
+    Step(
+        "model-quick",
+        "the model's quick configuration holds",
+        f"{DEBUG}/roadstead-model check --config quick",
+        20,
+        BUILT,
+        beside=True,
+    ),
+    Step(
+        "sim-short",
+        "some seeds of the simulation",
+        f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}",
+        20,
+        BUILT,
+        beside=True,
+    ),
+    Step("tests", "the README's test command", readme_tests(), 20, BUILT),
+    Step("nemesis-short", "fault injection on real nodes", nemesis(DEBUG, "--minutes 0.3"), 5, BUILT),
+    Step(
+        "program",
+        "Traefik sees the same from a node as from etcd",
+        f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run traefik",
+        5,
+        BUILT,
+    ),
+]
+
+# The long tier, in parts that take at most 45 minutes each from a clean clone.
+PARTS = {
+    "short": ALWAYS,
+    "systems": [
+        Step(
+            "tla",
+            "TLC checks the modules, and accepts recorded runs",
+            "tla/check small; tla/check traces",
+            45,
+            ("tools",),
+            beside=True,
+            pieces=each("tla/check small {}", "cd tla && ls *.small*.cfg"),
+        ),
+        Step(
+            "tla-mutants",
+            "TLC rejects mutants of the modules",
+            "tla/check mutants",
+            45,
+            ("tools",),
+            beside=True,
+            pieces=each("tla/check mutants {}", "sed -n 's/^== //p' tla/mutants"),
+        ),
+        light("no-std", "the protocol core brings no std", f"cargo build {APART} spec/no-std/Cargo.toml"),
+        light(
+            "generated",
+            "the code of etcd's API is what its .proto files say",
+            f"cargo test {APART} impl/proto/generate/Cargo.toml",
+        ),
+        light("loom", "what threads share, in every order", f"cargo test --release {APART} conformance/loom/Cargo.toml"),
+        light("library", "the library alone brings neither HTTP nor command line", ".ci/slim"),
+        light(
+            "docs",
+            "rustdoc finds nothing, private items included",
+            "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --document-private-items",
+        ),
+        light("readme", "every command of the README works", ".ci/readme-dev", BUILT),
+        light("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", BUILT),
+        Step(
+            "long-tests",
+            "floods, full disks, thousands of groups, long searches",
+            "cargo test --workspace --tests --no-fail-fast -- --ignored",
+            25,
+            BUILT,
+            pieces=each(
+                "cargo test --workspace --tests -- --ignored --exact {}",
+                "cargo test -q --workspace --tests -- --ignored --list --format terse | sed -n 's/: test$//p'",
+            ),
+        ),
+        Step(
+            "programs",
+            "programs that live on etcd see the same from a node",
+            f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run",
+            15,
+            BUILT,
+            pieces=each(f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run {{}}", "ls conformance/programs/sessions"),
+        ),
+        Step(
+            "services",
+            "the chapters of the services, with ethers and a browser",
+            f"PROGRAMS=$PWD/{DEBUG} conformance/services/run",
+            15,
+            BUILT,
+            pieces=each(f"PROGRAMS=$PWD/{DEBUG} conformance/services/run {{}}", r"printf '%s\n' kv contract utxo ledger"),
+        ),
+    ],
+    "searches": [
+        Step("optimized", "the programs build with optimizations", "cargo build --profile checked --workspace", 25),
+        Step(
+            "model",
+            "the model's configurations hold, and every decision is reached",
+            f"{CHECKED}/roadstead-model check --config ci; {CHECKED}/roadstead-model coverage --missing",
+            45,
+            OPTIMIZED,
+            beside=True,
+            pieces=model_pieces,
+        ),
+        Step(
+            "model-mutants",
+            "the model's mutants are killed",
+            f"{CHECKED}/roadstead-model mutants",
+            45,
+            OPTIMIZED,
+            beside=True,
+            pieces=model_mutant_pieces,
+        ),
+        light(
+            "proof-mutants", "bugs of the protocols break the proofs", "model/proof/check mutants", ("tools",), beside=True
+        ),
+        Step(
+            "proof-steps",
+            "the core takes only steps of the proved protocol",
+            "; ".join(f"{CHECKED}/roadstead-model {it}" for it in ["steps | model/proof/check runs --every-rule", *REFUSED]),
+            45,
+            OPTIMIZED,
+            beside=True,
+            pieces=lambda: [f"{DEBUG}/roadstead-model {it}" for it in REFUSED],
+        ),
+        Step(
+            "simulation",
+            "deterministic simulation, and mutants of the runtime",
+            "; ".join(
+                [
+                    *(simulate(CHECKED, it, 1, seeds) for it, seeds in SIMULATIONS.items()),
+                    f"{CHECKED}/roadstead-conformance mutants",
+                ]
+            ),
+            45,
+            OPTIMIZED,
+            beside=True,
+            pieces=simulation_pieces,
+        ),
+        Step(
+            "nemesis",
+            "fault injection on real nodes, with both protocols",
+            "; ".join(
+                nemesis(CHECKED, f"--minutes {it}")
+                for it in ["1.5", "0.5 --protocol pbft --nodes 4", f"1 {FORGETTING}"]
+            ),
+            15,
+            OPTIMIZED,
+            pieces=lambda: [nemesis(DEBUG, "--minutes 0.3 --protocol pbft --nodes 4")],
+        ),
+        Step(
+            "tie",
+            "a run of real nodes takes only steps of the proved protocol",
+            tie(CHECKED),
+            10,
+            OPTIMIZED,
+            pieces=lambda: [tie(DEBUG)],
+        ),
+        Step(
+            "comparisons",
+            "the comparisons of `benches` run",
+            f"export {COMPARE} BENCH_OPTIONS=--allow-load; {CHECKED}/embedded --writers 8 --seconds 1; "
+            "cd benches/compare; ./etcd; ./port-sharing; ./protocols; ./numbers; "
+            "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams",
+            15,
+            OPTIMIZED,
+        ),
+    ],
+    "seeds": [
+        Step(
+            "new-seeds",
+            "10,000 seeds of the simulation that never ran before",
+            f"cargo build --profile checked --workspace; {CHECKED}/roadstead-conformance sim --vary --new-seeds 10000",
+            60,
+        ),
+    ],
+    "bugs": [
+        Step("bugs", "tests notice each named bug", "conformance/mutants --bugs", 45, ("tools",)),
+    ],
+    "upgrades": [
+        Step(
+            "upgrade",
+            "clusters of each release are upgraded under load",
+            f"python3 conformance/releases/upgrade.py {DEBUG}/roadstead",
+            25,
+            BUILT,
+        ),
+        Step(
+            "fuzz",
+            "each reader of bytes from outside is fuzzed",
+            'for target in $(ls conformance/fuzz/corpus); do conformance/fuzz/run "$target" 20 -verbosity=0; done',
+            20,
+        ),
+    ],
+    "mutants": [
+        Step("mutants", "tests notice a sample of `cargo mutants`", "conformance/mutants-sample", 45, ("tools",)),
+    ],
+}

@@ -1,0 +1,136 @@
+"""Upgrades a cluster of each release to a program, node by node, while clients write.
+
+    python3 conformance/releases/upgrade.py PROGRAM [RELEASE...]
+
+Each node is first killed a few times while it starts. No acknowledged write may be lost, every mix of releases must
+take writes, and in the end all members hold the same bytes. The clients are the commands of both releases.
+"""
+
+import json
+import random
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from build import RELEASES, ROOT, program
+from cluster import Cluster, RefusedError, until
+
+GROUPS = (1, 2, 3)
+# Short logs, so that a node that was away gets a snapshot from the other release.
+TABLES = """[limits]
+snapshot_entries = 100
+snapshot_keep_entries = 2
+[etcd]
+default_group = 1
+[[route]]
+prefix = "/orders/"
+group = 2
+"""
+WRITES_PER_MIX = 60
+FIXTURE, BACKUP = ROOT / "impl/tests/released/data/0.2.0.tar.gz", "./plain.backup"
+
+
+class Load:
+    """One client per group and program. Each notes the keys that were acknowledged."""
+
+    def __init__(self, cluster: Cluster, programs: list[Path]) -> None:
+        self.endpoints = ",".join(cluster.addresses.values())
+        self.over = threading.Event()
+        self.keys: dict[tuple[int, Path], list[str]] = {(group, it): [] for group in GROUPS for it in programs}
+        self.threads = [threading.Thread(target=self.write, args=client, daemon=True) for client in self.keys]
+        for thread in self.threads:
+            thread.start()
+
+    def write(self, group: int, client: Path) -> None:
+        while not self.over.wait(0.05):
+            key = f"{random.getrandbits(64):x}"
+            command = [str(client), "kv", "put", key, key, "--group", str(group), "--endpoints", self.endpoints]
+            if subprocess.run(command, capture_output=True, check=False).returncode == 0:
+                self.keys[group, client].append(key)
+
+    def goes_on(self) -> None:
+        wanted = {client: len(keys) + WRITES_PER_MIX for client, keys in self.keys.items()}
+        until("writes of all clients", lambda: all(len(self.keys[it]) >= wanted[it] for it in wanted))
+
+    def stop(self) -> None:
+        self.over.set()
+        for thread in self.threads:
+            thread.join()
+
+
+def expect_refusal(what: str, attempt: Callable[[], object]) -> None:
+    try:
+        attempt()
+    except RefusedError as error:
+        if "upgrade" not in str(error):
+            raise
+    else:
+        sys.exit(f"{what} was taken, though a member runs release 0.1")
+
+
+def upgrade(release: str, new: Path, folder: Path) -> None:
+    old = program(release)
+    with Cluster(old, folder, 3) as cluster:
+        cluster.configure(TABLES)
+        for node in cluster.addresses:
+            cluster.start(node)
+        subprocess.run(["tar", "-xzf", FIXTURE, BACKUP], cwd=folder, check=True)
+        for group in (*GROUPS, 4):
+            cluster.run("group", "add", group, "--members", "1,2,3", "--consensus-protocol", "raft")
+        grant = partial(cluster.http, 1, "/v3/lease/grant", {"TTL": 600})
+        command = partial(cluster.run, program=new)
+        load = Load(cluster, [old, new])
+        load.goes_on()
+        for node in cluster.addresses:
+            cluster.stop(node)
+            load.goes_on()
+            for _ in range(10):
+                cluster.spawn(node, new)
+                time.sleep(random.uniform(0, 0.2))  # chooses the moment of the fault
+                cluster.kill(node)
+            cluster.start(node, new)
+            load.goes_on()
+            if node < 3:
+                # A restart of the old release, and of the new one while it cannot meet all its peers.
+                cluster.kill(3)
+                for upgraded in range(1, node + 1):
+                    cluster.stop(upgraded)
+                    cluster.start(upgraded, new)
+                load.goes_on()
+            for _ in range(10):
+                # Nodes of 0.1 do not say how keys are routed, and may answer first.
+                command("kv", "put", "/orders/1", "routed")
+            if json.loads(command("kv", "get", "/orders/1", "--group", 1, "--json"))["kvs"]:
+                sys.exit("a routed key went to group 1")
+            if node < 3 and release == "0.1.0":
+                expect_refusal("a lease", grant)
+                expect_refusal("a restore", partial(command, "kv", "restore", BACKUP, "--group", 4))
+                expect_refusal("a change of members", partial(command, "group", "members", 3, "demote", 2))
+            if node < 3:
+                cluster.start(3, old)
+                load.goes_on()
+        load.stop()
+        cluster.program = new
+        cluster.settle()
+        until("a lease", grant)
+        for (group, _), keys in load.keys.items():
+            stored = json.loads(cluster.run("kv", "range", "--group", group, "--json"))["kvs"]
+            if lost := set(keys) - {it["key"] for it in stored if it["value"] == it["key"]}:
+                sys.exit(f"group {group} has lost {sorted(lost)}")
+            cluster.run("group", "digest", group)
+        if any("older copy" in cluster.log(node) for node in cluster.addresses):
+            raise RefusedError("a node was taken for an older copy")
+        print(f"{release}: upgraded, with all of {sum(map(len, load.keys.values()))} acknowledged writes")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(RELEASES):
+        sys.exit(f"name a program, and perhaps some releases of {', '.join(RELEASES)}")
+    for name in sys.argv[2:] or RELEASES:
+        with tempfile.TemporaryDirectory() as scratch:
+            upgrade(name, Path(sys.argv[1]).resolve(), Path(scratch))
