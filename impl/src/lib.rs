@@ -57,9 +57,6 @@
 //!   with Roadstead
 //! - the guide `docs/embed.md`, and the programs in `impl/examples`
 //!
-//! The other modules are the inside of a node. They are public for its simulation and its tests,
-//! and may change.
-//!
 //! # Features
 //!
 //! `default-features = false` is the library alone. `http` adds the admin API and metrics to the
@@ -68,34 +65,38 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-pub mod access;
-pub mod api;
-pub mod applier;
-mod budget;
 #[cfg(feature = "cli")]
 pub mod cli;
-pub mod client;
-pub mod config;
-mod hex;
-mod histogram;
-pub mod jwt;
-pub mod keys;
-pub mod launcher;
-pub mod node;
-pub mod port;
-pub mod service;
-pub mod shard;
-mod signing;
-pub mod state_machine;
-pub mod store;
-mod sync;
-pub mod tls;
-pub mod trace;
+
+/// The JSON of the admin API.
+pub mod api {
+    #[doc(inline)]
+    pub use roadstead_base::api_types as types;
+}
+
+#[doc(inline)]
+pub use {
+    roadstead_applier as applier,
+    roadstead_base::{keys, state_machine},
+    roadstead_client as client, roadstead_config as config,
+    roadstead_kv::jwt,
+    roadstead_net::tls,
+    roadstead_node as node,
+    roadstead_server::launcher,
+    roadstead_services as service,
+};
+// The inside of a node, for its simulation and its tests.
+#[doc(hidden)]
+pub use {
+    roadstead_net::{access, port},
+    roadstead_shard::{self as shard, trace},
+    roadstead_store as store,
+};
 
 pub use launcher::{Group, Launcher};
 pub use node::{GroupOptions, NodeOptions};
+pub use roadstead_base::response::Response;
 pub use roadstead_spec::{GroupId, NodeId};
-pub use shard::Response;
 pub use state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite};
 
 /// The programs in the documents compile.

@@ -148,7 +148,7 @@ impl Clients {
         }
     }
 
-    /// Executes the next entry as `impl/src/applier/executed.rs` does.
+    /// Executes the next entry as `impl/crates/applier/src/executed.rs` does.
     fn order(&self, state: &mut State, request: usize, seen: &mut Seen) -> Result<(), Broken> {
         let (name, client, number) = REQUESTS[request];
         let stamp = Stamp { client: Client::Drawn(client), slot: 0, number, floor: Index(0) };

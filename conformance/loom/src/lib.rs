@@ -11,16 +11,16 @@ use std::{
     time::Instant,
 };
 
-#[path = "../../../impl/src/applier/answers.rs"]
+#[path = "../../../impl/crates/applier/src/answers.rs"]
 mod answers;
-#[path = "../../../impl/src/budget.rs"]
+#[path = "../../../impl/crates/base/src/budget.rs"]
 #[expect(dead_code, reason = "not all of it is asked")]
 mod budget;
-#[path = "../../../impl/src/port/slots.rs"]
+#[path = "../../../impl/crates/net/src/port/slots.rs"]
 mod slots;
 mod store;
 mod sync;
-#[path = "../../../impl/src/client/target.rs"]
+#[path = "../../../impl/crates/client/src/target.rs"]
 #[expect(dead_code, reason = "not all of it is asked")]
 mod target;
 

@@ -1,11 +1,11 @@
 //! The pieces of the store, and what they name of their surroundings: data, and nothing that
 //! threads share.
 
-#[path = "../../../impl/src/store/held.rs"]
+#[path = "../../../impl/crates/store/src/held.rs"]
 pub(crate) mod held;
-#[path = "../../../impl/src/store/progress.rs"]
+#[path = "../../../impl/crates/store/src/progress.rs"]
 pub(crate) mod progress;
-#[path = "../../../impl/src/store/queue.rs"]
+#[path = "../../../impl/crates/store/src/queue.rs"]
 pub(crate) mod queue;
 
 pub(crate) mod prefix {

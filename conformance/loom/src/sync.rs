@@ -1,4 +1,4 @@
-//! Stands for `impl/src/sync.rs`: loom's primitives in the shape of the standard library's, each of
+//! Stands for `impl/crates/base/src/sync.rs`: loom's primitives in the shape of the standard library's, each of
 //! which can be [made to fail](crate::injected). `Arc` is the standard library's own, so counting
 //! its owners is not explored.
 

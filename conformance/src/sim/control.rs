@@ -1,5 +1,5 @@
 //! What a node does about invitations, refusals and other histories. The registry, the shard and
-//! [`roadstead_spec::fence`] decide; here they are connected as in `impl/src/node`.
+//! [`roadstead_spec::fence`] decide; here they are connected as in `impl/crates/node`.
 
 use super::{
     life::{Life, empty},

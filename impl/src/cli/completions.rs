@@ -3,7 +3,8 @@
 use clap::{Args as ClapArgs, CommandFactory};
 use clap_complete::Shell;
 
-use super::{Cli, failure::Failure, output::Output};
+use super::Cli;
+use roadstead_cli::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Examples:

@@ -5,10 +5,33 @@ use std::{env, io::IsTerminal, sync::OnceLock};
 use tracing::{Level, level_filters::LevelFilter};
 use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
-use crate::config::{LogConfig, LogFormat, LogLevel};
+use roadstead_config::{LogConfig, LogFormat, LogLevel};
 
 /// Says more finely than a level what is written, for example `info,roadstead::port=debug`.
 const FILTER_VARIABLE: &str = "ROADSTEAD_LOG";
+/// Paths below `roadstead::`, and where that code is. A path may stand for several places.
+const MODULES: &[(&str, &str)] = &[
+    ("api", "http"),
+    ("api::access", "server::access"),
+    ("api::etcd", "etcd"),
+    ("api::server", "server::front"),
+    ("applier", "applier"),
+    ("cli", "cli"),
+    ("cli::bench", "bench"),
+    ("client", "client"),
+    ("config", "config"),
+    ("keys", "base::keys"),
+    ("launcher", "server::launcher"),
+    ("node", "node"),
+    ("port", "net::port"),
+    ("service", "services"),
+    ("service::kv", "kv"),
+    ("shard", "shard"),
+    ("shard", "shard::raft"),
+    ("store", "store"),
+    ("tls", "net::tls"),
+    ("trace", "shard::trace"),
+];
 /// The crates below the databases. They write through `log`.
 const DATABASE_CRATES: [&str; 2] = ["fjall", "lsm_tree"];
 /// The target under which their lines come out.
@@ -42,7 +65,7 @@ fn filter(level: LevelFilter) -> Targets {
     let finer = env::var(FILTER_VARIABLE)
         .ok()
         .filter(|text| !text.trim().is_empty())
-        .map(|text| text.parse::<Targets>());
+        .map(|text| text.parse().map(with_crates));
     match finer {
         None => Targets::new().with_default(level),
         Some(Ok(targets)) if targets.default_level().is_some() => targets,
@@ -55,6 +78,23 @@ fn filter(level: LevelFilter) -> Targets {
             Targets::new().with_default(level)
         }
     }
+}
+
+/// A filter names modules by their public paths. Lines have the path inside the crate that wrote
+/// them, so that is added for each.
+fn with_crates(filter: Targets) -> Targets {
+    let mut added = Vec::new();
+    for (target, level) in &filter {
+        let Some(target) = target.strip_prefix("roadstead::") else { continue };
+        for (public, inner) in MODULES {
+            if let Some(rest) = target.strip_prefix(public) {
+                added.push((format!("roadstead_{inner}{rest}"), level));
+            } else if public.starts_with(target) {
+                added.push((format!("roadstead_{inner}"), level));
+            }
+        }
+    }
+    filter.with_targets(added)
 }
 
 /// Passes on what fjall and lsm-tree say: why a flush has failed is said nowhere else. Other crates
@@ -118,6 +158,24 @@ const fn level_of(level: log::Level) -> Level {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn public_paths_reach_the_crates() {
+        for (named, target, is_heard) in [
+            ("roadstead", "roadstead_shard::slot", true),
+            ("roadstead::port", "roadstead_net::port::dialer", true),
+            ("roadstead::port", "roadstead_net::tls::reload", false),
+            ("roadstead::port::dialer", "roadstead_net::port::link", false),
+            ("roadstead::api", "roadstead_etcd::upkeep", true),
+            ("roadstead::api::etcd::watch", "roadstead_etcd::watch::feed", true),
+            ("roadstead::api::etcd", "roadstead_http::routes", false),
+            ("roadstead::shard::transfer", "roadstead_shard::raft::transfer", true),
+            ("roadstead_store", "roadstead_store::open", true),
+        ] {
+            let filter = with_crates(format!("info,{named}=debug").parse().unwrap());
+            assert_eq!(filter.would_enable(target, &Level::DEBUG), is_heard, "{named}: {target}");
+        }
+    }
 
     #[test]
     fn databases_are_quiet_unless_they_are_named() {

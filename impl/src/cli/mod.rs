@@ -1,42 +1,23 @@
-//! The `roadstead` command: one file per subcommand.
+//! The `roadstead` command: the list of its subcommands, and `node`, the one that runs a node.
 //!
 //! Answers go to stdout, aligned for people or as stable JSON with `--json`; errors go to stderr
 //! and nothing else does. Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.
 
-mod admin;
-mod bench;
-mod certs;
-mod check;
-mod cluster;
 mod completions;
-mod connector;
-#[cfg(feature = "evm")]
-mod contract;
-mod copies;
-mod dev;
-mod digest;
-mod endpoints;
-mod failure;
-mod group;
-mod keys;
-mod kv;
-mod ledger;
-mod log;
 mod logging;
-mod members;
 mod node;
-mod output;
-mod repair;
-mod service;
-mod signals;
-mod status;
 
 use std::{process::ExitCode, sync::LazyLock};
 
 use clap::{Parser, Subcommand};
 
-use self::{failure::Failure, output::Output};
-use crate::store::format::FORMAT;
+use roadstead_bench as bench;
+#[cfg(feature = "evm")]
+use roadstead_cli::contract;
+use roadstead_cli::{
+    certs, check, dev, group, keys, kv, ledger, log, output::Output, repair, status,
+};
+use roadstead_store::format::FORMAT;
 
 static VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} (data format {FORMAT})", env!("CARGO_PKG_VERSION")));
@@ -120,15 +101,4 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(json),
     }
-}
-
-/// Runs a command's requests to their end on this thread.
-fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|error| Failure::failed(format!("the runtime cannot start: {error}")))?;
-    let done = runtime.block_on(work);
-    // A look-up of a name that nobody waits for any more would hold up the end of the command.
-    runtime.shutdown_background();
-    done
 }

@@ -7,14 +7,13 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 
-use crate::{
-    config::{Browsers, LogConfig, LogFormat, LogLevel, NodeConfig},
-    launcher::Launcher,
-    node::NodeOptions,
-    store::{Expected, Store},
-};
+use roadstead_config::{Browsers, LogConfig, LogFormat, LogLevel, NodeConfig};
+use roadstead_node::NodeOptions;
+use roadstead_server::launcher::Launcher;
+use roadstead_store::{Expected, Store};
 
-use super::{block_on, failure::Failure, logging, members, output::Output, signals::Stop};
+use super::logging;
+use roadstead_cli::{block_on, failure::Failure, members, output::Output, signals::Stop};
 
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \

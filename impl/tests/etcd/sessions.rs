@@ -136,7 +136,7 @@ fn the_sessions_of_the_document_are_what_etcdctl_prints() {
         return;
     }
     let node = Node::start();
-    let file = docs().join("etcd.md");
+    let file = docs().join("use/etcd.md");
     let text = fs::read_to_string(&file).unwrap();
     let (mut written, mut commands, mut session) = (String::new(), 0, false);
     let mut lines = text.lines().peekable();

@@ -50,7 +50,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "DUTY-6",
         statement: "every message that is handled was sent by the node that it names",
-        source: "impl/src/port/session.rs, admit",
+        source: "impl/crates/net/src/port/session.rs, admit",
     },
 ];
 

@@ -5,7 +5,7 @@
 //! applied. A proposal may be lost. Clocks run at the true rate; only differences of their readings
 //! count.
 //!
-//! Follows `impl/src/service/kv/leases.rs` and `impl/src/applier/clock.rs`.
+//! Follows `impl/crates/kv/src/leases.rs` and `impl/crates/applier/src/clock.rs`.
 
 mod catalog;
 mod step;

@@ -53,8 +53,8 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// As production decides (`impl/src/port/session.rs`, `impl/src/port/dialer.rs`,
-    /// `impl/src/shard/legacy/places.rs`).
+    /// As production decides (`impl/crates/net/src/port/session.rs`, `impl/crates/net/src/port/dialer.rs`,
+    /// `impl/crates/shard/src/legacy/places.rs`).
     pub const PRODUCTION: Self = Self {
         start: |caller, target, nonce, out| Dialer::start(caller, target, nonce, out),
         dial: |dialer, buffer| dialer.receive(buffer),

@@ -31,13 +31,13 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "DUTY-3",
         statement: "a group hears only of writes that were synced",
-        source: "impl/src/store/storage.rs, turn",
+        source: "impl/crates/store/src/storage.rs, turn",
     },
     Invariant {
         id: "DUTY-5",
         statement: "data and the record of the applied entry say the same, and the log holds that \
             entry",
-        source: "impl/src/applier/data.rs",
+        source: "impl/crates/applier/src/data.rs",
     },
     Invariant {
         id: "I-N2",
@@ -47,17 +47,17 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-N4",
         statement: "a store that lost nothing synced opens, with what its writes left",
-        source: "impl/src/store/recover.rs; spec/src/raft/recover.rs",
+        source: "impl/crates/store/src/recover.rs; spec/src/raft/recover.rs",
     },
     Invariant {
         id: "I-D3",
         statement: "a life that was removed for good is never there again",
-        source: "impl/src/store/registry.rs",
+        source: "impl/crates/store/src/registry.rs",
     },
     Invariant {
         id: "I-D5",
         statement: "a life begins with nothing, and the end of one leaves every other as it is",
-        source: "impl/src/store/ledger.rs; impl/src/store/prefix.rs",
+        source: "impl/crates/store/src/ledger.rs; impl/crates/store/src/prefix.rs",
     },
     Invariant {
         id: "I-S1",

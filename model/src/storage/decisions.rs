@@ -70,8 +70,8 @@ pub enum Applies {
 }
 
 impl Decisions {
-    /// As production decides (`impl/src/store/rounds.rs`, `impl/src/store/progress.rs`,
-    /// `impl/src/store/open.rs`, `impl/src/applier/host.rs`, `impl/src/node/control.rs`).
+    /// As production decides (`impl/crates/store/src/rounds.rs`, `impl/crates/store/src/progress.rs`,
+    /// `impl/crates/store/src/open.rs`, `impl/crates/applier/src/host.rs`, `impl/crates/node/src/control.rs`).
     pub const PRODUCTION: Self = Self {
         accept: |outbox, effects, out| outbox.accept(effects, out),
         durable: |outbox, ticket, out| outbox.durable(ticket, out),

@@ -1,9 +1,9 @@
 //! An abstract disk: a log database that is synced once per round, a state database that is synced
 //! now and then, and a witness with two slots.
 //!
-//! What the real one promises is written in `impl/src/store/engine.rs` (batches are atomic and
-//! become durable in order), `impl/src/store/log.rs` (what a write does to a log),
-//! `impl/src/store/witness.rs` (slots in turn, after the sync) and `impl/src/applier/data.rs`
+//! What the real one promises is written in `impl/crates/base/src/engine.rs` (batches are atomic and
+//! become durable in order), `impl/crates/store/src/log.rs` (what a write does to a log),
+//! `impl/crates/store/src/witness.rs` (slots in turn, after the sync) and `impl/crates/applier/src/data.rs`
 //! (applied entry and data in one batch).
 
 use roadstead_spec::{

@@ -7,7 +7,7 @@
 //! leaves any part of what was not synced. A journal may lose a synced tail in silence; then the
 //! node must notice.
 //!
-//! What it leaves out: bytes (`impl/src/store` checks them with a real disk and one that fails),
+//! What it leaves out: bytes (`impl/crates/store` checks them with a real disk and one that fails),
 //! digests of votes, the reserve, a crash within a start.
 
 mod bounds;

@@ -4,7 +4,7 @@
 //! its member stalls, applies, or jumps ahead by a snapshot, and the client may go to a member that
 //! is anywhere in the history. Watches share nothing but the window, so one is enough.
 //!
-//! Follows `impl/src/api/etcd/watch/feed.rs` and `stream.rs`.
+//! Follows `impl/crates/etcd/src/watch/feed.rs` and `stream.rs`.
 
 mod catalog;
 mod step;

@@ -118,7 +118,7 @@ fn rows(section: &str) -> Vec<Vec<String>> {
 /// `ROADSTEAD_REWRITE=1` writes it.
 #[test]
 fn the_page_has_the_table() {
-    const MARK: &str = "<!-- What follows is generated from impl/src/access. -->\n";
+    const MARK: &str = "<!-- What follows is generated from impl/crates/net/src/access. -->\n";
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operate/access.md");
     let found = std::fs::read_to_string(file).unwrap();
     let expected = [found.split_once(MARK).unwrap().0, MARK, &roadstead::access::page()].concat();

@@ -1,0 +1,66 @@
+//! Tells machines that wait for it how time passes.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use roadstead_spec::Term;
+
+use super::{
+    host::Applier,
+    job::{Done, JobName, Outcome},
+};
+use roadstead_store::prefix::Local;
+
+/// How often.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Who waits, and how far each was told.
+#[derive(Debug, Default)]
+pub(super) struct Clock {
+    /// The time, and the term of what was applied then.
+    told: BTreeMap<Local, (Duration, Term)>,
+    next: Duration,
+}
+
+impl Clock {
+    /// When the next ones are to be told.
+    pub(super) fn due(&self) -> Option<Duration> {
+        (!self.told.is_empty()).then_some(self.next)
+    }
+}
+
+impl Applier {
+    /// A group's machine was called, and may have begun or ceased to wait.
+    pub(super) fn look_at_clock(&mut self, local: Local) {
+        if let Some(group) = self.groups.get(&local).filter(|group| group.waits_for_time()) {
+            let told = self.clock.told.entry(local).or_insert((self.now, group.applied.term));
+            // It was away when the others were told, and may soon be again.
+            self.clock.next = self.clock.next.min(told.0 + INTERVAL);
+        } else {
+            self.clock.told.remove(&local);
+        }
+    }
+
+    /// Tells all who wait, if it is time.
+    pub(super) fn tell_time(&mut self) {
+        if self.now < self.clock.next || self.clock.told.is_empty() {
+            return;
+        }
+        self.clock.next = self.now + INTERVAL;
+        for (local, told) in &mut self.clock.told {
+            // A group that is lent out is told later.
+            let Some(group) = self.groups.get_mut(local) else { continue };
+            let term = group.applied.term;
+            let (then, term_then) = std::mem::replace(told, (self.now, term));
+            match group.time_passed(self.now.saturating_sub(then), term != term_then) {
+                Ok(commands) if commands.is_empty() => {}
+                Ok(commands) => {
+                    self.done.push(Done::Group(group.key, Outcome::Proposes { commands, term }))
+                }
+                Err(reason) => {
+                    let failed = Outcome::Failed { reason, of: JobName::Apply };
+                    self.done.push(Done::Group(group.key, failed));
+                }
+            }
+        }
+    }
+}

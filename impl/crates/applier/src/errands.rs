@@ -1,0 +1,267 @@
+//! Work that other groups must not wait for: a query that takes long, and all that a slow machine
+//! does.
+//!
+//! The group goes to another thread, machine and all, so that nobody can change what it reads.
+//! Meanwhile its jobs wait, and no other group's. What it writes comes back with it and is
+//! committed here.
+
+#[cfg(test)]
+mod tests;
+
+use super::{
+    SLOW_THREADS,
+    group::Group,
+    host::Applier,
+    job::{Done, GroupKey, Outcome, StateEpoch, TransferId, Work},
+    queries::{self, Query},
+};
+use roadstead_base::engine::{Batch, Engine, EngineError};
+use roadstead_spec::EntryId;
+use roadstead_store::prefix::Local;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Queries that a slow group answers before it applies again.
+const QUERIES_MAX: usize = 16;
+/// How long a slow group answers, and then applies, before others get its thread. A query or a
+/// command that has begun runs to its end.
+pub(super) const SLICE: Duration = Duration::from_millis(10);
+/// Queries that wait in a slow group, and again among its held jobs; further ones are refused.
+const WAITING_QUERIES_MAX: usize = 1024;
+/// A query that has waited so long for a thread is refused: its client has probably gone.
+const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct Errands {
+    /// Whether anybody calls [`Applier::errand`]. Otherwise all is done on the applier's thread.
+    pub(super) has_threads: bool,
+    pub(super) away: BTreeMap<Local, Away>,
+    /// Jobs that wait until their group comes back the next time.
+    held: BTreeMap<Local, Held>,
+    /// Slow groups that have something to do, in the order of their turn.
+    waiting: VecDeque<Local>,
+    /// To be picked up.
+    ready: Vec<Errand>,
+}
+
+#[derive(Default)]
+struct Held {
+    /// Each with the time at which the applier got it.
+    jobs: Vec<(GroupKey, Work, Duration)>,
+    /// How many of them are queries of a slow group.
+    queries: usize,
+}
+
+/// What checkpoints must know of a group that is on another thread; see [`Group`].
+pub(super) struct Away {
+    pub(super) key: GroupKey,
+    pub(super) applied: EntryId,
+    pub(super) reported: EntryId,
+    /// Snapshots that became durable meanwhile.
+    pub(super) staged: Vec<(GroupKey, TransferId, StateEpoch)>,
+    is_slow: bool,
+}
+
+impl Errands {
+    /// Whether a group works on other threads.
+    pub(super) fn takes(&self, group: &Group) -> bool {
+        self.has_threads && group.is_slow
+    }
+
+    /// Such a group has something to do.
+    pub(super) fn wake(&mut self, local: Local) {
+        if !self.waiting.contains(&local) {
+            self.waiting.push_back(local);
+        }
+    }
+
+    /// Whether the thread for long queries of other groups has nothing to do.
+    pub(super) fn is_reader_free(&self) -> bool {
+        self.away.values().all(|away| away.is_slow)
+    }
+}
+
+/// A group with what it has to do.
+pub(super) struct Errand {
+    group: Group,
+    /// A long query of a group that is not slow.
+    long: Option<Query>,
+    /// How many of its own queries a slow group may answer.
+    room: usize,
+    engine: Arc<dyn Engine>,
+    traced: bool,
+}
+
+/// An [`Errand`] that is done.
+pub(super) struct Returned {
+    group: Group,
+    batch: Batch,
+    done: Vec<Done>,
+}
+
+impl Errand {
+    pub(super) const fn is_slow(&self) -> bool {
+        self.group.is_slow
+    }
+
+    /// Queries come first: they read only what is committed.
+    pub(super) fn run(self, slice: Duration) -> Returned {
+        let Self { mut group, long, room, engine, traced } = self;
+        let mut done = Vec::from_iter(long.map(|it| queries::answer(&mut group, &it, &*engine)));
+        let until = Instant::now() + slice;
+        while done.len() < room
+            && let Some(query) = group.next_query()
+        {
+            done.push(queries::answer(&mut group, &query, &*engine));
+            if Instant::now() >= until {
+                break;
+            }
+        }
+        let mut batch = Batch::default();
+        if group.is_busy() {
+            group.apply_until(Instant::now() + slice, traced, &*engine, &mut batch, &mut done);
+        }
+        Returned { group, batch, done }
+    }
+}
+
+impl Applier {
+    /// Errands are left to whoever calls [`Applier::errand`] after each turn.
+    pub(super) fn lending(mut self) -> Self {
+        self.errands.has_threads = true;
+        self
+    }
+
+    /// Something to be run on another thread and then given to [`Applier::returned`].
+    pub(super) fn errand(&mut self) -> Option<Errand> {
+        self.errands.ready.pop()
+    }
+
+    /// The group is back: its jobs go on, and their answers come with the next turn.
+    pub(super) fn returned(&mut self, returned: Returned) -> Result<(), EngineError> {
+        let Returned { mut group, batch, done } = returned;
+        let local = group.key.local;
+        let away = self.errands.away.remove(&local);
+        group.reported = away.as_ref().map_or(group.reported, |away| away.reported);
+        self.batch.changes.extend(batch.changes);
+        self.commit()?;
+        self.done.extend(done);
+        while let Some(old) = group.queries.pop_front_if(|it| self.is_expired(it.since)) {
+            self.answer(old.group, Outcome::Behind { id: old.id, applied: group.applied });
+        }
+        if group.is_busy() {
+            self.busy.push(local);
+        }
+        if !group.queries.is_empty() {
+            self.errands.wake(local);
+        }
+        self.groups.insert(local, group);
+        self.look_at_clock(local);
+        for (key, transfer, epoch) in away.into_iter().flat_map(|away| away.staged) {
+            let outcome = self.staged(key, transfer, epoch);
+            self.answer(key, outcome);
+        }
+        let held = self.errands.held.remove(&local).unwrap_or_default();
+        held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
+    }
+
+    /// Whether a query has waited for too long.
+    pub(super) fn is_expired(&self, since: Duration) -> bool {
+        self.now >= since + QUERY_AGE_MAX
+    }
+
+    /// Whether a job must wait: behind others, for its group, or for what a slow group has left to
+    /// do, which the job would otherwise have done here.
+    pub(super) fn must_wait(&self, local: Local, work: &Work) -> bool {
+        let held = self.errands.held.get(&local);
+        let slow = || self.groups.get(&local).filter(|group| self.errands.takes(group));
+        match work {
+            // A view that is open needs nothing of its group.
+            Work::SnapshotRead { transfer: view, .. } | Work::SnapshotClose { transfer: view } => {
+                let mut jobs = held.into_iter().flat_map(|held| &held.jobs);
+                jobs.any(
+                    |it| matches!(it.1, Work::SnapshotOpen { transfer, .. } if transfer == *view),
+                )
+            }
+            _ if held.is_some() || self.errands.away.contains_key(&local) => true,
+            Work::SnapshotOpen { .. }
+            | Work::Install { .. }
+            | Work::Digest(_)
+            | Work::MarkCorrupt { .. } => slow().is_some_and(Group::is_busy),
+            Work::Open { .. } | Work::Close | Work::Destroy => {
+                slow().is_some_and(|group| group.is_busy() || !group.queries.is_empty())
+            }
+            _ => false,
+        }
+    }
+
+    /// Keeps a job until its group comes back the next time.
+    pub(super) fn hold(&mut self, key: GroupKey, work: Work, since: Duration) {
+        let away = self.errands.away.get(&key.local).map(|it| (it.is_slow, it.applied));
+        let group = away.or_else(|| self.groups.get(&key.local).map(|it| (it.is_slow, it.applied)));
+        let is_expired = self.is_expired(since);
+        let held = self.errands.held.entry(key.local).or_default();
+        if let (&Work::Query { id, .. }, Some((true, applied))) = (&work, group) {
+            if is_expired || held.queries >= WAITING_QUERIES_MAX {
+                return self.answer(key, Outcome::Behind { id, applied });
+            }
+            held.queries += 1;
+        }
+        held.jobs.push((key, work, since));
+    }
+
+    /// Queues a query. A slow group keeps its own, so that none is ever answered on this thread.
+    pub(super) fn queue_query(&mut self, query: Query) {
+        let (key, is_expired) = (query.group, self.is_expired(query.since));
+        match self.groups.get_mut(&key.local).filter(|it| it.key == key && self.errands.takes(it)) {
+            None => self.queries.push(query),
+            Some(group) if is_expired || group.queries.len() >= WAITING_QUERIES_MAX => {
+                let applied = group.applied;
+                self.answer(key, Outcome::Behind { id: query.id, applied });
+            }
+            Some(group) => {
+                group.queries.push_back(query);
+                self.errands.wake(key.local);
+            }
+        }
+    }
+
+    /// Sends slow groups on their way, as far as threads are free.
+    pub(super) fn lend_slow(&mut self) {
+        for _ in 0..self.errands.waiting.len() {
+            if self.errands.away.values().filter(|away| away.is_slow).count() >= SLOW_THREADS {
+                return;
+            }
+            let Some(local) = self.errands.waiting.pop_front() else { return };
+            let Some(group) = self.groups.get(&local) else { continue };
+            if group.is_busy() || (!group.queries.is_empty() && self.queries.answer_room > 0) {
+                self.lend(local, None);
+            } else if !group.queries.is_empty() {
+                self.errands.waiting.push_back(local);
+            }
+        }
+    }
+
+    /// Whether slow groups wait for a thread, or for room for their answers.
+    pub(super) fn has_slow_waiting(&self) -> bool {
+        !self.errands.waiting.is_empty()
+    }
+
+    /// Sends a group on its way. All that it has applied must be committed.
+    pub(super) fn lend(&mut self, local: Local, long: Option<Query>) {
+        // If it is not here any more, that is the answer.
+        let Some(group) = self.groups.remove(&local) else {
+            return long.iter().for_each(|query| self.ask(query));
+        };
+        let Group { key, applied, reported, is_slow, .. } = group;
+        self.errands
+            .away
+            .insert(local, Away { key, applied, reported, staged: Vec::new(), is_slow });
+        let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
+        let (engine, traced) = (self.engine.clone(), self.buffers.traced);
+        self.errands.ready.push(Errand { group, long, room, engine, traced });
+    }
+}

@@ -1,0 +1,213 @@
+//! What was executed, so that nothing is twice: commands of clients ([`roadstead_spec::sessions`]),
+//! and bundles of a PBFT group. It changes in one batch with the data, and travels with a snapshot.
+//!
+//! Bundles of a node are executed in the order of their numbers. One that comes behind a later one
+//! never is: its node sees that, and asks anew under another number.
+
+use super::{failure::Failure, job::StateEpoch};
+use bytes::Bytes;
+use roadstead_base::{
+    engine::{Batch, Read, Space},
+    signing,
+};
+use roadstead_spec::{
+    EntryId, Index, NodeId,
+    sessions::{ANSWER_BYTES_MAX, Client, Execution, Kept, TABLE_BYTES_MAX, Table, Verdict},
+    wire::body::{Bundle, Numbered, Receipt},
+};
+use roadstead_store::{prefix, prefix::Local, record, record::RecordError};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::ControlFlow,
+};
+
+/// Of one group.
+#[derive(Debug, Default)]
+pub(super) struct Executed {
+    /// Boot and number of each member's newest bundle.
+    bundles: BTreeMap<NodeId, (u64, u64)>,
+    clients: Table,
+    /// Records that are newer than what is stored.
+    changed: BTreeSet<Record>,
+    /// The newest answers to verifying clients that the table keeps only a digest of. Otherwise
+    /// only the member whose copy was executed could give them, and that may be the liar. Not
+    /// replicated.
+    large: VecDeque<(EntryId, Bytes)>,
+}
+
+/// Bytes of [`Executed::large`].
+const LARGE_BYTES_MAX: usize = 2 << 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Record {
+    Bundles,
+    Horizon,
+    Session(Client),
+}
+
+// Their keys lie behind that of the applied entry.
+const BUNDLES: &[u8] = b"executed";
+const HORIZON: &[u8] = b"horizon";
+const SESSION: u8 = b's';
+
+impl Executed {
+    /// What belongs to the data of this epoch.
+    pub(super) fn read(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Self, Failure> {
+        let prefix = prefix::state_applied(local, epoch.0);
+        let (mut bundles, mut horizon, mut sessions) = (BTreeMap::new(), Index(0), BTreeMap::new());
+        let mut take = |key: &[u8], value: &[u8]| {
+            match key.strip_prefix(prefix.as_slice()) {
+                Some(BUNDLES) => bundles = record::decode(key, value)?,
+                Some(HORIZON) => horizon = record::decode(key, value)?,
+                Some([SESSION, client @ ..]) => {
+                    let client = postcard::from_bytes(client).map_err(|_| RecordError::Content)?;
+                    sessions.insert(client, record::decode(key, value)?);
+                }
+                _ => return Err(RecordError::Content),
+            }
+            Ok(())
+        };
+        let mut taken = Ok(());
+        read.scan(Space::State, &prefix.key(&[0])..&prefix.end(), &mut |key, value| {
+            taken = take(key, &value);
+            if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })
+        .map_err(|error| Failure::Unreadable(error.to_string()))?;
+        taken.map_err(|error| Failure::Unreadable(error.to_string()))?;
+        Ok(Self { bundles, clients: Table::new(horizon, sessions), ..Self::default() })
+    }
+
+    /// As it travels with a snapshot, unless it is empty. Equal tables give equal bytes.
+    pub(super) fn to_bytes(&self) -> Option<Vec<u8>> {
+        let (horizon, sessions) = (self.clients.horizon(), self.clients.sessions());
+        let is_empty = self.bundles.is_empty() && sessions.is_empty();
+        postcard::to_stdvec(&(&self.bundles, horizon, sessions)).ok().filter(|_| !is_empty)
+    }
+
+    /// What came with a snapshot, to be written.
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (bundles, horizon, sessions) = postcard::from_bytes(bytes).ok()?;
+        let clients = Table::new(horizon, sessions);
+        let sessions = clients.sessions().keys().copied().map(Record::Session);
+        let changed = sessions.chain([Record::Bundles, Record::Horizon]).collect();
+        Some(Self { bundles, clients, changed, large: VecDeque::new() })
+    }
+
+    /// Whether this bundle's commands are executed now; they are not a second time.
+    pub(super) fn admits(&mut self, bundle: &Bundle) -> bool {
+        let newest = self.bundles.entry(bundle.by).or_default();
+        let is_new = (bundle.boot, bundle.number) > *newest;
+        *newest = (bundle.boot, bundle.number).max(*newest);
+        self.changed.insert(Record::Bundles);
+        is_new
+    }
+
+    /// Executes the numbered command of entry `at` if it is new, and hands its receipt to `answer`.
+    pub(super) fn once(
+        &mut self,
+        at: EntryId,
+        payload: &Bytes,
+        execute: impl FnOnce(Bytes) -> Result<Bytes, Failure>,
+        answer: impl FnOnce(Receipt<'_>),
+    ) -> Result<(), Failure> {
+        // A member that lies can put anything into the log.
+        let Ok(numbered) = Numbered::from_bytes(payload) else {
+            answer(Receipt::Expired);
+            return Ok(());
+        };
+        let command = Sha256::digest(numbered.command).first_chunk().copied().unwrap_or_default();
+        match self.clients.judge(&numbered.stamp, command, at.index) {
+            Verdict::New if signing::is_authentic(&numbered) => {
+                let bytes = execute(payload.slice_ref(numbered.command))?;
+                self.clients
+                    .record(&numbered.stamp, Execution { command, at, answer: kept(&bytes) });
+                self.changed.insert(Record::Session(numbered.stamp.client));
+                while let Some(client) = self.clients.evict(TABLE_BYTES_MAX) {
+                    self.changed.extend([Record::Session(client), Record::Horizon]);
+                }
+                answer(Receipt::Answer(at, &bytes));
+                if numbered.signature.is_some() {
+                    self.keep_large(at, bytes);
+                }
+            }
+            Verdict::Seen(before) => answer(match &before.answer {
+                Kept::Whole(bytes) => Receipt::Answer(before.at, bytes),
+                Kept::Digest(digest) => match self.large.iter().find(|(at, _)| *at == before.at) {
+                    Some((at, bytes)) => Receipt::Answer(*at, bytes),
+                    None => Receipt::Digest(before.at, *digest),
+                },
+            }),
+            Verdict::New | Verdict::Expired => answer(Receipt::Expired),
+        }
+        Ok(())
+    }
+
+    fn keep_large(&mut self, at: EntryId, answer: Bytes) {
+        if (ANSWER_BYTES_MAX + 1..=LARGE_BYTES_MAX).contains(&answer.len()) {
+            self.large.push_front((at, answer));
+            let mut bytes = 0;
+            self.large.retain(|(_, answer)| {
+                bytes += answer.len();
+                bytes <= LARGE_BYTES_MAX
+            });
+        }
+    }
+
+    /// Puts what changed into the batch that has the commands' changes.
+    pub(super) fn put(&mut self, batch: &mut Batch, local: Local, epoch: StateEpoch) {
+        let prefix = prefix::state_applied(local, epoch.0);
+        // Numbers and bytes always encode.
+        while let Some(changed) = self.changed.pop_first() {
+            let key = match changed {
+                Record::Bundles => prefix.key(BUNDLES),
+                Record::Horizon => prefix.key(HORIZON),
+                Record::Session(of) => {
+                    prefix.key(&postcard::to_stdvec(&(SESSION, of)).unwrap_or_default())
+                }
+            };
+            let value = match changed {
+                Record::Bundles => Some(record::encode(&key, &self.bundles)),
+                Record::Horizon => Some(record::encode(&key, &self.clients.horizon())),
+                Record::Session(of) => {
+                    self.clients.sessions().get(&of).map(|it| record::encode(&key, it))
+                }
+            };
+            match value {
+                Some(value) => batch.put(Space::State, key, value.unwrap_or_default()),
+                None => batch.delete(Space::State, key),
+            }
+        }
+    }
+}
+
+fn kept(answer: &[u8]) -> Kept {
+    if answer.len() <= ANSWER_BYTES_MAX {
+        Kept::Whole(answer.to_vec())
+    } else {
+        Kept::Digest(Sha256::digest(answer).into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roadstead_base::keys::SecretKey;
+    use roadstead_spec::sessions::Stamp;
+
+    #[test]
+    fn every_member_has_the_newest_large_answers_for_a_verifying_client() {
+        let (mut executed, key) = (Executed::default(), SecretKey::from_bytes([1; 32]));
+        let (client, mut whole) = (Client::Key(*key.public().as_bytes()), Vec::new());
+        for (slot, index) in [0, 1, 2, 2, 1, 0].into_iter().zip(1..) {
+            let stamp = Stamp { client, slot, number: 1, floor: Index(0) };
+            let mut request = Numbered { stamp, signature: None, command: b"" };
+            request.signature = Some(signing::sign_request(&key, &request));
+            let at = EntryId { index: Index(index), ..EntryId::default() };
+            let execute = |_| Ok(vec![0; LARGE_BYTES_MAX / 2].into());
+            let answer = |it: Receipt<'_>| whole.push(matches!(it, Receipt::Answer(..)));
+            executed.once(at, &request.to_bytes().into(), execute, answer).unwrap();
+        }
+        assert_eq!(whole, [true, true, true, true, true, false]);
+    }
+}

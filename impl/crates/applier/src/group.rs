@@ -1,0 +1,378 @@
+//! One group: its machine, what it has applied, and what waits to be applied in this turn.
+
+mod slices;
+
+use bytes::Bytes;
+use roadstead_spec::{EntryId, Index, trace::Content};
+use std::{collections::VecDeque, time::Duration};
+
+use super::{
+    data,
+    executed::Executed,
+    failure::Failure,
+    job::{Done, GroupKey, JobName, Outcome, StateEpoch},
+    machine::Fenced,
+    queries::Query,
+    run::{Run, Scratch},
+    staging::Staging,
+    transaction::{Keys, Overlay, Transaction, View},
+};
+use roadstead_base::{
+    engine::{Batch, EngineError, Read},
+    state_machine::StateMachine,
+};
+use roadstead_store::{entry::Entry, prefix};
+
+/// A group that was opened.
+pub(super) struct Group {
+    pub(super) key: GroupKey,
+    pub(super) epoch: StateEpoch,
+    /// The highest epoch that may have keys: a reception takes the next one.
+    pub(super) epoch_max: StateEpoch,
+    /// Whether keys lay under lower epochs when the group was opened.
+    pub(super) has_older_epochs: bool,
+    /// Last entry that the data includes; committed, except within [`Group::apply`].
+    pub(super) applied: EntryId,
+    /// `applied` when a checkpoint last reported it.
+    pub(super) reported: EntryId,
+    pub(super) life: Life,
+    /// After which entry the data was found to differ from that of a quorum.
+    pub(super) corrupt_at: Option<Index>,
+    pub(super) staging: Option<Staging>,
+    pub(super) executed: Executed,
+    /// What its machine says of itself.
+    pub(super) is_slow: bool,
+    /// Of a slow machine: they go with it to another thread.
+    pub(super) queries: VecDeque<Query>,
+    keys: Keys,
+    queued: VecDeque<Queued>,
+    /// Of all that is queued, see [`cost`].
+    queued_cost: usize,
+    /// Jobs that have left the queue and are applied in part.
+    begun: Option<Box<slices::Begun>>,
+}
+
+/// Whether a group's machine may be called.
+pub(super) enum Life {
+    Running(Fenced),
+    Failed(Failure),
+}
+
+/// A [`super::Work::Apply`] that waits for its turn.
+struct Queued {
+    first: Index,
+    entries: Vec<Entry>,
+    answers_from: Option<Index>,
+    cost: usize,
+}
+
+/// What applying takes, in bytes: a small command costs about as much as writing this many.
+const COMMAND_COST: usize = 1 << 10;
+
+fn cost(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.payload.len() + COMMAND_COST).sum()
+}
+
+/// Buffers of one apply, used again by the next: of any group.
+#[derive(Default)]
+pub(super) struct Buffers {
+    pub(super) overlay: Overlay,
+    /// Whether the run is recorded: then each apply says what it applied.
+    pub(super) traced: bool,
+    scratch: Scratch,
+}
+
+impl Group {
+    /// Reads what is applied and lets the machine build what it keeps in memory. A failure lives in
+    /// the group.
+    pub(super) fn open(
+        key: GroupKey,
+        epoch: StateEpoch,
+        machine: Box<dyn StateMachine>,
+        log_base: Index,
+        read: &dyn Read,
+    ) -> Self {
+        let machine = Fenced::new(machine);
+        let mut group = Self {
+            key,
+            epoch,
+            epoch_max: epoch,
+            has_older_epochs: false,
+            applied: EntryId::default(),
+            reported: EntryId::default(),
+            is_slow: machine.is_slow(),
+            queries: VecDeque::new(),
+            life: Life::Running(machine),
+            corrupt_at: None,
+            staging: None,
+            executed: Executed::default(),
+            keys: Keys::new(prefix::state_data(key.local, epoch.0)),
+            queued: VecDeque::new(),
+            queued_cost: 0,
+            begun: None,
+        };
+        if let Err(failure) = group.try_open(log_base, read) {
+            group.fail(failure);
+        }
+        group
+    }
+
+    fn try_open(&mut self, log_base: Index, read: &dyn Read) -> Result<(), Failure> {
+        let unreadable = |error: EngineError| Failure::Unreadable(error.to_string());
+        let local = self.key.local;
+        if let Some((lowest, highest)) = data::epochs_in_use(read, local).map_err(unreadable)? {
+            self.has_older_epochs = lowest < self.epoch.0;
+            self.epoch_max = self.epoch_max.max(StateEpoch(highest));
+        }
+        self.applied = data::applied(read, local, self.epoch)?;
+        if let Some(at) = data::marked_corrupt(read, local, self.epoch).map_err(unreadable)? {
+            return Err(self.corrupt(at));
+        }
+        if self.applied.index < log_base {
+            return Err(Failure::StateLost { applied: self.applied, log_base });
+        }
+        self.executed = Executed::read(read, local, self.epoch)?;
+        let Life::Running(machine) = &mut self.life else { return Ok(()) };
+        machine.open(&View::new(read, &self.keys), self.applied)
+    }
+
+    /// Uses the data of another epoch from now on; the machine rebuilds what it keeps in memory.
+    pub(super) fn install(&mut self, epoch: StateEpoch, at: EntryId, read: &dyn Read) {
+        self.epoch = epoch;
+        self.applied = at;
+        self.staging = None;
+        self.keys = Keys::new(prefix::state_data(self.key.local, epoch.0));
+        let opened = Executed::read(read, self.key.local, epoch).and_then(|executed| {
+            self.executed = executed;
+            match &mut self.life {
+                Life::Running(machine) => machine.open(&View::new(read, &self.keys), at),
+                Life::Failed(_) => Ok(()),
+            }
+        });
+        if let Err(failure) = opened {
+            self.fail(failure);
+        }
+    }
+
+    pub(super) fn failure(&self) -> Option<&Failure> {
+        match &self.life {
+            Life::Running(_) => None,
+            Life::Failed(failure) => Some(failure),
+        }
+    }
+
+    /// Notes that the data is marked as corrupt; what the group is to fail with.
+    pub(super) fn corrupt(&mut self, at: Index) -> Failure {
+        self.corrupt_at = Some(at);
+        Failure::Unreadable(format!("it differs from that of a quorum after entry {at}"))
+    }
+
+    /// Stops the group: the machine goes, the data stays as it was committed.
+    pub(super) fn fail(&mut self, failure: Failure) {
+        if let Life::Running(machine) = std::mem::replace(&mut self.life, Life::Failed(failure)) {
+            machine.discard();
+        }
+        self.staging = None;
+    }
+
+    pub(super) fn close(self) {
+        if let Life::Running(machine) = self.life {
+            machine.discard();
+        }
+    }
+
+    pub(super) fn keys(&self) -> &Keys {
+        &self.keys
+    }
+
+    /// Keeps entries for [`Group::apply`]; says whether they are the first.
+    pub(super) fn queue(
+        &mut self,
+        first: Index,
+        entries: Vec<Entry>,
+        answers_from: Option<Index>,
+    ) -> bool {
+        let cost = cost(&entries);
+        self.queued_cost += cost;
+        self.queued.push_back(Queued { first, entries, answers_from, cost });
+        self.queued.len() == 1
+    }
+
+    /// Whether something waits to be applied.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.queued.is_empty() || self.begun.is_some()
+    }
+
+    /// What [`Group::apply`] has left to do, in bytes.
+    pub(super) fn queued_cost(&self) -> usize {
+        self.queued_cost
+    }
+
+    /// The last entry that is applied or queued.
+    pub(super) fn queued_through(&self) -> Index {
+        let last = self.queued.back().or_else(|| self.begun.as_ref()?.jobs.last());
+        last.map_or(self.applied.index, |job| {
+            Index((job.first.0 + job.entries.len() as u64).saturating_sub(1))
+        })
+    }
+
+    /// Takes jobs of this cost together, and at least one.
+    fn take_queued(&mut self, cost_max: usize) -> Vec<Queued> {
+        let mut taken = Vec::new();
+        let mut cost = 0;
+        while let Some(job) =
+            self.queued.pop_front_if(|job| cost == 0 || cost + job.cost <= cost_max)
+        {
+            cost += job.cost;
+            taken.push(job);
+        }
+        self.queued_cost -= cost;
+        taken
+    }
+
+    /// Applies what is queued, up to about this cost, and puts data and applied entry into the
+    /// batch, all or nothing.
+    pub(super) fn apply(
+        &mut self,
+        cost_max: usize,
+        read: &dyn Read,
+        buffers: &mut Buffers,
+        batch: &mut Batch,
+        done: &mut Vec<Done>,
+    ) {
+        let mut queued = self.take_queued(cost_max);
+        let contents = contents(&queued, buffers.traced);
+        let ends = self.try_apply(&mut queued, read, buffers);
+        self.finish((queued, contents), ends, buffers, batch, done);
+    }
+
+    /// Answers jobs that the machine is done with, and puts what they wrote into the batch.
+    fn finish(
+        &mut self,
+        (mut queued, contents): (Vec<Queued>, Vec<Content>),
+        ends: Result<Vec<EntryId>, Failure>,
+        buffers: &mut Buffers,
+        batch: &mut Batch,
+        done: &mut Vec<Done>,
+    ) {
+        let mut contents = contents.into_iter();
+        match ends {
+            Ok(ends) => {
+                buffers.overlay.drain_into(&mut batch.changes);
+                self.executed.put(batch, self.key.local, self.epoch);
+                if let Some(through) =
+                    ends.last().copied().filter(|through| *through != self.applied)
+                {
+                    self.applied = through;
+                    data::put_applied(batch, self.key.local, self.epoch, through);
+                }
+                let mut answers = buffers.scratch.awaited.drain(..).peekable();
+                for through in ends {
+                    let of_job = std::iter::from_fn(|| {
+                        answers.next_if(|(index, _)| *index <= through.index)
+                    });
+                    let answers = of_job.collect();
+                    let content = contents.next().unwrap_or_default();
+                    done.push(Done::Group(
+                        self.key,
+                        Outcome::Applied { through, answers, content },
+                    ));
+                }
+            }
+            Err(failure) => {
+                buffers.overlay.clear();
+                buffers.scratch = Scratch::default();
+                self.fail(failure.clone());
+                queued.extend(self.take_queued(usize::MAX));
+                done.extend(queued.iter().map(|_| self.failed(failure.clone(), JobName::Apply)));
+            }
+        }
+    }
+
+    fn failed(&self, reason: Failure, of: JobName) -> Done {
+        Done::Group(self.key, Outcome::Failed { reason, of })
+    }
+
+    /// A transaction that goes on from what the buffers hold.
+    fn run<'a>(
+        &'a mut self,
+        read: &'a dyn Read,
+        buffers: &'a mut Buffers,
+    ) -> Result<Run<'a>, Failure> {
+        let machine = match &mut self.life {
+            Life::Running(machine) => machine,
+            Life::Failed(failure) => return Err(failure.clone()),
+        };
+        Ok(Run {
+            machine,
+            executed: &mut self.executed,
+            transaction: Transaction::new(read, &self.keys, &mut buffers.overlay),
+            scratch: &mut buffers.scratch,
+            applied: self.applied,
+            last: self.applied,
+        })
+    }
+
+    /// The last entry of each queued job. Nothing is in the batch when it fails.
+    fn try_apply(
+        &mut self,
+        queued: &mut [Queued],
+        read: &dyn Read,
+        buffers: &mut Buffers,
+    ) -> Result<Vec<EntryId>, Failure> {
+        let mut run = self.run(read, buffers)?;
+        let mut ends = Vec::with_capacity(queued.len());
+        for job in queued {
+            run.begin(job.first)?;
+            run.take(std::mem::take(&mut job.entries), job.answers_from)?;
+            ends.push(run.last);
+        }
+        run.flush()?;
+        Ok(ends)
+    }
+
+    /// Whether the machine wants to know how time passes.
+    pub(super) fn waits_for_time(&self) -> bool {
+        matches!(&self.life, Life::Running(machine) if machine.waits_for_time())
+    }
+
+    /// Tells the machine how much time has passed; the commands that it has for the leader.
+    pub(super) fn time_passed(
+        &mut self,
+        elapsed: Duration,
+        new_leader: bool,
+    ) -> Result<Vec<Bytes>, Failure> {
+        let told = match &mut self.life {
+            Life::Running(machine) => machine.time_passed(elapsed, new_leader, self.applied),
+            Life::Failed(_) => Ok(Vec::new()),
+        };
+        told.inspect_err(|failure| self.fail(failure.clone()))
+    }
+
+    /// Whether the machine says that a query takes long.
+    pub(super) fn takes_long(&self, query: &[u8], read: &dyn Read) -> bool {
+        match &self.life {
+            Life::Running(machine) => machine.takes_long(query, &View::new(read, &self.keys)),
+            Life::Failed(_) => false,
+        }
+    }
+
+    /// Asks the machine, whose data must be committed.
+    pub(super) fn query(&self, query: &[u8], read: &dyn Read) -> Result<Bytes, Failure> {
+        match &self.life {
+            Life::Running(machine) => {
+                machine.query(query, &View::new(read, &self.keys), self.applied)
+            }
+            Life::Failed(failure) => Err(failure.clone()),
+        }
+    }
+}
+
+/// What each job brings, for the record of the run.
+fn contents(queued: &[Queued], traced: bool) -> Vec<Content> {
+    if traced {
+        queued.iter().map(|job| roadstead_store::entry::content(job.first, &job.entries)).collect()
+    } else {
+        Vec::new()
+    }
+}

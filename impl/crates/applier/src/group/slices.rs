@@ -1,0 +1,79 @@
+//! A slow machine applies in slices of time, since bytes do not tell how long a command takes.
+//!
+//! A slice may end within a job, but nothing is committed there: after a restart nobody would know
+//! the bundle that the next command belongs to. So the changes stay with the group meanwhile.
+
+use super::{Buffers, Group, Queued, contents};
+use crate::{Done, Failure, TURN_COST_MAX, queries::Query, run::Run};
+use roadstead_base::engine::{Batch, Read};
+use roadstead_spec::{EntryId, trace::Content};
+use std::time::Instant;
+
+/// Of jobs that are committed together: about a hundred small commands. One job may exceed it.
+const COST_MAX: usize = TURN_COST_MAX / 8;
+
+#[derive(Default)]
+pub(super) struct Begun {
+    pub(super) jobs: Vec<Queued>,
+    contents: Vec<Content>,
+    /// The last entry of each job that the machine is done with.
+    ends: Vec<EntryId>,
+    /// How many entries of the next job it is done with.
+    taken: usize,
+    /// The last entry that it is done with.
+    last: EntryId,
+    buffers: Buffers,
+}
+
+impl Group {
+    /// As [`Group::apply`], but it stops when the time is over, after one entry at least.
+    pub(crate) fn apply_until(
+        &mut self,
+        until: Instant,
+        traced: bool,
+        read: &dyn Read,
+        batch: &mut Batch,
+        done: &mut Vec<Done>,
+    ) {
+        let mut begun = self.begun.take().unwrap_or_else(|| {
+            let jobs = self.take_queued(COST_MAX);
+            let contents = contents(&jobs, traced);
+            Box::new(Begun { jobs, contents, last: self.applied, ..Begun::default() })
+        });
+        let result = self.go_on(&mut begun, until, read);
+        if result.is_ok() && begun.ends.len() < begun.jobs.len() {
+            self.begun = Some(begun);
+        } else {
+            let Begun { jobs, contents, ends, mut buffers, .. } = *begun;
+            self.finish((jobs, contents), result.map(|()| ends), &mut buffers, batch, done);
+        }
+    }
+
+    fn go_on(&mut self, begun: &mut Begun, until: Instant, read: &dyn Read) -> Result<(), Failure> {
+        let mut run = Run { last: begun.last, ..self.run(read, &mut begun.buffers)? };
+        while let Some(job) = begun.jobs.get(begun.ends.len()) {
+            if begun.taken == 0 {
+                run.begin(job.first)?;
+            }
+            run.take(job.entries.get(begun.taken).cloned(), job.answers_from)?;
+            run.flush()?;
+            (begun.taken, begun.last) = (begun.taken + 1, run.last);
+            if begun.taken >= job.entries.len() {
+                begun.taken = 0;
+                begun.ends.push(run.last);
+            }
+            if Instant::now() >= until {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The oldest query, if the entries before it are applied. There is none while jobs are begun:
+    /// then the machine's memory is ahead of its data.
+    pub(crate) fn next_query(&mut self) -> Option<Query> {
+        self.queries.pop_front_if(|query| {
+            self.begun.is_none() && (self.queued.is_empty() || self.applied.index >= query.behind)
+        })
+    }
+}

@@ -1,0 +1,363 @@
+//! [`Applier`]: one turn takes jobs, calls machines, commits once for all groups, and answers.
+//!
+//! Groups share a turn fairly: whoever has little to do is served in each; of those with much to do
+//! only some, in turn, and never more than a slice of it.
+
+use roadstead_spec::Index;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use super::{
+    TURN_COST_MAX,
+    clock::Clock,
+    data,
+    digest::Reading,
+    errands::Errands,
+    failure::Failure,
+    group::{Buffers, Group},
+    job::{Done, GroupKey, Job, JobName, Outcome, StateEpoch, Work},
+    queries::{Queries, Query},
+    sending::Views,
+    sweep::Sweeper,
+    sync::{SyncTicket, Synced, Syncs, Waiter},
+};
+use roadstead_base::{
+    engine::{Batch, Durability, Engine, EngineError},
+    state_machine::StateMachine,
+};
+use roadstead_store::prefix::Local;
+
+/// A group with less than this to apply has little to do.
+const LITTLE_COST: usize = TURN_COST_MAX / 16;
+
+/// Owns the state database and all machines. See the [module](super).
+pub struct Applier {
+    pub(super) engine: Arc<dyn Engine>,
+    pub(super) groups: BTreeMap<Local, Group>,
+    pub(super) views: Views,
+    pub(super) sweeper: Sweeper,
+    pub(super) syncs: Syncs,
+    pub(super) buffers: Buffers,
+    /// Changes of this turn that are not committed yet.
+    pub(super) batch: Batch,
+    pub(super) done: Vec<Done>,
+    pub(super) now: Duration,
+    /// Groups with queued entries, in the order of their turn.
+    pub(super) busy: Vec<Local>,
+    pub(super) queries: Queries,
+    pub(super) errands: Errands,
+    /// For another thread, if there are threads.
+    pub(super) readings: Vec<Reading>,
+    checkpoints: usize,
+    pub(super) clock: Clock,
+}
+
+impl std::fmt::Debug for Applier {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Applier")
+            .field("engine", &self.engine)
+            .field("groups", &self.groups.len())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Applier {
+    /// A host without groups over the state database.
+    pub fn new(engine: Arc<dyn Engine>) -> Self {
+        Self {
+            engine,
+            groups: BTreeMap::new(),
+            views: Views::default(),
+            sweeper: Sweeper::default(),
+            syncs: Syncs::default(),
+            buffers: Buffers::default(),
+            batch: Batch::default(),
+            done: Vec::new(),
+            now: Duration::ZERO,
+            busy: Vec::new(),
+            queries: Queries::default(),
+            errands: Errands::default(),
+            readings: Vec::new(),
+            checkpoints: 0,
+            clock: Clock::default(),
+        }
+    }
+
+    /// From now on each [`super::Outcome::Applied`] reports what was applied, for the record of the
+    /// run.
+    #[must_use]
+    pub fn traced(mut self) -> Self {
+        self.buffers.traced = true;
+        self
+    }
+
+    /// Takes the jobs out of the list and does them, as far as one turn reaches; the next ones go
+    /// on. `now` is monotonic time since any fixed moment. One commit without a sync for all
+    /// groups, unless a job in between needs what was committed before. An error is final: the
+    /// process must end.
+    ///
+    /// Answers: one per job, for one group in order, except that queries come after the applies,
+    /// and what waits for a sync or for deletions comes from [`Applier::synced`]. Jobs of an
+    /// open view do not wait for a group that is on another thread.
+    pub fn turn(&mut self, now: Duration, jobs: &mut Vec<Job>) -> Result<Vec<Done>, EngineError> {
+        self.now = now;
+        for job in jobs.drain(..) {
+            match job {
+                Job::Checkpoint => self.checkpoints += 1,
+                Job::Group(key, work) => self.start(key, work, now)?,
+            }
+        }
+        self.apply_in_turn();
+        self.tell_time();
+        self.commit()?;
+        self.ask_in_turn();
+        self.capture_checkpoints();
+        self.views.expire(now);
+        if let Some(group) = self.sweeper.piece(now, &*self.engine)? {
+            self.syncs.wait(Waiter::Destroyed(group));
+        }
+        Ok(std::mem::take(&mut self.done))
+    }
+
+    /// A sync to do now, if something waits for one and none runs. Ask after each turn and after
+    /// each [`Applier::synced`].
+    pub fn sync_wanted(&mut self) -> Option<SyncTicket> {
+        self.syncs.ticket(&self.engine)
+    }
+
+    /// A sync is done: answers what waited for it.
+    pub fn synced(&mut self, synced: &Synced) -> Vec<Done> {
+        let waiters = self.syncs.finish(synced);
+        waiters.into_iter().filter_map(|waiter| self.answer_waiter(waiter)).collect()
+    }
+
+    /// When to call [`Applier::turn`] again even without jobs: entries wait for their turn, data to
+    /// be deleted, a view to be given back, or queries for room.
+    pub fn background_due(&self) -> Option<Duration> {
+        let applies = (!self.busy.is_empty()).then_some(self.now);
+        let (queries, clock) = (self.queries_due(), self.clock.due());
+        [self.sweeper.due(), self.views.next_expiry(), queries, applies, clock]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Queries are asked until their answers take this many bytes, and one more; by default all
+    /// are.
+    pub fn set_answer_room(&mut self, bytes: usize) {
+        self.queries.answer_room = bytes;
+    }
+
+    /// Does, queues or holds a job that the applier got at `since`.
+    pub(super) fn start(
+        &mut self,
+        key: GroupKey,
+        work: Work,
+        since: Duration,
+    ) -> Result<(), EngineError> {
+        if self.must_wait(key.local, &work) {
+            self.hold(key, work, since);
+            return Ok(());
+        }
+        match work {
+            Work::Open { machine, epoch, log_base } => self.open(key, machine, epoch, log_base)?,
+            Work::Apply { first, entries, answers_from } => match self.running(key, JobName::Apply)
+            {
+                Ok(group) => {
+                    if group.queue(first, entries, answers_from) {
+                        self.busy.push(key.local);
+                    }
+                }
+                Err(failed) => self.done.push(failed),
+            },
+            Work::Query { id, min_applied, query } => {
+                let behind = self.groups.get(&key.local).map_or(Index(0), Group::queued_through);
+                self.queue_query(Query { group: key, id, min_applied, behind, query, since });
+            }
+            Work::SnapshotOpen { transfer, to, chunk_bytes } => {
+                self.snapshot_open(key, transfer, to, chunk_bytes)?
+            }
+            Work::SnapshotRead { transfer, sequence } => {
+                self.snapshot_read(key, transfer, sequence)
+            }
+            Work::SnapshotClose { transfer } => self.snapshot_close(key, transfer),
+            Work::StageBegin { transfer, at } => self.stage_begin(key, transfer, at),
+            Work::StageChunk { transfer, chunk } => self.stage_chunk(key, transfer, &chunk),
+            Work::StageAbort { transfer } => self.stage_abort(key, transfer),
+            Work::Install { epoch } => self.install(key, epoch)?,
+            Work::Digest(request) => self.digest(key, request)?,
+            Work::MarkCorrupt { at } => self.mark_corrupt(key, at)?,
+            Work::Close => {
+                self.close(key)?;
+                self.answer(key, Outcome::Closed);
+            }
+            Work::Destroy => self.destroy(key)?,
+        }
+        Ok(())
+    }
+
+    /// Applies a slice of what is queued, of each group that has little to do, and of others while
+    /// the turn is not used up. Those that were left out come first in the next one.
+    fn apply_in_turn(&mut self) {
+        let (mut left_out, mut go_on, mut spent) = (Vec::new(), Vec::new(), 0);
+        for local in std::mem::take(&mut self.busy) {
+            let Some(group) = self.groups.get_mut(&local) else { continue };
+            if self.errands.takes(group) {
+                self.errands.wake(local);
+                continue;
+            }
+            let before = group.queued_cost();
+            if spent >= TURN_COST_MAX && before > LITTLE_COST {
+                left_out.push(local);
+                continue;
+            }
+            group.apply(
+                TURN_COST_MAX,
+                &*self.engine,
+                &mut self.buffers,
+                &mut self.batch,
+                &mut self.done,
+            );
+            spent += before - group.queued_cost();
+            if group.is_busy() {
+                go_on.push(local);
+            }
+            self.look_at_clock(local);
+        }
+        left_out.append(&mut go_on);
+        self.busy = left_out;
+    }
+
+    /// Applies everything that is queued for a group, and commits.
+    pub(super) fn settle(&mut self, local: Local) -> Result<(), EngineError> {
+        if let Some(group) = self.groups.get_mut(&local)
+            && group.is_busy()
+        {
+            group.apply(
+                usize::MAX,
+                &*self.engine,
+                &mut self.buffers,
+                &mut self.batch,
+                &mut self.done,
+            );
+            self.busy.retain(|busy| *busy != local);
+            self.look_at_clock(local);
+        }
+        self.commit()
+    }
+
+    pub(super) fn commit(&mut self) -> Result<(), EngineError> {
+        if self.batch.changes.is_empty() {
+            return Ok(());
+        }
+        self.engine.commit(std::mem::take(&mut self.batch), Durability::Buffered)
+    }
+
+    fn open(
+        &mut self,
+        key: GroupKey,
+        machine: Box<dyn StateMachine>,
+        epoch: StateEpoch,
+        log_base: Index,
+    ) -> Result<(), EngineError> {
+        self.close(key)?;
+        let group = Group::open(key, epoch, machine, log_base, &*self.engine);
+        let outcome = match (group.corrupt_at, group.failure()) {
+            (Some(at), _) => Outcome::Corrupt { at },
+            (None, None) => {
+                self.sweep_other_epochs(&group);
+                Outcome::Opened { applied: group.applied }
+            }
+            (None, Some(reason)) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
+        };
+        self.groups.insert(key.local, group);
+        self.look_at_clock(key.local);
+        self.answer(key, outcome);
+        Ok(())
+    }
+
+    /// The log database is the authority: what lies under another epoch than the one it names was
+    /// never installed, or was replaced.
+    fn sweep_other_epochs(&mut self, group: &Group) {
+        let local = group.key.local;
+        let (used, max) = (group.epoch.0, group.epoch_max.0);
+        if used > 0 && group.has_older_epochs {
+            self.sweeper.add(local, data::epochs(local, 0, used - 1), None);
+        }
+        if max > used {
+            self.sweeper.add(local, data::epochs(local, used + 1, max), None);
+        }
+    }
+
+    /// Forgets a group, if it is open, after everything asked of it was answered.
+    fn close(&mut self, key: GroupKey) -> Result<(), EngineError> {
+        self.settle(key.local)?;
+        self.queries.take_of(key.local).into_iter().for_each(|query| self.ask(&query));
+        self.views.close_group(key.local);
+        if let Some(group) = self.groups.remove(&key.local) {
+            group.close();
+        }
+        Ok(())
+    }
+
+    fn destroy(&mut self, key: GroupKey) -> Result<(), EngineError> {
+        if self.groups.get(&key.local).is_some_and(|group| group.key != key) {
+            self.answer(key, Outcome::Failed { reason: Failure::NotOpen, of: JobName::Destroy });
+            return Ok(());
+        }
+        self.close(key)?;
+        self.sweeper.add(key.local, data::epochs(key.local, 0, u64::MAX), Some(key));
+        Ok(())
+    }
+
+    /// Everything applied until now will be durable after a sync that begins now; groups that have
+    /// not moved since the last time are left out.
+    fn capture_checkpoints(&mut self) {
+        let asked = std::mem::take(&mut self.checkpoints);
+        if asked == 0 {
+            return;
+        }
+        let here = self.groups.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+        let away = self.errands.away.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+        let durable: Vec<_> = here
+            .chain(away)
+            .filter_map(|(key, applied, reported)| {
+                (std::mem::replace(reported, applied) != applied).then_some((key, applied))
+            })
+            .collect();
+        for _ in 0..asked {
+            self.syncs.wait(Waiter::Checkpoint(durable.clone()));
+        }
+    }
+
+    fn answer_waiter(&mut self, waiter: Waiter) -> Option<Done> {
+        Some(match waiter {
+            Waiter::Checkpoint(durable) => Done::Checkpoint { durable },
+            Waiter::Destroyed(key) => Done::Group(key, Outcome::Destroyed),
+            Waiter::Staged(key, transfer, epoch) => {
+                if let Some(away) = self.errands.away.get_mut(&key.local) {
+                    away.staged.push((key, transfer, epoch));
+                    return None;
+                }
+                Done::Group(key, self.staged(key, transfer, epoch))
+            }
+        })
+    }
+
+    pub(super) fn answer(&mut self, key: GroupKey, outcome: Outcome) {
+        self.done.push(Done::Group(key, outcome));
+    }
+
+    /// The group, if it is open and has not failed; else the answer.
+    pub(super) fn running(&mut self, key: GroupKey, of: JobName) -> Result<&mut Group, Done> {
+        let failed = |reason| Done::Group(key, Outcome::Failed { reason, of });
+        let group = self
+            .groups
+            .get_mut(&key.local)
+            .filter(|group| group.key == key)
+            .ok_or_else(|| failed(Failure::NotOpen))?;
+        match group.failure() {
+            None => Ok(group),
+            Some(failure) => Err(failed(failure.clone())),
+        }
+    }
+}

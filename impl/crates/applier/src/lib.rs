@@ -1,0 +1,87 @@
+//! The host of the state machines: owns the state database and the machines of all groups.
+//!
+//! [`Applier`] is a plain struct with synchronous turns; [`ApplierThread`] wraps it for production,
+//! the simulation calls it directly. It decides nothing about consensus: the shard says what is
+//! committed, the applier applies it and says what happened.
+//!
+//! * *Atomic*: a group's data and the id of its last applied entry change in one batch. The batches
+//!   of all groups of a turn are one commit.
+//! * *Not synced*: the log recovers what a power cut takes from the state database. The log may be
+//!   compacted only through what a [`Job::Checkpoint`] has reported; a snapshot may be named in the
+//!   log database only after it was [`Outcome::Staged`].
+//! * *Alone*: an error or a panic of a machine stops its group ([`Failure`]) and no other. Only a
+//!   failed commit or sync ends the process.
+//! * *In turn*: no group holds up the others. Large applies are done in slices, leftovers are
+//!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it.
+//!
+//! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`roadstead_store::prefix`]). An
+//! epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
+//! database's commit switches to it, and the old one is then deleted.
+
+mod answers;
+mod chunk;
+mod clock;
+mod data;
+mod digest;
+mod errands;
+mod executed;
+mod failure;
+mod group;
+mod host;
+mod job;
+mod machine;
+mod queries;
+mod run;
+mod sending;
+mod snapshots;
+mod staging;
+mod sweep;
+mod sync;
+pub mod testing;
+mod thread;
+mod transaction;
+mod turns;
+
+use std::time::Duration;
+
+pub use chunk::Chunk;
+pub use digest::SliceDigest;
+#[doc(hidden)]
+pub use digest::digest;
+pub use failure::Failure;
+pub use host::Applier;
+pub use job::{
+    Done, Gone, GroupKey, Job, JobName, Outcome, QueryId, Refusal, StateEpoch, TransferId, Work,
+};
+#[doc(hidden)]
+pub use machine::panic_text;
+pub use sync::{SyncTicket, Synced};
+pub use thread::{
+    ANSWER_BYTES_MAX, ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX,
+};
+#[doc(hidden)]
+pub use transaction::read_state;
+
+/// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
+/// One job may exceed it.
+pub const TURN_COST_MAX: usize = 1 << 20;
+/// Slow groups that work at once. If there are more, they take turns.
+pub const SLOW_THREADS: usize = 4;
+pub use roadstead_base::settings::CHUNK_BYTES_MAX;
+/// Views of snapshots that are held at once, over all groups: each keeps old data from being
+/// reclaimed. One more is refused, unless its receiver has none: a slow peer, or one that lies,
+/// would else keep all others waiting. This node's checkpoints get as many again.
+pub const VIEWS_MAX: usize = 8;
+/// A view that nobody has read for so long is given back.
+pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);
+/// A view that is so old is given back, even when it is being read.
+pub const VIEW_AGE_MAX: Duration = Duration::from_secs(3600);
+/// Chunks behind the newest that a receiver may ask for again; an older one ends the transfer.
+pub const RESUME_CHUNKS_MAX: usize = 256;
+/// Keys that are deleted in one piece.
+pub const SWEEP_KEYS_MAX: usize = 256;
+/// Pause between two pieces: at most 128,000 keys are deleted per second.
+pub const SWEEP_PAUSE: Duration = Duration::from_millis(2);
+/// Key ranges of one group that wait to be deleted; while there are more, no new snapshot is
+/// received.
+pub const SWEEPS_PER_GROUP_MAX: usize = 4;

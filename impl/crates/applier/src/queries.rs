@@ -1,0 +1,150 @@
+//! Queries: those that are quickly answered between applies, and the others as [`super::errands`].
+
+use bytes::Bytes;
+use roadstead_spec::Index;
+use std::{mem::take, time::Duration};
+
+use super::{
+    group::Group,
+    host::Applier,
+    job::{Done, GroupKey, JobName, Outcome, QueryId},
+    turns::Turns,
+};
+use roadstead_base::engine::Read;
+use roadstead_store::prefix::Local;
+
+/// Queries without room for their answers are looked at again so soon.
+const WAIT: Duration = Duration::from_millis(1);
+/// Queries that one turn answers at most; applies go on between.
+const TURN_QUERIES_MAX: usize = 1024;
+
+/// A query that has no answer yet.
+pub(super) struct Query {
+    pub(super) group: GroupKey,
+    pub(super) id: QueryId,
+    pub(super) min_applied: Index,
+    /// The last entry that was queued before it: it is asked behind that.
+    pub(super) behind: Index,
+    pub(super) query: Bytes,
+    /// When the applier got it.
+    pub(super) since: Duration,
+}
+
+/// All queries without an answer. The shard bounds those of each group.
+pub(super) struct Queries {
+    waiting: Turns<Query>,
+    /// Those that take long; one after the other.
+    long: Turns<Query>,
+    /// Bytes of answers that may still be given; an answer may go beyond it.
+    pub(super) answer_room: usize,
+}
+
+impl Default for Queries {
+    fn default() -> Self {
+        Self { waiting: Turns::default(), long: Turns::default(), answer_room: usize::MAX }
+    }
+}
+
+impl Queries {
+    pub(super) fn push(&mut self, query: Query) {
+        self.waiting.push(query.group.local, query);
+    }
+
+    /// Takes out a group's queries.
+    pub(super) fn take_of(&mut self, local: Local) -> Vec<Query> {
+        self.waiting.take_of(local).into_iter().chain(self.long.take_of(local)).collect()
+    }
+}
+
+impl Applier {
+    /// When to look again.
+    pub(super) fn queries_due(&self) -> Option<Duration> {
+        let Queries { waiting, long, .. } = &self.queries;
+        let may_lend = !long.is_empty() && self.errands.is_reader_free();
+        (!waiting.is_empty() || may_lend || self.has_slow_waiting()).then(|| self.now + WAIT)
+    }
+
+    /// Asks the queries whose entries are applied, as far as there is room for answers.
+    pub(super) fn ask_in_turn(&mut self) {
+        let mut waiting = take(&mut self.queries.waiting);
+        for _ in 0..TURN_QUERIES_MAX {
+            if self.queries.answer_room == 0 {
+                break;
+            }
+            let Some(query) = waiting.next(|query| self.is_ready(query)) else { break };
+            if self.errands.has_threads && self.takes_long(&query) {
+                self.queries.long.push(query.group.local, query);
+            } else {
+                self.ask(&query);
+            }
+        }
+        waiting.resume();
+        self.queries.waiting = waiting;
+        self.lend_reader();
+        self.lend_slow();
+    }
+
+    fn is_ready(&self, query: &Query) -> bool {
+        let local = query.group.local;
+        !self.errands.away.contains_key(&local)
+            && self.groups.get(&local).is_none_or(|group| {
+                group.failure().is_some() || group.applied.index >= query.behind
+            })
+    }
+
+    fn takes_long(&self, query: &Query) -> bool {
+        let group = self.groups.get(&query.group.local).filter(|group| group.key == query.group);
+        group.is_some_and(|group| group.takes_long(&query.query, &*self.engine))
+    }
+
+    /// Sends the next long query on its way, if none is.
+    fn lend_reader(&mut self) {
+        if !self.errands.is_reader_free() || self.queries.answer_room == 0 {
+            return;
+        }
+        // Entries go first, and so do the chunks of a snapshot.
+        let may_go = |applier: &Self, query: &Query| {
+            let group = applier.groups.get(&query.group.local);
+            group.is_none_or(|group| !group.is_busy() && group.staging.is_none())
+        };
+        let mut long = take(&mut self.queries.long);
+        while let Some(query) = long.next(|query| may_go(self, query)) {
+            let Query { group: key, id, since, .. } = query;
+            match self.groups.get(&key.local).filter(|_| self.is_expired(since)) {
+                Some(&Group { applied, .. }) => self.answer(key, Outcome::Behind { id, applied }),
+                None => {
+                    self.lend(key.local, Some(query));
+                    break;
+                }
+            }
+        }
+        long.resume();
+        self.queries.long = long;
+    }
+
+    /// Answers a query here and now.
+    pub(super) fn ask(&mut self, query: &Query) {
+        let read = self.engine.clone();
+        let done = match self.running(query.group, JobName::Query(query.id)) {
+            Ok(group) => answer(group, query, &*read),
+            Err(failed) => failed,
+        };
+        self.queries.answer_room = self.queries.answer_room.saturating_sub(done.answer_bytes());
+        self.done.push(done);
+    }
+}
+
+/// Asks a group that runs; its data must be committed.
+pub(super) fn answer(group: &mut Group, query: &Query, read: &dyn Read) -> Done {
+    let (key, id) = (query.group, query.id);
+    if group.applied.index < query.min_applied {
+        return Done::Group(key, Outcome::Behind { id, applied: group.applied });
+    }
+    match group.query(&query.query, read) {
+        Ok(answer) => Done::Group(key, Outcome::Answered { id, answer, applied: group.applied }),
+        Err(reason) => {
+            group.fail(reason.clone());
+            Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) })
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Entries on their way through a state machine: which of them it sees, and who gets an answer.
+
+use super::{executed::Executed, failure::Failure, machine::Fenced, transaction::Transaction};
+use bytes::Bytes;
+use roadstead_base::state_machine::Command;
+use roadstead_spec::{
+    EntryId, Index,
+    wire::body::{Bundle, Receipt},
+};
+use roadstead_store::entry::{Entry, EntryKind};
+
+/// Kept between runs, so that a run allocates little.
+#[derive(Default)]
+pub(super) struct Scratch {
+    /// Commands that go to the machine in one call.
+    commands: Vec<Command>,
+    answers: Vec<Bytes>,
+    /// Answers that somebody waits for, ascending.
+    pub(super) awaited: Vec<(Index, Bytes)>,
+    /// Commands that are left of a bundle that was executed before.
+    passed_over: u32,
+}
+
+/// One transaction of one group.
+pub(super) struct Run<'a> {
+    pub(super) machine: &'a mut Fenced,
+    pub(super) executed: &'a mut Executed,
+    pub(super) transaction: Transaction<'a>,
+    pub(super) scratch: &'a mut Scratch,
+    /// The last entry before the transaction, and the last one in it so far.
+    pub(super) applied: EntryId,
+    pub(super) last: EntryId,
+}
+
+impl Run<'_> {
+    /// Begins a job, which consists of whole bundles if there are bundles.
+    pub(super) fn begin(&mut self, got: Index) -> Result<(), Failure> {
+        self.scratch.passed_over = 0;
+        let expected = self.last.index.next();
+        match got.cmp(&expected) {
+            std::cmp::Ordering::Equal => Ok(()),
+            std::cmp::Ordering::Greater => Err(Failure::Gap { expected, got }),
+            std::cmp::Ordering::Less => Err(Failure::Repeat { expected, got }),
+        }
+    }
+
+    /// Takes the next entries of the job.
+    pub(super) fn take(
+        &mut self,
+        entries: impl IntoIterator<Item = Entry>,
+        answers_from: Option<Index>,
+    ) -> Result<(), Failure> {
+        for Entry { term, kind, payload } in entries {
+            self.last = EntryId { term, index: self.last.index.next() };
+            let awaited = answers_from.is_some_and(|from| from <= self.last.index);
+            let passed_over = &mut self.scratch.passed_over;
+            match kind {
+                EntryKind::Noop | EntryKind::Config | EntryKind::Batch | EntryKind::Checkpoint => {}
+                EntryKind::Bundle => {
+                    let bundle = Bundle::from_payload(&payload)
+                        .map_err(|error| Failure::Unreadable(error.to_string()))?;
+                    *passed_over = if self.executed.admits(&bundle) { 0 } else { bundle.count };
+                }
+                EntryKind::Command | EntryKind::Numbered if *passed_over > 0 => *passed_over -= 1,
+                EntryKind::Command => {
+                    self.scratch.commands.push(Command { id: self.last, payload, awaited })
+                }
+                EntryKind::Numbered => self.numbered(&payload, awaited)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the commands that were gathered.
+    pub(super) fn flush(&mut self) -> Result<(), Failure> {
+        let Scratch { commands, answers, awaited, .. } = self.scratch;
+        if !commands.is_empty() {
+            self.machine.apply(commands, &mut self.transaction, answers, self.applied)?;
+            let all = commands.drain(..).zip(answers.drain(..));
+            awaited
+                .extend(all.filter(|(it, _)| it.awaited).map(|(it, answer)| (it.id.index, answer)));
+        }
+        Ok(())
+    }
+
+    /// Every member needs this answer, and its size decides what the table forgets before the next
+    /// command is judged. So the machine gets the command alone.
+    fn numbered(&mut self, payload: &Bytes, is_awaited: bool) -> Result<(), Failure> {
+        self.flush()?;
+        let (id, Scratch { answers, awaited, .. }) = (self.last, &mut *self.scratch);
+        let execute = |payload| {
+            let command = Command { id, payload, awaited: true };
+            self.machine.apply(&[command], &mut self.transaction, answers, self.applied)?;
+            Ok(answers.pop().unwrap_or_default())
+        };
+        let answer = |receipt: Receipt<'_>| {
+            awaited.extend(is_awaited.then(|| (id.index, receipt.to_bytes().into())));
+        };
+        self.executed.once(id, payload, execute, answer)
+    }
+}

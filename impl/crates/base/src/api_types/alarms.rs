@@ -1,0 +1,37 @@
+//! Alarms of the kinds that came after release 0.2.
+
+use serde::{Deserialize, Serialize};
+
+/// Something that an operator must know of while it lasts. Its kind is a name, so that a command
+/// can show kinds that it does not know.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NamedAlarm {
+    /// What it is: [`Self::CORRUPT`], [`Self::FLUSH_STALLED`], or a kind of a later release.
+    pub kind: String,
+    /// The node that it is about; not always the one that reports it.
+    pub node: u32,
+    /// The group that it is about, if it is about one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<i32>,
+    /// Of [`Self::CORRUPT`]: a quorum has another state, so that node's member has stopped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outvoted: bool,
+    /// Since when it lasts, in seconds.
+    pub seconds: f64,
+    /// What it is about, in words, and what to do.
+    pub reason: String,
+}
+
+impl NamedAlarm {
+    /// The members of a group hold different states after the same entry. etcd's CORRUPT.
+    pub const CORRUPT: &'static str = "corrupt";
+    /// A database of the node does not get its data from memory into its tables.
+    pub const FLUSH_STALLED: &'static str = "flush_stalled";
+
+    #[doc(hidden)]
+    pub fn new(kind: &str, node: u32) -> Self {
+        let (kind, reason) = (kind.to_owned(), String::new());
+        Self { kind, node, group: None, outvoted: false, seconds: 0.0, reason }
+    }
+}

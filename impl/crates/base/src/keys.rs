@@ -1,0 +1,313 @@
+//! Keys of nodes. In groups whose members need not trust each other every node signs what it says,
+//! and a stolen key is worth one member that lies.
+//!
+//! Signatures are Ed25519. One release judges every signature in one way, strictly: members must
+//! not disagree about one, or they would disagree about what follows.
+
+use crate::hex;
+use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
+use rand::{TryRng, rngs::SysRng};
+use roadstead_spec::{NodeId, wire::body::Signature};
+use std::{
+    collections::BTreeMap,
+    fmt, fs,
+    io::{self, Write},
+    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    path::{Path, PathBuf},
+    str::FromStr,
+};
+
+/// What stands in front of a public key's digits.
+const PUBLIC: &str = "ed25519:";
+/// What stands in front of a secret key's digits.
+const SECRET: &str = "ed25519-secret:";
+/// Everybody but the owner.
+const OTHERS: u32 = 0o077;
+
+/// What others check a node's signatures with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct PublicKey(VerifyingKey);
+
+impl PublicKey {
+    /// What [`PublicKey::from_str`] understands.
+    pub const ALLOWED: &'static str =
+        "\"ed25519:\" and 64 hexadecimal digits, as `roadstead keys show` prints them";
+
+    /// Whether this key's owner signed these bytes.
+    pub fn has_signed(&self, bytes: &[u8], signature: &Signature) -> bool {
+        let Signature([first, second]) = signature;
+        let signature = ed25519_dalek::Signature::from_components(*first, *second);
+        self.0.verify_strict(bytes, &signature).is_ok()
+    }
+
+    /// The key with these bytes, unless they are none or anybody could sign under it.
+    pub fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
+        VerifyingKey::from_bytes(bytes).ok().filter(|key| !key.is_weak()).map(Self)
+    }
+
+    /// Its 32 bytes.
+    pub fn as_bytes(&self) -> &[u8; 32] {
+        self.0.as_bytes()
+    }
+}
+
+/// Why a text is not taken as a public key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotPublicKey {
+    /// It is none.
+    #[error("this is no public key; write {}", PublicKey::ALLOWED)]
+    Malformed,
+    /// It would prove nothing.
+    #[error(
+        "this is a key of small order, under which anybody could sign; its owner makes another \
+         with `roadstead keys new`"
+    )]
+    SmallOrder,
+}
+
+impl FromStr for PublicKey {
+    type Err = NotPublicKey;
+
+    fn from_str(text: &str) -> Result<Self, NotPublicKey> {
+        let bytes = text.strip_prefix(PUBLIC).and_then(hex::decode);
+        let key = bytes.and_then(|bytes| VerifyingKey::try_from(&bytes[..]).ok());
+        Self::from_bytes(key.ok_or(NotPublicKey::Malformed)?.as_bytes())
+            .ok_or(NotPublicKey::SmallOrder)
+    }
+}
+
+impl fmt::Display for PublicKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PUBLIC}{}", hex::encode(self.0.as_bytes()))
+    }
+}
+
+impl fmt::Debug for PublicKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// What a node signs with. `Debug` does not show it.
+#[derive(Clone)]
+pub struct SecretKey(SigningKey);
+
+impl SecretKey {
+    /// A new key.
+    ///
+    /// # Errors
+    /// When the system gives no random numbers.
+    pub fn generate() -> Result<Self, KeyError> {
+        random().map(Self::from_bytes)
+    }
+
+    /// The key with these bytes; they must not be guessed.
+    pub fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self(SigningKey::from_bytes(&bytes))
+    }
+
+    /// Makes a new key and writes it into a file that only its owner may read.
+    ///
+    /// # Errors
+    /// When the file is there already, or cannot be written.
+    pub fn create(file: &Path) -> Result<Self, KeyError> {
+        let key = Self::generate()?;
+        key.save(file).map(|()| key)
+    }
+
+    /// Writes the key into a new file that only its owner may read.
+    ///
+    /// # Errors
+    /// When the file is there already, or cannot be written.
+    pub fn save(&self, file: &Path) -> Result<(), KeyError> {
+        write_secret(file, &format!("{SECRET}{}", hex::encode(self.0.as_bytes())))
+    }
+
+    /// Reads a key from its file.
+    ///
+    /// # Errors
+    /// When others than the owner may read the file, or when it is no key.
+    pub fn load(file: &Path) -> Result<Self, KeyError> {
+        let bytes = read_secret(file)?.trim().strip_prefix(SECRET).and_then(hex::decode);
+        let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(&bytes[..]).ok());
+        let bytes = bytes.ok_or_else(|| KeyError::Malformed(file.to_owned()))?;
+        Ok(Self::from_bytes(bytes))
+    }
+
+    /// What others check its signatures with.
+    pub fn public(&self) -> PublicKey {
+        PublicKey(self.0.verifying_key())
+    }
+
+    /// Signs bytes.
+    pub fn sign(&self, bytes: &[u8]) -> Signature {
+        let signature = self.0.sign(bytes);
+        Signature([*signature.r_bytes(), *signature.s_bytes()])
+    }
+}
+
+impl fmt::Debug for SecretKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SecretKey(..)")
+    }
+}
+
+/// Bytes that nobody can guess.
+#[doc(hidden)]
+pub fn random() -> Result<[u8; 32], KeyError> {
+    let mut bytes = [0; 32];
+    SysRng.try_fill_bytes(&mut bytes).map_err(|error| KeyError::Random(io::Error::other(error)))?;
+    Ok(bytes)
+}
+
+/// Writes a line into a new file that only its owner may read.
+#[doc(hidden)]
+pub fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
+    let failed = |source: io::Error| match source.kind() {
+        io::ErrorKind::AlreadyExists => KeyError::Exists(file.to_owned()),
+        _ => KeyError::Unwritable { file: file.to_owned(), source },
+    };
+    let mut options = fs::OpenOptions::new();
+    let mut open = options.write(true).create_new(true).mode(0o600).open(file).map_err(failed)?;
+    writeln!(open, "{line}").and_then(|()| open.sync_all()).map_err(failed)
+}
+
+/// Reads such a file.
+#[doc(hidden)]
+pub fn read_secret(file: &Path) -> Result<String, KeyError> {
+    let unreadable = |source| KeyError::Unreadable { file: file.to_owned(), source };
+    let text = fs::read_to_string(file).map_err(unreadable)?;
+    let mode = fs::metadata(file).map_err(unreadable)?.permissions().mode();
+    if mode & OTHERS != 0 {
+        return Err(KeyError::Open { file: file.to_owned(), mode: mode & 0o777 });
+    }
+    Ok(text)
+}
+
+/// A node's key, and those of all nodes.
+#[derive(Clone, Debug)]
+pub struct Keyring {
+    /// The cluster that they belong to.
+    pub cluster: u128,
+    /// Its own.
+    pub own: SecretKey,
+    /// By node, its own included.
+    pub nodes: BTreeMap<NodeId, PublicKey>,
+    verify: Verify,
+}
+
+/// [`PublicKey::has_signed`], or a function with the same results.
+pub type Verify = fn(&PublicKey, &[u8], &Signature) -> bool;
+
+impl Keyring {
+    /// The keys of a node of this cluster.
+    pub fn new(cluster: u128, own: SecretKey, nodes: BTreeMap<NodeId, PublicKey>) -> Self {
+        Self { cluster, own, nodes, verify: PublicKey::has_signed }
+    }
+
+    /// Checks signatures with this function. It is for a simulation, whose nodes all check the same
+    /// ones and can share the results.
+    #[must_use]
+    pub fn verifying_with(self, verify: Verify) -> Self {
+        Self { verify, ..self }
+    }
+
+    /// Whether this node is known, and signed these bytes.
+    #[doc(hidden)]
+    pub fn has_signed(&self, by: NodeId, bytes: &[u8], signature: &Signature) -> bool {
+        self.nodes.get(&by).is_some_and(|key| (self.verify)(key, bytes, signature))
+    }
+}
+
+/// Why there is no key.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// There is a file already.
+    #[error(
+        "{}: is there already, and a key that is overwritten is lost; name another file",
+        .0.display()
+    )]
+    Exists(PathBuf),
+    /// The file cannot be written.
+    #[error("{}: cannot be written: {source}", file.display())]
+    Unwritable {
+        /// Which file.
+        file: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+    /// The file cannot be read.
+    #[error("{}: cannot be read: {source}; `roadstead keys new` makes one", file.display())]
+    Unreadable {
+        /// Which file.
+        file: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+    /// Others may read it.
+    #[error(
+        "{}: others may read this secret (mode {mode:03o}); run `chmod 600 {}`, and make a new key \
+         if somebody may have",
+        file.display(), file.display()
+    )]
+    Open {
+        /// Which file.
+        file: PathBuf,
+        /// Its permissions.
+        mode: u32,
+    },
+    /// It holds something else.
+    #[error("{}: holds no secret key; `roadstead keys new` makes one", .0.display())]
+    Malformed(PathBuf),
+    /// It holds no secret of an account of the service `contract`.
+    #[error(
+        "{}: holds no secret of an account; `roadstead contract keys FILE --new` makes one",
+        .0.display()
+    )]
+    NoWallet(PathBuf),
+    /// The system gives no random numbers.
+    #[error("the system gives no random numbers for a key: {0}")]
+    Random(io::Error),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_comes_back_from_its_file_and_is_never_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("n1.key");
+        let key = SecretKey::create(&file).unwrap();
+        let loaded = SecretKey::load(&file).unwrap();
+        let public: PublicKey = loaded.public().to_string().parse().unwrap();
+        assert_eq!(public, key.public());
+        assert!(matches!(SecretKey::create(&file), Err(KeyError::Exists(_))));
+        let signature = key.sign(b"one");
+        assert!(public.has_signed(b"one", &signature) && !public.has_signed(b"two", &signature));
+        assert!(!SecretKey::generate().unwrap().public().has_signed(b"one", &signature));
+    }
+
+    #[test]
+    fn a_secret_that_others_may_read_is_refused_with_what_to_do() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("n1.key");
+        SecretKey::create(&file).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+        let refused = SecretKey::load(&file).unwrap_err().to_string();
+        assert!(refused.contains("(mode 640); run `chmod 600 "), "{refused}");
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+        fs::write(&file, "something").unwrap();
+        assert!(matches!(SecretKey::load(&file), Err(KeyError::Malformed(_))));
+    }
+
+    #[test]
+    fn keys_under_which_anybody_could_sign_are_refused() {
+        // The neutral element: every signature of a certain form fits it.
+        let weak = format!("{PUBLIC}01{}", "00".repeat(31));
+        assert_eq!(weak.parse::<PublicKey>(), Err(NotPublicKey::SmallOrder));
+        for text in ["", "ed25519:", "ed25519:00ff", "0".repeat(64).as_str()] {
+            assert_eq!(text.parse::<PublicKey>(), Err(NotPublicKey::Malformed), "{text}");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Types that the crates of a node share: what a state machine implements, what a request is
+//! answered with, settings, keys. Nothing here opens a socket or starts a thread.
+
+pub mod api_types;
+pub mod budget;
+pub mod call;
+pub mod close;
+pub mod engine;
+pub mod frame;
+pub mod hex;
+pub mod histogram;
+pub mod keys;
+pub mod response;
+pub mod settings;
+pub mod signing;
+pub mod state_machine;
+pub mod sync;

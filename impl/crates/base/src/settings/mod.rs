@@ -1,0 +1,22 @@
+//! The settings that several crates read: limits, timers, names and addresses; and the reader of a
+//! section of TOML, whose errors name the line.
+
+#[doc(hidden)]
+pub mod error;
+mod identity;
+mod parameters;
+pub mod section;
+
+pub use self::{
+    error::{ConfigError, Invalid, Problem},
+    identity::{ClusterId, HostPort, NotHostPort, Token},
+    parameters::{HEARTBEATS_PER_ELECTION_TIMEOUT, Limits, Parameter, Timers},
+};
+
+/// Largest `chunk_bytes` of a transfer: a chunk travels in one frame and is read in one go between
+/// two applies.
+pub const CHUNK_BYTES_MAX: usize = 256 << 10;
+
+/// Members below which a Byzantine protocol tolerates nothing: 3f + 1 with f = 1 (Castro & Liskov
+/// 1999, §2).
+pub const PBFT_MEMBERS_MIN: usize = 4;

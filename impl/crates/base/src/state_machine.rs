@@ -1,0 +1,213 @@
+//! What an embedding engineer implements: one small trait.
+//!
+//! A state machine keeps its durable data in an ordered store of its own (keys are private to the
+//! group) and may keep whatever it likes in memory, as long as [`StateMachine::open`] can rebuild
+//! that from the store. Because all durable data lies in the store, the host can take, send and
+//! install snapshots without asking the machine.
+//!
+//! What to mind:
+//!
+//! * *Deterministic*: no clock, no randomness, no iteration over unordered maps in
+//!   [`StateMachine::apply`]. A command carries what it needs.
+//! * *In small steps*: all members apply the same commands at about the same time, so a structure
+//!   that stops to grow (a large hash map that doubles) stops all of them at once. Ordered maps and
+//!   the store itself grow evenly.
+//! * *Quick*: the machines of all groups share one thread, and a command holds up the others for as
+//!   long as it takes. So bound what one command may do. Queries that take long have a thread of
+//!   their own, if [`StateMachine::takes_long`] says so; and so has all that a machine does which
+//!   [`StateMachine::is_slow`].
+//!
+//! `roadstead::applier::testing::StateMachineHarness` runs a machine in a unit test.
+
+use bytes::Bytes;
+use roadstead_spec::{EntryId, Incarnation};
+use sha2::{Digest, Sha256};
+use std::{
+    ops::{ControlFlow, Range},
+    time::Duration,
+};
+
+use crate::engine::EngineError;
+
+/// A committed command.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// Its place in the log; strictly increasing from call to call.
+    pub id: EntryId,
+    /// What the client proposed.
+    pub payload: Bytes,
+    /// Whether the answer is needed on this member: somebody waits for it, or it is kept for a
+    /// client that may ask again. If not, an empty one will do, and what only the answer needs may
+    /// be left out. The data must come out the same in either case.
+    pub awaited: bool,
+}
+
+/// Why a state machine cannot go on. Final for the group (not for the host): it stops and shows
+/// this text in its status.
+#[derive(Debug, thiserror::Error)]
+pub enum StateMachineError {
+    /// The store failed.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// The machine's own data is malformed.
+    #[error("{0}")]
+    Corrupt(String),
+}
+
+/// Called per item in key order; `Break` ends the scan, an error ends it and is returned.
+pub type VisitState<'a> =
+    &'a mut dyn FnMut(&[u8], Bytes) -> Result<ControlFlow<()>, StateMachineError>;
+
+/// Reads a group's data. Keys are relative to the group.
+pub trait StateRead {
+    /// The value of a key.
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateMachineError>;
+    /// Visits the items of a half-open range in ascending key order until `Break`. An empty end
+    /// means "to the last key".
+    fn scan(&self, range: Range<&[u8]>, visit: VisitState<'_>) -> Result<(), StateMachineError>;
+}
+
+/// Longest key, in bytes. The stores below take 64 KiB, and the host puts a prefix before it.
+pub const KEY_BYTES_MAX: usize = 32 << 10;
+/// Longest value, in bytes. One item must fit a frame of a snapshot.
+pub const VALUE_BYTES_MAX: usize = 8 << 20;
+
+/// Changes a group's data; commits together with the applied index. Reads see the transaction's own
+/// writes.
+pub trait StateWrite: StateRead {
+    /// Inserts or overwrites. A key above [`KEY_BYTES_MAX`] or a value above [`VALUE_BYTES_MAX`]
+    /// stops the group when `apply` returns: answer commands that would need one with an error of
+    /// your own.
+    fn put(&mut self, key: Bytes, value: Bytes);
+    /// Removes; a missing key is no error.
+    fn delete(&mut self, key: Bytes);
+}
+
+/// Concludes something from the bytes of a command or query. It is called on the node's one event
+/// loop, so it must only look at them.
+pub type Tells = fn(&[u8]) -> bool;
+
+/// Says in one line what a command does; `None` if it is malformed.
+pub type Describes = fn(&[u8]) -> Option<String>;
+
+/// What all members of a group were given at its creation.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Genesis<'a> {
+    /// Differs between clusters, groups and generations.
+    pub incarnation: Incarnation,
+    /// The file that `genesis` of the group's configuration names; empty if it names none.
+    pub text: &'a str,
+}
+
+impl Genesis<'_> {
+    /// SHA-256 of both. What is signed together with it is valid in no other group.
+    pub fn id(&self) -> [u8; 32] {
+        let hash = Sha256::new_with_prefix(self.incarnation.0.to_be_bytes());
+        hash.chain_update(self.text).finalize().into()
+    }
+
+    /// For machines that read no text.
+    ///
+    /// # Errors
+    /// When there is one: its writer believes that it has an effect.
+    pub fn expect_empty(&self) -> Result<(), String> {
+        if self.text.is_empty() {
+            Ok(())
+        } else {
+            Err("this service takes none; leave it out".to_owned())
+        }
+    }
+}
+
+/// A deterministic state machine: the same commands in the same order give the same data and the
+/// same answers on every member.
+pub trait StateMachine: Send + 'static {
+    /// Called before [`StateMachine::open`], perhaps more than once, and always with the same. By
+    /// default a machine takes no genesis.
+    ///
+    /// # Errors
+    /// What is wrong with the text, and what to write. The group is not created then.
+    fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
+        genesis.expect_empty()
+    }
+
+    /// Rebuilds what the machine keeps in memory; called once at start and again after a snapshot
+    /// has replaced the data.
+    fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
+        let _ = state;
+        Ok(())
+    }
+
+    /// Tells commands that make room on the disk, since they delete more than they write. While the
+    /// disk runs full they are taken from the node's reserve, and all others are refused.
+    fn makes_room(&self) -> Tells {
+        |_| false
+    }
+
+    /// Tells commands and queries that only nodes may make: those that say who asks, if a node has
+    /// found out. From clients of the port they are refused. By default clients may ask everything.
+    fn is_for_nodes(&self) -> Tells {
+        |_| false
+    }
+
+    /// For the built-in services: the feature bits that every member must have announced before a
+    /// command enters the log. A member of an earlier release would take the command for malformed,
+    /// and hold other data than the rest from then on.
+    #[doc(hidden)]
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        |_| 0
+    }
+
+    /// Applies committed commands in order and pushes one answer per command. A command that is
+    /// malformed gets an answer that says so: an `Err` stops the group on every member alike.
+    fn apply(
+        &mut self,
+        commands: &[Command],
+        state: &mut dyn StateWrite,
+        answers: &mut Vec<Bytes>,
+    ) -> Result<(), StateMachineError>;
+
+    /// Answers a read; it changes nothing. Bytes that are malformed get an answer that says so.
+    fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError>;
+
+    /// Whether the machine wants to know how time passes; asked after each apply. By default it
+    /// does not.
+    fn waits_for_time(&self) -> bool {
+        false
+    }
+
+    /// So much time has passed on this member since the last call, or since the machine began to
+    /// wait for it. Called about twice a second.
+    ///
+    /// Members do not agree on time, so what this changes must show in no data and in no answer to
+    /// a command. What is to happen on all members is returned as commands: the group's leader
+    /// proposes them, and those of other members are dropped.
+    fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
+        let _ = elapsed;
+        Vec::new()
+    }
+
+    /// An entry of a new leader was applied, so clients may have been unable to write for some
+    /// time. Called right before [`StateMachine::time_passed`], and under the same rule.
+    fn leader_changed(&mut self) {}
+
+    /// Whether a query takes longer than other groups should wait, which is a millisecond or so. It
+    /// is then answered on another thread, and only this group's own work waits for it. By default
+    /// no query does. Nodes in memory have no other thread.
+    fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
+        let _ = (query, state);
+        false
+    }
+
+    /// Whether commands take much longer than it takes to store them: they check signatures, or run
+    /// programs. Commands and queries then run on other threads, at a lower priority. Asked once.
+    fn is_slow(&self) -> bool {
+        false
+    }
+
+    /// Puts commands into words for `roadstead log show`, if the machine is one of the node's
+    /// `Services`. By default their bytes are shown.
+    fn describes(&self) -> Describes {
+        |_| None
+    }
+}

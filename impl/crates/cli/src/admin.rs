@@ -1,0 +1,297 @@
+//! The client side of the admin API.
+
+use std::time::Duration;
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::{
+    Method, Request, StatusCode,
+    header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT},
+};
+use hyper_util::{client::legacy::Client, rt::TokioExecutor};
+use serde::{Serialize, de::DeserializeOwned};
+
+use roadstead_base::{
+    api_types::{ErrorBody, ErrorCode},
+    settings::HostPort,
+};
+use roadstead_net::tls::ClientTls;
+
+use super::{
+    connector::Connector,
+    endpoints::{Endpoints, Writer},
+    failure::Failure,
+};
+
+/// Bytes of an answer at most; a status of a hundred thousand groups stays well below. A longer one
+/// is refused.
+const ANSWER_BYTES_MAX: usize = 256 << 20;
+
+/// Nodes answer a request without it as the commands of releases 0.1 and 0.2 need it.
+const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
+
+/// What to do about a node that lacks what a command needs.
+pub(super) const UPGRADE: &str = "upgrade the node, and repeat the command";
+
+/// Asks nodes; cheap to clone, connections are shared.
+#[derive(Clone, Debug)]
+pub struct Admin {
+    client: Client<Connector, Full<Bytes>>,
+    scheme: &'static str,
+    authorization: Option<HeaderValue>,
+    timeout: Duration,
+}
+
+/// A request without an answer, or with one that says no.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum AdminError {
+    /// No answer came.
+    #[error("{endpoint}: {why}")]
+    Unreachable {
+        /// Whom we asked.
+        endpoint: HostPort,
+        /// What happened.
+        why: String,
+    },
+    /// The node says no.
+    #[error("{endpoint}: {}", body.error)]
+    Refused {
+        /// Whom we asked.
+        endpoint: HostPort,
+        /// What it said.
+        body: ErrorBody,
+    },
+}
+
+impl AdminError {
+    /// The refusal's kind; `None` if no answer came.
+    pub(super) fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::Unreachable { .. } => None,
+            Self::Refused { body, .. } => Some(body.code),
+        }
+    }
+
+    /// Whether the node has refused the request because it does not know this field.
+    pub(super) fn lacks_field(&self, field: &str) -> bool {
+        matches!(self, Self::Refused { body, .. } if unknown_field(body) == Some(field))
+    }
+}
+
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
+        let text = error.to_string();
+        match error {
+            AdminError::Unreachable { .. } => Self::unavailable(
+                text,
+                "name other nodes with --endpoints, or wait longer with --timeout",
+            ),
+            AdminError::Refused { body, .. } => Self::Failed(ErrorBody { error: text, ..body }),
+        }
+    }
+}
+
+impl Admin {
+    /// A client that only asks.
+    pub(super) fn reader(options: &Endpoints) -> Result<Self, Failure> {
+        Self::with(options.timeout, None, options.tls()?)
+    }
+
+    /// A client that may change something.
+    pub(super) fn writer(options: &Writer) -> Result<Self, Failure> {
+        let basic = options.user.credentials()?.map(|it| {
+            format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
+        });
+        let authorization = options.token.as_ref().map(|token| format!("Bearer {token}")).or(basic);
+        Self::with(options.endpoints.timeout, authorization.as_deref(), options.endpoints.tls()?)
+    }
+
+    /// A client that waits so long for each answer.
+    pub fn with(
+        timeout: Duration,
+        authorization: Option<&str>,
+        tls: Option<ClientTls>,
+    ) -> Result<Self, Failure> {
+        let connector = Connector::new(timeout, tls);
+        let scheme = connector.scheme();
+        let client = Client::builder(TokioExecutor::new()).build(connector);
+        let authorization = authorization.map(HeaderValue::from_str).transpose();
+        let mut authorization = authorization.map_err(|_| {
+            Failure::Usage("--token: only visible ASCII characters can be in a token".to_owned())
+        })?;
+        if let Some(value) = &mut authorization {
+            value.set_sensitive(true);
+        }
+        Ok(Self { client, scheme, authorization, timeout })
+    }
+
+    /// `GET path` of one node.
+    pub async fn get<T: DeserializeOwned>(
+        &self,
+        endpoint: &HostPort,
+        path: &str,
+    ) -> Result<T, AdminError> {
+        self.send(Method::GET, endpoint, path, Bytes::new()).await
+    }
+
+    /// `POST path` with a JSON body.
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        endpoint: &HostPort,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, AdminError> {
+        let body = serde_json::to_vec(body).map_err(|error| {
+            unreachable(endpoint, format!("the request makes no JSON: {error}"))
+        })?;
+        self.send(Method::POST, endpoint, path, body.into()).await
+    }
+
+    /// `DELETE path`.
+    pub(super) async fn delete<T: DeserializeOwned>(
+        &self,
+        endpoint: &HostPort,
+        path: &str,
+    ) -> Result<T, AdminError> {
+        self.send(Method::DELETE, endpoint, path, Bytes::new()).await
+    }
+
+    /// `GET path` of the first endpoint that answers with success; else the last refusal, and the
+    /// reasons why endpoints did not answer.
+    pub(super) async fn get_any<T: DeserializeOwned>(
+        &self,
+        options: &Endpoints,
+        path: &str,
+    ) -> Result<(HostPort, T), Failure> {
+        let (mut refusal, mut reasons) = (None, Vec::new());
+        for endpoint in options.nodes() {
+            match self.get(&endpoint, path).await {
+                Ok(answer) => return Ok((endpoint, answer)),
+                Err(error @ AdminError::Refused { .. }) => refusal = Some(error),
+                Err(error) => reasons.push(error.to_string()),
+            }
+        }
+        let Some(mut refusal) = refusal else { return Err(options.nobody(&reasons)) };
+        if let AdminError::Refused { body, .. } = &mut refusal
+            && !reasons.is_empty()
+        {
+            body.error = format!("{}; no answer from {}", body.error, reasons.join("; "));
+        }
+        Err(refusal.into())
+    }
+
+    /// `GET path` of one node, as text; of any server that speaks HTTP.
+    pub async fn get_text(&self, endpoint: &HostPort, path: &str) -> Result<String, AdminError> {
+        let (status, bytes) = self.answer(Method::GET, endpoint, path, Bytes::new()).await?;
+        if !status.is_success() {
+            return Err(unreachable(endpoint, format!("HTTP status {status} to {path}")));
+        }
+        String::from_utf8(bytes.into())
+            .map_err(|_| unreachable(endpoint, format!("the answer to {path} is no text")))
+    }
+
+    async fn answer(
+        &self,
+        method: Method,
+        endpoint: &HostPort,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(StatusCode, Bytes), AdminError> {
+        let answer =
+            tokio::time::timeout(self.timeout, self.exchange(method, endpoint, path, body)).await;
+        answer.map_err(|_| unreachable(endpoint, format!("no answer within {:?}", self.timeout)))?
+    }
+
+    async fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        endpoint: &HostPort,
+        path: &str,
+        body: Bytes,
+    ) -> Result<T, AdminError> {
+        let (status, bytes) = self.answer(method, endpoint, path, body).await?;
+        if status.is_success() {
+            return serde_json::from_slice(&bytes).map_err(|error| {
+                unreachable(
+                    endpoint,
+                    format!(
+                        "the answer to {path} is not understood ({error}); use the same version"
+                    ),
+                )
+            });
+        }
+        let body = serde_json::from_slice(&bytes).unwrap_or_else(|_| ErrorBody {
+            error: format!("HTTP status {status} to {path}, and no reason"),
+            code: ErrorCode::Internal,
+            hint: Some(
+                "make sure that this is the port of a roadstead node of the same version"
+                    .to_owned(),
+            ),
+        });
+        Err(AdminError::Refused { endpoint: endpoint.clone(), body: explained(body, path) })
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        endpoint: &HostPort,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(StatusCode, Bytes), AdminError> {
+        let uri = format!("{}://{endpoint}{path}", self.scheme);
+        let mut request = Request::builder().method(method).uri(uri).header(USER_AGENT, AGENT);
+        if !body.is_empty() {
+            request = request.header(CONTENT_TYPE, "application/json");
+        }
+        if let Some(value) = &self.authorization {
+            request = request.header(AUTHORIZATION, value);
+        }
+        let request = request
+            .body(Full::new(body))
+            .map_err(|error| unreachable(endpoint, error.to_string()))?;
+        let response = self
+            .client
+            .request(request)
+            .await
+            .map_err(|error| unreachable(endpoint, innermost(&error)))?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
+        let body =
+            body.map_err(|error| unreachable(endpoint, format!("the answer broke off: {error}")))?;
+        Ok((status, body.to_bytes()))
+    }
+}
+
+/// This command sends only paths and fields that its own release knows. So a node that does not
+/// know one is older, whatever version it reports: 0.1 and 0.2 report the same.
+fn explained(body: ErrorBody, path: &str) -> ErrorBody {
+    let lacks = match (body.code, unknown_field(&body)) {
+        (ErrorCode::NotFound | ErrorCode::MethodNotAllowed, _) => format!("no such path: {path}"),
+        (_, Some(field)) => format!("{UNKNOWN_FIELD}{field}`"),
+        _ => return body,
+    };
+    let error = format!("the node runs an earlier release ({lacks})");
+    ErrorBody { error, code: body.code, hint: Some(UPGRADE.to_owned()) }
+}
+
+/// How every release begins to name a field of a request that it does not know.
+const UNKNOWN_FIELD: &str = "unknown field `";
+
+fn unknown_field(body: &ErrorBody) -> Option<&str> {
+    let (_, rest) = body.error.split_once(UNKNOWN_FIELD)?;
+    rest.split('`').next().filter(|_| body.code == ErrorCode::BadRequest)
+}
+
+fn unreachable(endpoint: &HostPort, why: String) -> AdminError {
+    AdminError::Unreachable { endpoint: endpoint.clone(), why }
+}
+
+/// The cause at the bottom ("Connection refused"), which hyper's own text leaves out.
+fn innermost(error: &dyn std::error::Error) -> String {
+    let mut error = error;
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}

@@ -1,0 +1,177 @@
+//! `roadstead contract`. Transactions are signed here: no secret leaves this process.
+
+pub mod abi;
+
+use super::{block_on, failure::Failure, output::Output, service::Target};
+use alloy_json_abi::Function;
+use clap::Subcommand;
+use roadstead_client::ServiceClient;
+use roadstead_services::contract::{Address, B256, Data, Message, Receipt, U256, Wallet, calls};
+use serde_json::json;
+use std::{fs, path::PathBuf};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Deploy a contract, and print its address
+    #[command(after_help = "Example:\n  roadstead contract deploy Token.json Gold 1000000 --from \
+                            alice.key")]
+    Deploy {
+        /// JSON with "abi" and "bytecode", as Foundry and Hardhat write it
+        file: PathBuf,
+        /// Of its constructor
+        #[arg(allow_negative_numbers = true)]
+        arguments: Vec<String>,
+        #[command(flatten)]
+        sender: Sender,
+    },
+    /// Send a transaction, and print its hash
+    #[command(after_help = "Examples:\n  \
+                            roadstead contract send 0x5FbD… 'transfer(address,uint256)' 0x7099… 25 \
+                            --from alice.key\n  \
+                            roadstead contract send 0x7099… --value 1000 --from alice.key")]
+    Send {
+        /// A contract, or any account
+        to: Address,
+        /// NAME(TYPE,…)
+        #[arg(value_parser = abi::function)]
+        function: Option<Function>,
+        /// Of the function
+        #[arg(allow_negative_numbers = true)]
+        arguments: Vec<String>,
+        #[command(flatten)]
+        sender: Sender,
+    },
+    /// Print what a function returns; nothing changes
+    #[command(
+        after_help = "Example:\n  roadstead contract call 0x5FbD… 'balanceOf(address)(uint256)' \
+                      0x7099…"
+    )]
+    Call {
+        /// The contract
+        to: Address,
+        /// NAME(TYPE,…)(TYPE,…): its arguments, and its results
+        #[arg(value_parser = abi::function)]
+        function: Function,
+        /// Of the function
+        #[arg(allow_negative_numbers = true)]
+        arguments: Vec<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Show what became of a transaction
+    #[command(after_help = "Example:\n  roadstead contract receipt 0x8c1f…")]
+    Receipt {
+        /// Its hash
+        hash: B256,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Print the address of a secret
+    #[command(after_help = "Example:\n  roadstead contract keys carol.key --new")]
+    Keys {
+        /// File with the secret
+        file: PathBuf,
+        /// Make the secret; a file that is there is never overwritten
+        #[arg(long)]
+        new: bool,
+    },
+}
+
+#[derive(clap::Args, Debug)]
+pub struct Sender {
+    /// File with the secret of the sender
+    #[arg(long, value_name = "FILE")]
+    from: PathBuf,
+    /// Wei to send along
+    #[arg(long, default_value = "0")]
+    value: U256,
+    /// Most gas [default: an estimate; a transaction that would fail is not sent]
+    #[arg(long)]
+    gas: Option<u64>,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    match command {
+        Command::Deploy { file, arguments, sender } => {
+            let compiled = fs::read_to_string(file)
+                .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
+            block_on(sender.send(None, abi::deployment(&compiled, arguments)?, output))
+        }
+        Command::Send { to, function, arguments, sender } => {
+            let data = function.as_ref().map(|it| abi::invocation(it, arguments)).transpose()?;
+            block_on(sender.send(Some(*to), data.unwrap_or_default(), output))
+        }
+        Command::Call { to, function, arguments, target } => {
+            let message = Message {
+                to: Some(*to),
+                data: abi::invocation(function, arguments)?,
+                ..Message::default()
+            };
+            let data =
+                block_on(async { Ok(target.client()?.call(calls::call(message, None)).await?) })?;
+            output.value(&abi::results(function, &data)?, |results| {
+                results.iter().map(|it| it.as_str().map_or(it.to_string(), plain) + "\n").collect()
+            })
+        }
+        Command::Receipt { hash, target } => {
+            let (block, receipt) = block_on(async { receipt(&target.client()?, *hash).await })?;
+            output.value(&json!({"block": block, "receipt": receipt}), |_| text(block, &receipt))
+        }
+        Command::Keys { file, new } => {
+            let wallet = if *new { Wallet::create(file) } else { Wallet::load(file) }?;
+            output.value(&wallet.address().to_string(), String::clone)
+        }
+    }
+}
+
+impl Sender {
+    async fn send(&self, to: Option<Address>, data: Data, output: Output) -> Result<(), Failure> {
+        let (client, wallet) = (self.target.client()?, Wallet::load(&self.from)?);
+        let mut message =
+            Message { from: wallet.address(), to, value: self.value, data, gas: self.gas };
+        let about = client.call(calls::about()).await?;
+        if message.gas.is_none() {
+            message.gas = Some(client.call(calls::estimate(message.clone(), None)).await?);
+        }
+        let nonce = client.call(calls::account(message.from, None)).await?.nonce;
+        let created = to.is_none().then(|| message.from.create(nonce));
+        let (hash, succeeded) =
+            client.call(calls::send(wallet.sign(&about, nonce, message))).await?;
+        if !succeeded {
+            let why = receipt(&client, hash).await.ok().and_then(|(_, receipt)| receipt.failure);
+            return Err(Failure::refused(format!(
+                "transaction {hash} has failed: {}",
+                plain(&why.unwrap_or_default())
+            )));
+        }
+        let shown = created.map_or(hash.to_string(), |contract| contract.to_string());
+        output.value(&json!({"hash": hash, "created": created}), |_| shown)
+    }
+}
+
+/// With the number of its block.
+async fn receipt(client: &ServiceClient, hash: B256) -> Result<(u64, Receipt), Failure> {
+    let found = client.call(calls::find(hash)).await?.and_then(|it| Some((it.number, it.receipt?)));
+    found.ok_or_else(|| Failure::refused("this group has no such transaction"))
+}
+
+fn text(block: u64, receipt: &Receipt) -> String {
+    let Receipt { from, gas_used, failure, created, events, .. } = receipt;
+    let status = plain(failure.as_deref().unwrap_or("success"));
+    let mut text =
+        format!("status    {status}\nblock     {block}\nfrom      {from}\ngas used  {gas_used}\n");
+    text.extend(created.map(|contract| format!("created   {contract}\n")));
+    for event in events {
+        text += &format!("event of  {}\n", event.address);
+        text.extend(event.topics.iter().map(|topic| format!("  topic   {topic}\n")));
+        text += &format!("  data    {}\n", event.data);
+    }
+    text
+}
+
+/// A contract's text must not steer the terminal.
+fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}

@@ -1,0 +1,52 @@
+//! The copies of a group on the nodes of a cluster. Copies with one id need not be one group: a
+//! node may still have an older generation, or the incarnation from before a recovery.
+
+use super::admin::Admin;
+use roadstead_base::{
+    api_types::{ErrorCode, GroupStatus, Role},
+    settings::HostPort,
+};
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use tokio::task::JoinSet;
+
+/// The copy that knows most of the group that commands mean by the id of these copies.
+pub(super) fn newest<'a>(copies: impl Iterator<Item = &'a GroupStatus>) -> Option<&'a GroupStatus> {
+    copies.max_by_key(|it| (it.generation, it.role == Role::Leader, it.last_epoch, it.last))
+}
+
+/// The incarnation of the [`newest`] copy.
+pub(super) fn current<'a>(copies: impl Iterator<Item = &'a GroupStatus>) -> Option<String> {
+    newest(copies).map(|it| it.incarnation.clone())
+}
+
+/// What several nodes say to one question. A node that says that it lacks the group is in neither
+/// part.
+pub(super) struct Answers<T> {
+    /// By node.
+    pub(super) said: BTreeMap<u32, T>,
+    /// The nodes that give no answer, or refuse to give one, ascending. They may have anything.
+    pub(super) silent: Vec<u32>,
+}
+
+/// Asks all nodes at once.
+pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
+    admin: &Admin,
+    nodes: &BTreeMap<u32, HostPort>,
+    path: &str,
+) -> Answers<T> {
+    let mut questions = JoinSet::new();
+    for (node, address) in nodes.clone() {
+        let (admin, path) = (admin.clone(), path.to_owned());
+        questions.spawn(async move { (node, admin.get(&address, &path).await) });
+    }
+    let mut answers = Answers { said: BTreeMap::new(), silent: Vec::new() };
+    for (node, answer) in BTreeMap::from_iter(questions.join_all().await) {
+        match answer {
+            Ok(said) => drop(answers.said.insert(node, said)),
+            Err(error) if error.code() == Some(ErrorCode::NoSuchGroup) => {}
+            Err(_) => answers.silent.push(node),
+        }
+    }
+    answers
+}

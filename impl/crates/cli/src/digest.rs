@@ -1,0 +1,113 @@
+//! `roadstead group digest`: whether the members of a group hold the same state.
+
+use super::{
+    admin::Admin,
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    group::{addresses, pick},
+    output::{Output, lines, table},
+};
+use roadstead_base::{
+    api_types::{GroupStatus, StateDigest},
+    settings::HostPort,
+};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::{task::JoinSet, time::sleep};
+
+const AFTER_HELP: &str = "\
+Each member reads its whole state. Digests can be compared only if all have applied the same \
+entry, so ask while nobody writes.
+The command ends with 0 if they are equal.
+
+Example:
+  roadstead group digest 1 --timeout 60";
+
+/// How often members are asked until they have applied the same.
+const ATTEMPTS: u32 = 6;
+/// Followers apply the last write a little later. The pause doubles with each attempt.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+
+/// Compare the states of a group's members
+#[derive(clap::Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct Args {
+    /// The group's id
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+    id: i32,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+/// By node.
+type Digests = BTreeMap<u32, StateDigest>;
+
+pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let (admin, path) = (Admin::writer(&args.writer)?, format!("/v1/groups/{}", args.id));
+    let digests = block_on(async {
+        let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
+        let members = pick(&addresses(&admin, &args.writer.endpoints).await?, &group.everybody())?;
+        let mut digests = ask(&admin, &members, &path).await?;
+        for attempt in 0..ATTEMPTS - 1 {
+            if all(&digests, |a, b| a.applied == b.applied) {
+                break;
+            }
+            sleep(FIRST_PAUSE * (1 << attempt)).await;
+            digests = ask(&admin, &members, &path).await?;
+        }
+        Ok(digests)
+    })?;
+    output.value(&digests, |digests| {
+        let mut table = table(&[">NODE", ">APPLIED", "SHA-256"]);
+        table.add_rows(
+            digests
+                .iter()
+                .map(|(node, it)| [node.to_string(), it.applied.to_string(), it.sha256.clone()]),
+        );
+        lines(&table)
+    })?;
+    judge(&digests)
+}
+
+async fn ask(admin: &Admin, members: &[(u32, HostPort)], group: &str) -> Result<Digests, Failure> {
+    let questions = members.iter().cloned().map(|(node, endpoint)| {
+        let (admin, path) = (admin.clone(), format!("{group}/digest"));
+        async move { Ok((node, admin.post(&endpoint, &path, &()).await?)) }
+    });
+    questions.collect::<JoinSet<_>>().join_all().await.into_iter().collect()
+}
+
+fn judge(digests: &Digests) -> Result<(), Failure> {
+    if !all(digests, |a, b| a.applied != b.applied || a.sha256 == b.sha256) {
+        return Err(Failure::failed(
+            "the states differ after the same entry; keep the data folders, and report this",
+        ));
+    }
+    if !all(digests, |a, b| a == b) {
+        return Err(Failure::unavailable(
+            "the members have applied different entries",
+            "ask while nobody writes",
+        ));
+    }
+    Ok(())
+}
+
+fn all(digests: &Digests, holds: impl Fn(&StateDigest, &StateDigest) -> bool) -> bool {
+    digests.values().all(|a| digests.values().all(|b| holds(a, b)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_digests_of_the_same_entry_are_compared() {
+        let judged = |digests: [(u64, &str); 3]| {
+            let digests = digests.map(|(applied, it)| StateDigest { applied, sha256: it.into() });
+            format!("{:?}", judge(&(1..).zip(digests).collect()))
+        };
+        assert_eq!(judged([(7, "a"), (7, "a"), (7, "a")]), "Ok(())");
+        assert!(judged([(7, "a"), (8, "b"), (7, "a")]).contains("different entries"));
+        assert!(judged([(7, "a"), (8, "b"), (7, "c")]).contains("states differ"));
+    }
+}

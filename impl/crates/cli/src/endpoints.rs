@@ -1,0 +1,176 @@
+//! Which nodes a command talks to, and how.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
+
+use clap::Args;
+
+use roadstead_base::settings::{HostPort, NotHostPort};
+use roadstead_client::Members;
+use roadstead_net::{access::Credentials, tls::ClientTls};
+use roadstead_spec::GroupId;
+
+use super::failure::Failure;
+
+/// The ports of `roadstead dev`: a fresh clone needs no option, and one dead node hides nothing.
+pub(super) const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402";
+
+/// Options of every command that talks to a cluster.
+#[derive(Args, Clone, Debug)]
+pub struct Endpoints {
+    /// Nodes to ask; one that answers is enough. https:// before an address asks for TLS
+    #[arg(
+        long,
+        value_name = "HOST:PORT,…",
+        value_delimiter = ',',
+        env = "ROADSTEAD_ENDPOINTS",
+        default_value = DEFAULT_ENDPOINTS
+    )]
+    endpoints: Vec<Endpoint>,
+    /// How long to wait for answers, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = positive_seconds)]
+    pub timeout: Duration,
+    /// Speak TLS, with nodes whose certificates come from an authority in this PEM file
+    #[arg(long, value_name = "FILE", env = "ROADSTEAD_CACERT", help_heading = "TLS")]
+    cacert: Option<PathBuf>,
+    /// The certificate to show to the nodes
+    #[arg(long, value_name = "FILE", env = "ROADSTEAD_CERT", help_heading = "TLS")]
+    cert: Option<PathBuf>,
+    /// Its private key
+    #[arg(
+        id = "tls-key",
+        long = "key",
+        value_name = "FILE",
+        env = "ROADSTEAD_KEY",
+        help_heading = "TLS"
+    )]
+    key: Option<PathBuf>,
+}
+
+/// `HOST:PORT`, and whether the user asked for TLS or against it.
+#[derive(Clone, Debug)]
+struct Endpoint {
+    node: HostPort,
+    https: Option<bool>,
+}
+
+impl FromStr for Endpoint {
+    type Err = NotHostPort;
+
+    fn from_str(text: &str) -> Result<Self, NotHostPort> {
+        let (https, address) = match (text.strip_prefix("https://"), text.strip_prefix("http://")) {
+            (Some(address), _) => (Some(true), address),
+            (None, Some(address)) => (Some(false), address),
+            (None, None) => (None, text),
+        };
+        Ok(Self { node: address.parse()?, https })
+    }
+}
+
+/// Options of commands that take an operator.
+#[derive(Args, Clone, Debug)]
+pub struct Writer {
+    #[command(flatten)]
+    pub(super) endpoints: Endpoints,
+    /// The admin token of the nodes' configuration; it goes before --user
+    #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
+    pub(super) token: Option<String>,
+    #[command(flatten)]
+    pub(super) user: User,
+}
+
+/// Who asks, where users are on.
+#[derive(Args, Clone)]
+pub(super) struct User {
+    /// Where users are on: who asks [default: the user that --cert names]
+    #[arg(long, value_name = "NAME[:PASSWORD]", env = "ROADSTEAD_USER", hide_env_values = true)]
+    user: Option<String>,
+    /// The user's password; other users of this machine see arguments, but not the variable
+    #[arg(long, env = "ROADSTEAD_PASSWORD", hide_env_values = true)]
+    password: Option<String>,
+}
+
+impl std::fmt::Debug for User {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("User(..)")
+    }
+}
+
+impl User {
+    /// `None` if no user is named.
+    pub(super) fn credentials(&self) -> Result<Option<Credentials>, Failure> {
+        let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
+        let (user, password) = match (&self.user, &self.password) {
+            (None, None) => return Ok(None),
+            (None, Some(_)) => return usage("--password needs --user NAME"),
+            (Some(user), password) => match (user.split_once(':'), password) {
+                (Some(both), _) => both,
+                (None, Some(password)) => (user.as_str(), password.as_str()),
+                (None, None) => {
+                    return usage("--user needs a password: NAME:PASSWORD, or ROADSTEAD_PASSWORD");
+                }
+            },
+        };
+        Ok(Some(Credentials { user: user.to_owned(), password: password.to_owned() }))
+    }
+}
+
+fn positive_seconds(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse::<f64>().ok().filter(|seconds| *seconds > 0.0 && *seconds <= 86_400.0);
+    seconds
+        .map(Duration::from_secs_f64)
+        .ok_or_else(|| "write a number of seconds above 0, at most 86400".to_owned())
+}
+
+impl Endpoints {
+    /// Their addresses.
+    pub fn nodes(&self) -> Vec<HostPort> {
+        self.endpoints.iter().map(|endpoint| endpoint.node.clone()).collect()
+    }
+
+    /// How to speak TLS with them; `None`: plain text. Nothing that the user wrote about TLS is
+    /// passed over: he would believe that it protects him.
+    pub fn tls(&self) -> Result<Option<ClientTls>, Failure> {
+        let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
+        let says = |https| self.endpoints.iter().any(|endpoint| endpoint.https == Some(https));
+        let identity = match (&self.cert, &self.key) {
+            (Some(cert), Some(key)) => Some((cert.as_path(), key.as_path())),
+            (None, None) => None,
+            _ => return usage("--cert and --key belong together; name both files"),
+        };
+        match &self.cacert {
+            None if says(true) || identity.is_some() => usage(
+                "TLS needs to know whom to trust; name the file with the authority that signed the \
+                 nodes' certificates: --cacert FILE",
+            ),
+            None => Ok(None),
+            Some(_) if says(false) => {
+                usage("--cacert asks for TLS and http:// for plain text; write https://")
+            }
+            Some(authority) => ClientTls::load(authority, identity)
+                .map(Some)
+                .map_err(|error| Failure::Usage(error.to_string())),
+        }
+    }
+
+    /// Nobody answered.
+    pub(super) fn nobody(&self, reasons: &[String]) -> Failure {
+        Failure::unavailable(
+            format!("no endpoint answers: {}", reasons.join("; ")),
+            "start a node (roadstead dev, roadstead node --config FILE) or name others with \
+             --endpoints HOST:PORT,…",
+        )
+    }
+}
+
+/// The members of a group, from the file behind `--verify`.
+pub fn members(file: &Path, group: GroupId) -> Result<Members, Failure> {
+    let text = fs::read_to_string(file).map_err(|error| error.to_string());
+    let members =
+        text.and_then(|text| Members::parse(&text, group).map_err(|error| error.to_string()));
+    members.map_err(|why| Failure::Usage(format!("--verify {}: {why}", file.display())))
+}

@@ -1,0 +1,112 @@
+//! `roadstead kv`: keys and values of a group, through the native client.
+
+mod compact;
+mod del;
+mod get;
+mod print;
+mod put;
+mod range;
+mod read;
+mod restore;
+mod route;
+mod save;
+mod spread;
+mod text;
+mod txn;
+mod txn_json;
+mod txn_text;
+mod versions;
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use clap::{Args as ClapArgs, Subcommand};
+
+use roadstead_client::KvClient;
+use roadstead_spec::GroupId;
+
+use self::{route::At, text::Encoding};
+use super::{
+    endpoints::{Endpoints, User},
+    failure::Failure,
+    output::Output,
+};
+
+/// Read and write keys of a group
+#[derive(ClapArgs, Debug)]
+#[command(arg_required_else_help = true)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Put(put::Args),
+    Get(get::Args),
+    Range(range::Args),
+    Del(del::Args),
+    Txn(txn::Args),
+    Cas(versions::Cas),
+    History(versions::History),
+    Compact(compact::Args),
+    Save(save::Args),
+    Restore(restore::Args),
+}
+
+/// Options of every command: which group of which cluster, and how keys and values are written.
+#[derive(ClapArgs, Clone, Debug)]
+struct Target {
+    /// The group [default: the one that the nodes route the keys to, as for clients of etcd, else
+    /// 1]
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    group: Option<i32>,
+    /// Keys and values are hexadecimal, in arguments and answers
+    #[arg(long)]
+    hex: bool,
+    /// Trust no single member of a pbft group: ask those that this configuration of a node lists,
+    /// and believe what enough of them have signed
+    #[arg(long, value_name = "FILE", requires = "group")]
+    verify: Option<PathBuf>,
+    #[command(flatten)]
+    endpoints: Endpoints,
+    #[command(flatten)]
+    user: User,
+}
+
+pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    match &args.command {
+        Command::Put(args) => put::run(args, output),
+        Command::Get(args) => get::run(args, output),
+        Command::Range(args) => range::run(args, output),
+        Command::Del(args) => del::run(args, output),
+        Command::Txn(args) => txn::run(args, output),
+        Command::Cas(args) => versions::cas(args, output),
+        Command::History(args) => versions::history(args, output),
+        Command::Compact(args) => compact::run(args, output),
+        Command::Save(args) => save::run(args, output),
+        Command::Restore(args) => restore::run(args, output),
+    }
+}
+
+impl Target {
+    /// Speaks with a group.
+    fn client(&self, group: GroupId) -> Result<KvClient, Failure> {
+        let kv =
+            KvClient::from(super::service::client(&self.endpoints, group, self.verify.as_deref())?);
+        Ok(match self.user.credentials()? {
+            Some(it) => kv.with_user(it.user, it.password),
+            None => kv,
+        })
+    }
+
+    fn encoding(&self) -> Encoding {
+        if self.hex { Encoding::Hex } else { Encoding::Text }
+    }
+
+    /// For requests with these keys and ranges. Warnings go to `output`.
+    fn at(&self, ranges: &[(&Bytes, &Bytes)], output: Output) -> At<'_> {
+        let ranges = ranges.iter().map(|(key, end)| ((*key).clone(), (*end).clone())).collect();
+        At { target: self, ranges, output }
+    }
+}

@@ -1,0 +1,79 @@
+//! `roadstead kv history` and `roadstead kv cas`: versions of one key.
+
+use super::{
+    super::{failure::Failure, output::Output},
+    Target,
+    print::kvs_json,
+};
+use bytes::Bytes;
+use roadstead_kv::{KeyValue, PutRequest};
+use serde_json::json;
+
+const HISTORY_HELP: &str = "\
+Prints version and value, newest first, back to the key's creation or to the last compaction.
+
+Example:
+  roadstead kv history hello --top 3";
+
+const CAS_HELP: &str = "\
+Ends with 1 and names the current version if the key has another one.
+
+Examples:
+  roadstead kv cas lock 0 mine        only if there is no such key
+  roadstead kv cas lock 1 yours";
+
+/// Read the earlier values of a key
+#[derive(clap::Args, Debug)]
+#[command(after_help = HISTORY_HELP)]
+pub(super) struct History {
+    /// The key
+    #[arg(allow_hyphen_values = true)]
+    key: String,
+    /// Only the newest N
+    #[arg(long, value_name = "N")]
+    top: Option<usize>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Set a key if it has a certain version
+#[derive(clap::Args, Debug)]
+#[command(after_help = CAS_HELP)]
+pub(super) struct Cas {
+    /// The key
+    #[arg(allow_hyphen_values = true)]
+    key: String,
+    /// How often it was set so far
+    #[arg(value_name = "VERSION")]
+    expected: i64,
+    /// Its new value
+    #[arg(allow_hyphen_values = true)]
+    value: String,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) fn history(args: &History, output: Output) -> Result<(), Failure> {
+    let encoding = args.target.encoding();
+    let (key, top) = (encoding.read_key(&args.key)?, args.top.unwrap_or(usize::MAX));
+    let at = args.target.at(&[(&key, &Bytes::new())], output);
+    let found = at.find(|kv| async move { kv.history(key, top).await })?;
+    let line = |it: &KeyValue| {
+        [format!("{} ", it.version).into(), encoding.write(&it.value), vec![b'\n']].concat()
+    };
+    output.answer(
+        || json!({"kvs": kvs_json(&found, encoding)}),
+        || found.iter().flat_map(line).collect(),
+    )
+}
+
+pub(super) fn cas(args: &Cas, output: Output) -> Result<(), Failure> {
+    let encoding = args.target.encoding();
+    let put = PutRequest::new(encoding.read_key(&args.key)?, encoding.read(&args.value)?);
+    let at = args.target.at(&[(&put.key, &Bytes::new())], output);
+    let done = at.ask(|kv| async move { kv.txn(put.if_version(args.expected)).await })?;
+    match done.conflict() {
+        Some(conflict) => Err(Failure::refused(conflict)),
+        None => output.value(&json!({"revision": done.revision}), |_| "OK".to_owned()),
+    }
+}

@@ -1,0 +1,64 @@
+//! `roadstead utxo` and `roadstead ledger`. Transactions are signed here: no secret leaves this
+//! process.
+
+mod read;
+mod write;
+
+use super::{block_on, failure::Failure, output::Output};
+use clap::Subcommand;
+use roadstead_base::keys::SecretKey;
+use roadstead_services::ledger::Owner;
+use std::path::{Path, PathBuf};
+
+pub use write::pay;
+
+/// What both services have.
+#[derive(Debug, Subcommand)]
+pub enum Utxo {
+    Transfer(write::Transfer),
+    Wallet(read::Wallet),
+    List(read::List),
+    Transaction(read::One),
+    /// Print the public key of a secret, which is how others name its owner
+    #[command(after_help = "Examples:\n  \
+                            roadstead utxo keys carol.key --new\n  \
+                            roadstead ledger keys carol.key")]
+    Keys {
+        /// File with the secret
+        file: PathBuf,
+        /// Make the secret; a file that is there is never overwritten
+        #[arg(long)]
+        new: bool,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Ledger {
+    Create(write::Create),
+    #[command(flatten)]
+    Both(Utxo),
+}
+
+pub fn run(command: &Ledger, output: Output) -> Result<(), Failure> {
+    match command {
+        Ledger::Create(args) => block_on(args.run(output)),
+        Ledger::Both(Utxo::Transfer(args)) => block_on(args.run(output)),
+        Ledger::Both(Utxo::Wallet(args)) => block_on(args.run(output)),
+        Ledger::Both(Utxo::List(args)) => block_on(args.run(output)),
+        Ledger::Both(Utxo::Transaction(args)) => block_on(args.run(output)),
+        Ledger::Both(Utxo::Keys { file, new }) => {
+            let key = if *new { SecretKey::create(file) } else { SecretKey::load(file) }?;
+            output.value(&key.public().to_string(), String::clone)
+        }
+    }
+}
+
+/// A public key, or the file of its secret.
+fn owner(text: &str) -> Result<Owner, String> {
+    match Path::new(text) {
+        file if file.is_file() => {
+            SecretKey::load(file).map(|key| key.public().into()).map_err(|error| error.to_string())
+        }
+        _ => text.parse().map_err(|error| format!("{error}; or name a file with a secret")),
+    }
+}

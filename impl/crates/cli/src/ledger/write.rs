@@ -1,0 +1,146 @@
+//! Creates and transfers.
+
+use super::{owner, read::unspent};
+use crate::{failure::Failure, service::Target};
+use roadstead_base::keys::SecretKey;
+use roadstead_client::ServiceClient;
+use roadstead_services::ledger::{About, Body, Id, Operation, Output, Owner, PARTS_MAX, calls};
+use serde_json::json;
+use std::{cmp::Reverse, collections::BTreeMap, path::PathBuf};
+
+const CREATE_HELP: &str = "\
+Prints the id of the transaction, which is that of the asset.
+
+Example:
+  roadstead ledger create '{\"ship\": \"Vasa\"}' --amount 100 --from alice.key";
+
+const TRANSFER_HELP: &str = "\
+Spends the largest outputs of the senders; the change goes to the owner of the last one. Prints \
+the id of the transaction.
+
+Examples:
+  roadstead utxo transfer ed25519:3b6a…=30 --from alice.key
+  roadstead utxo transfer carol.key=30 dave.key=5 --from alice.key --from bob.key
+  roadstead ledger transfer bob.key=10 --asset 9f2c… --from alice.key --metadata sold";
+
+/// Create an asset
+#[derive(clap::Args, Debug)]
+#[command(after_help = CREATE_HELP)]
+pub struct Create {
+    /// What it is: any text
+    data: String,
+    /// How many units of it there are
+    #[arg(long, default_value_t = 1)]
+    amount: u64,
+    /// File with the secret of its first owner
+    #[arg(long, value_name = "FILE")]
+    from: PathBuf,
+    /// Any text about this transaction
+    #[arg(long, default_value = "")]
+    metadata: String,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Give units to others
+#[derive(clap::Args, Debug)]
+#[command(after_help = TRANSFER_HELP)]
+pub struct Transfer {
+    /// Who gets how many: a public key or the file of its secret
+    #[arg(value_name = "OWNER=AMOUNT", required = true, value_parser = payment)]
+    to: Vec<Output>,
+    /// File with the secret of a sender; may be given more than once
+    #[arg(long, value_name = "FILE", required = true)]
+    from: Vec<PathBuf>,
+    /// The asset [default: the coin of a utxo group]
+    #[arg(long)]
+    asset: Option<Id>,
+    /// Any text about this transaction
+    #[arg(long, default_value = "")]
+    metadata: String,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Create {
+    pub(super) async fn run(&self, output: crate::output::Output) -> Result<(), Failure> {
+        let (client, key) = (self.target.client()?, SecretKey::load(&self.from)?);
+        let owner = key.public().into();
+        let body = Body {
+            operation: Operation::Create { issuer: owner, data: self.data.clone() },
+            outputs: vec![Output { owner, amount: self.amount }],
+            metadata: self.metadata.clone(),
+        };
+        let group = client.call(calls::about()).await?.group;
+        print(output, client.call(calls::submit(body.sign(group, [&key]))).await?)
+    }
+}
+
+impl Transfer {
+    pub(super) async fn run(&self, output: crate::output::Output) -> Result<(), Failure> {
+        let keys =
+            self.from.iter().map(|file| SecretKey::load(file)).collect::<Result<Vec<_>, _>>()?;
+        print(
+            output,
+            pay(&self.target.client()?, &keys, self.asset, self.to.clone(), &self.metadata).await?,
+        )
+    }
+}
+
+/// Makes these outputs, and one for the change behind them. Returns the transaction's number and
+/// id.
+pub async fn pay(
+    client: &ServiceClient,
+    keys: &[SecretKey],
+    asset: Option<Id>,
+    mut outputs: Vec<Output>,
+    metadata: &str,
+) -> Result<(u64, Id), Failure> {
+    let About { group, coin, .. } = client.call(calls::about()).await?;
+    let asset =
+        asset.or(coin).ok_or_else(|| Failure::Usage("name the asset: --asset ID".into()))?;
+    let mut owned = Vec::new();
+    for (owner, key) in
+        keys.iter().map(|key| (key.public().into(), key)).collect::<BTreeMap<Owner, _>>()
+    {
+        owned.extend(
+            unspent(client, owner, Some(asset)).await?.into_iter().map(|it| (it, owner, key)),
+        );
+    }
+    owned.sort_by_key(|(output, ..)| Reverse(output.amount));
+    let wanted: u128 = outputs.iter().map(|it| u128::from(it.amount)).sum();
+    let (mut inputs, mut signers, mut taken) = (Vec::new(), BTreeMap::new(), 0);
+    for (output, owner, key) in owned.into_iter().take(PARTS_MAX) {
+        inputs.push(output.id);
+        signers.insert(owner, key);
+        taken += u128::from(output.amount);
+        if taken >= wanted {
+            // Less than this output held, so it fits.
+            outputs.extend(
+                (taken > wanted).then(|| Output { owner, amount: (taken - wanted) as u64 }),
+            );
+            let body = Body {
+                operation: Operation::Transfer { asset, inputs },
+                outputs,
+                metadata: metadata.to_owned(),
+            };
+            return Ok(client.call(calls::submit(body.sign(group, signers.into_values()))).await?);
+        }
+    }
+    Err(Failure::refused(format!(
+        "insufficient funds: {wanted} are needed, and one transaction can spend {taken} of the \
+         senders"
+    )))
+}
+
+fn payment(text: &str) -> Result<Output, String> {
+    let (to, amount) = text.rsplit_once('=').ok_or("write OWNER=AMOUNT")?;
+    Ok(Output {
+        owner: owner(to)?,
+        amount: amount.parse().map_err(|error| format!("amount: {error}"))?,
+    })
+}
+
+fn print(output: crate::output::Output, (number, id): (u64, Id)) -> Result<(), Failure> {
+    output.value(&json!({"number": number, "id": id.to_string()}), |_| id.to_string())
+}

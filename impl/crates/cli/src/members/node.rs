@@ -1,0 +1,195 @@
+//! `roadstead node replace`, `address`, `forget` and `drain`: what is done to a node in all its
+//! groups.
+
+use super::{
+    Nodes,
+    group::{Verb, edit},
+    leaders,
+};
+use crate::{
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    output::{Output, list},
+};
+use clap::Subcommand;
+use roadstead_base::{api_types::NodeAddress, settings::HostPort};
+use roadstead_config::Protocol;
+use std::collections::BTreeSet;
+
+const REPLACE_HELP: &str = "\
+Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
+[[group]]. The old one may be
+dead. Groups are copied one after the other while clients write. If the command is interrupted, \
+run it again.
+
+Example:
+  roadstead node replace 3 5 --addr 10.0.0.5:7400";
+
+const FORGET_HELP: &str = "\
+Nothing is sent to a forgotten node any more. If it returns, it keeps its copies, and lost members \
+of a recovered group go on
+as a second group. So forget only nodes that cannot return with their data. `roadstead node \
+address` takes it back.
+
+Example:
+  roadstead node forget 3";
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Put a new node in the place of an old one, in all its groups
+    #[command(after_help = REPLACE_HELP)]
+    Replace {
+        /// The node that goes
+        old: u32,
+        /// The node that comes
+        new: u32,
+        /// Where the new one is, unless the cluster knows that
+        #[arg(long, value_name = "HOST:PORT")]
+        addr: Option<HostPort>,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// Tell all nodes where a node is; this counts before their configuration files
+    #[command(after_help = "Example:\n  roadstead node address 4 10.0.0.4:7400")]
+    Address {
+        /// The node
+        node: u32,
+        /// Where it is dialled
+        #[arg(value_name = "HOST:PORT")]
+        addr: HostPort,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// Stop dialling a node that is in no group any more, and refuse its connections
+    #[command(after_help = FORGET_HELP)]
+    Forget {
+        /// The node
+        node: u32,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// Have others lead the groups that a node leads; a node that gets SIGTERM does so itself
+    #[command(after_help = "Example:\n  roadstead node drain 2")]
+    Drain {
+        /// The node
+        node: u32,
+        #[command(flatten)]
+        writer: Writer,
+    },
+}
+
+pub fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    block_on(async {
+        match command {
+            Command::Address { node, addr, writer } => {
+                set_address(writer, *node, Some(addr), output).await
+            }
+            Command::Forget { node, writer } => set_address(writer, *node, None, output).await,
+            Command::Drain { node, writer } => {
+                leaders::drain(&Nodes::find(writer).await?, *node, output).await
+            }
+            Command::Replace { old, new, addr, writer } => {
+                if addr.is_some() {
+                    set_address(writer, *new, addr.as_ref(), output).await?;
+                }
+                replace(&Nodes::find(writer).await?, [*old, *new], output).await
+            }
+        }
+    })
+}
+
+/// Every node is asked: those of pbft groups do not believe each other.
+async fn set_address(
+    writer: &Writer,
+    node: u32,
+    addr: Option<&HostPort>,
+    output: Output,
+) -> Result<(), Failure> {
+    let nodes = Nodes::find(writer).await?;
+    if let Some(seen) =
+        nodes.all().find(|it| addr.is_none() && it.status.everybody().contains(&node))
+    {
+        return Err(Failure::refused(format!(
+            "node {node} is a member of group {}; remove it first",
+            seen.status.id
+        )));
+    }
+    if let Some((other, at)) =
+        nodes.addresses.iter().find(|(it, at)| **it != node && Some(*at) == addr)
+    {
+        return Err(Failure::refused(format!(
+            "node {other} answers at {at}; name another address, or stop that node first"
+        )));
+    }
+    let silent = nodes.silent_besides(node);
+    if !silent.is_empty() && nodes.addresses.keys().all(|it| *it == node) {
+        return Err(Failure::unavailable(
+            format!("no answer from node {}, so nobody was told", list(&silent)),
+            "start one of them, and repeat the command",
+        ));
+    }
+    let body = NodeAddress { node, addr: addr.map(HostPort::to_string) };
+    for (_, address) in nodes.addresses.iter().filter(|(other, _)| **other != node) {
+        nodes.admin.post::<NodeAddress>(address, "/v1/nodes", &body).await?;
+    }
+    if addr.is_none() {
+        let consequence =
+            format!("if node {node} is a member of a group there, undo this with `node address`");
+        output.warn_of_silent(&silent, &consequence);
+    }
+    output.warn_of_silent(
+        &in_pbft_groups(&nodes, silent),
+        "members of pbft groups do not learn this from others: repeat the command when they run",
+    );
+    output.value(&body, |body| match &body.addr {
+        Some(addr) => format!("node {node} is at {addr}"),
+        None => format!("node {node} is no peer any more"),
+    })
+}
+
+fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
+    let groups = nodes.all().filter(|it| it.status.consensus_protocol == Protocol::Pbft.name());
+    let members: BTreeSet<u32> = groups.flat_map(|it| it.status.members).collect();
+    these.retain(|node| members.contains(node));
+    these
+}
+
+async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<(), Failure> {
+    if !nodes.addresses.contains_key(&new) {
+        let hint = "start it, and name its address with --addr";
+        return Err(Failure::unavailable(format!("node {new} does not answer"), hint));
+    }
+    let consequence = format!("node {old} stays a member of groups that no other node has");
+    output.warn_of_silent(&nodes.silent_besides(old), &consequence);
+    let (mut done, mut failed) = (0, 0);
+    for id in nodes.all().filter(|it| it.status.everybody().contains(&old)).map(|it| it.status.id) {
+        let replaced = async {
+            let seen = nodes.group(id).await?;
+            let change = edit(&seen, Verb::Replace, &[old, new], false)?;
+            nodes.post(&seen, "members", &change).await?;
+            nodes.wait(id, &change).await
+        };
+        // One group that cannot change must not leave the others with a dead member.
+        match replaced.await {
+            Ok(seen) => {
+                done += 1;
+                output.value(&seen.status, |_| seen.progress())?;
+            }
+            Err(failure) => {
+                failed += 1;
+                failure.report(output.json);
+            }
+        }
+    }
+    match (done, failed) {
+        (0, 0) => {
+            Err(Failure::refused(format!("no node that answers has a group with node {old}")))
+        }
+        (_, 0) => Ok(()),
+        _ => Err(Failure::unavailable(
+            format!("node {old} is still a member of {failed} of {} groups", done + failed),
+            "mend what is said above, and repeat the command",
+        )),
+    }
+}

@@ -1,0 +1,117 @@
+//! `roadstead group recover`: a group whose quorum is lost goes on from its best survivor.
+
+use super::{Nodes, Seen};
+use crate::{
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    output::{Output, list},
+};
+use clap::Args as ClapArgs;
+use roadstead_base::api_types::Role;
+use serde::Serialize;
+
+const AFTER_HELP: &str = "\
+The last resort: acknowledged writes that only the lost nodes held are lost. The survivor with the \
+newest log begins a
+new life of the group, and the other survivors take its data. The lost nodes must be off: if they \
+run where no survivor
+reaches them, they go on as a second group. Without --yes nothing is changed.
+
+Example:
+  roadstead group recover 7 --lost 1,2";
+
+/// Get a group back that has lost most of its voters for good
+#[derive(ClapArgs, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct Args {
+    /// The group's id
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+    id: i32,
+    /// All members that are lost
+    #[arg(long, value_delimiter = ',', value_name = "NODE,…")]
+    lost: Vec<u32>,
+    /// Yes, do it
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+/// What is done, or would be.
+#[derive(Serialize)]
+struct Plan {
+    id: i32,
+    /// The survivor whose log is kept.
+    from: u32,
+    /// Its last entry; later ones are lost.
+    last: u64,
+    /// Entries of it that no survivor knows to be committed.
+    uncommitted: u64,
+    /// The voters afterwards.
+    survivors: Vec<u32>,
+    done: bool,
+}
+
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let plan = block_on(async {
+        let nodes = Nodes::find(&args.writer).await?;
+        nodes.group(args.id).await?.configuration()?;
+        let (best, plan) = plan(args, nodes.views(args.id).await)?;
+        if args.yes {
+            nodes.post(&best, "recover", &()).await?;
+            // One by one: two that have lost data would wait for each other.
+            for survivor in &plan.survivors {
+                let seen = nodes.group(args.id).await?;
+                let change = seen.configuration()?.unchanged().with_voter(*survivor);
+                nodes.post(&seen, "members", &change).await?;
+                nodes.wait(args.id, &change).await?;
+            }
+        }
+        Ok(plan)
+    })?;
+    output.value(&plan, |Plan { id, from, last, uncommitted, survivors, done }| {
+        let end = if *done {
+            "done; the voters are"
+        } else {
+            "nothing was changed; with --yes the voters become"
+        };
+        format!(
+            "group {id}: node {from} has the newest log, through entry {last}; {uncommitted} \
+             entries of it may never have been acknowledged\n\
+             later writes, which only lost members can have held, are lost\n{end} {}",
+            list(survivors)
+        )
+    })
+}
+
+fn plan(args: &Args, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
+    let refuse = |why: String| Err(Failure::refused(format!("group {}: {why}", args.id)));
+    views.retain(|seen| seen.status.configuration.is_some());
+    if let Some(alive) = views.iter().find(|seen| args.lost.contains(&seen.node)) {
+        return refuse(format!("node {} runs it, so it is not lost", alive.node));
+    }
+    let Some(best) = Seen::newest(views.iter().cloned()) else {
+        return refuse("it runs on no node".into());
+    };
+    let runs = |node: &u32| views.iter().any(|seen| seen.node == *node);
+    let (survivors, silent): (Vec<u32>, Vec<u32>) =
+        best.status.everybody().into_iter().partition(runs);
+    if let Some(node) = silent.iter().find(|node| !args.lost.contains(node)) {
+        return refuse(format!(
+            "member {node} does not answer, and may hold more; start it, or add it to --lost"
+        ));
+    }
+    let votes =
+        |node: &u32| views.iter().any(|it| it.node == *node && it.status.role != Role::None);
+    let voters = &best.status.members;
+    if !best.configuration()?.changing
+        && 2 * voters.iter().filter(|it| votes(it)).count() > voters.len()
+    {
+        return refuse(roadstead_base::api_types::HAS_QUORUM.to_owned());
+    }
+    let commit = views.iter().map(|seen| seen.status.commit).max().unwrap_or(0);
+    let (from, last) = (best.node, best.status.last);
+    let uncommitted = last.saturating_sub(commit);
+    Ok((best, Plan { id: args.id, from, last, uncommitted, survivors, done: args.yes }))
+}

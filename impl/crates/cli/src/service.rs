@@ -1,0 +1,88 @@
+//! What the commands of all services share: whom they ask, and how a failed call ends them.
+
+use super::{
+    endpoints::{Endpoints, members},
+    failure::Failure,
+};
+use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_client::{
+    CallFailure, Client, ClientOptions, Rejected, ServiceClient, VerifyingClient,
+};
+use roadstead_kv::{AuthError, KvError};
+use roadstead_spec::GroupId;
+use std::{
+    any::Any,
+    path::{Path, PathBuf},
+};
+
+/// A group of a cluster.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Target {
+    /// The group
+    #[arg(long, default_value = "1", value_parser = group)]
+    group: GroupId,
+    /// Trust no single member of a pbft group: ask those that this configuration of a node lists,
+    /// and believe what enough of them have signed
+    #[arg(long, value_name = "FILE")]
+    verify: Option<PathBuf>,
+    #[command(flatten)]
+    endpoints: Endpoints,
+}
+
+impl Target {
+    pub(super) fn client(&self) -> Result<ServiceClient, Failure> {
+        client(&self.endpoints, self.group, self.verify.as_deref())
+    }
+}
+
+fn group(text: &str) -> Result<GroupId, &'static str> {
+    text.parse().ok().and_then(GroupId::new).ok_or("a group id is 0 to 2147483647")
+}
+
+pub(super) fn client(
+    endpoints: &Endpoints,
+    group: GroupId,
+    verify: Option<&Path>,
+) -> Result<ServiceClient, Failure> {
+    let options = ClientOptions {
+        timeout: endpoints.timeout,
+        tls: endpoints.tls()?,
+        ..ClientOptions::of(endpoints.nodes().iter().map(ToString::to_string))
+    };
+    Ok(match verify {
+        Some(file) => {
+            ServiceClient::Verified(VerifyingClient::new(group, members(file, group)?, &options))
+        }
+        None => ServiceClient::OneNode(Client::new(options).group(group)),
+    })
+}
+
+impl<E: std::error::Error + 'static> From<CallFailure<E>> for Failure {
+    /// The failure's text says what to do; the code tells programs whether to try again.
+    fn from(failure: CallFailure<E>) -> Self {
+        let code = match &failure {
+            CallFailure::Unknown(_) => ErrorCode::OutcomeUnknown,
+            CallFailure::Rejected(
+                Rejected::TimedOut { .. }
+                | Rejected::DeadlineExceeded { .. }
+                | Rejected::PeerIsLegacy { .. },
+            ) => ErrorCode::Unavailable,
+            CallFailure::Rejected(Rejected::NoSuchGroup { .. }) => ErrorCode::NoSuchGroup,
+            CallFailure::Rejected(Rejected::NoSpace { .. }) => ErrorCode::NoSpace,
+            CallFailure::Rejected(
+                Rejected::TooLarge { .. }
+                | Rejected::AnswerTooLarge { .. }
+                | Rejected::Malformed { .. }
+                | Rejected::NoEndpoints,
+            )
+            | CallFailure::Refused(_)
+            | CallFailure::OtherService(_) => ErrorCode::BadRequest,
+        };
+        let lacks_user = matches!(&failure, CallFailure::Refused(why)
+            if (why as &dyn Any).downcast_ref() == Some(&KvError::Auth(AuthError::NoUserName)));
+        let hint = lacks_user.then(|| {
+            "users are on; add --user NAME:PASSWORD, or a user's certificate (--cert, --key)".into()
+        });
+        Self::Failed(ErrorBody { error: failure.to_string(), code, hint })
+    }
+}

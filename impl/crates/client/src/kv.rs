@@ -1,0 +1,206 @@
+//! The key-value service, typed.
+
+use super::{
+    CallFailure, Consistency, GroupClient, Rejected, ServiceClient, VerifyingClient, login::Login,
+};
+use bytes::Bytes;
+use roadstead_kv::{
+    Asker, AuthError, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse,
+    ExportRequest, ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse,
+    KeyValue, KvError, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, Response,
+    SweepResponse, TxnRequest, TxnResponse, history,
+};
+use roadstead_net::access::Credentials;
+use std::sync::{Arc, OnceLock};
+
+/// A group whose service is `kv`. The requests are those of etcd v3.
+///
+/// Where users are on, it asks as [the user it is given](Self::with_user), or else as the one that
+/// its certificate names.
+#[derive(Clone, Debug)]
+pub struct KvClient {
+    via: ServiceClient,
+    login: OnceLock<Arc<Login>>,
+}
+
+/// Why there is no response. The texts of refusals are etcd's.
+pub type KvFailure = CallFailure<KvError>;
+
+impl KvFailure {
+    /// Makes [`CallFailure::OtherService`], under its name of release 0.1.
+    ///
+    /// It serves in expressions, not in patterns: those need a variant, and a further variant would
+    /// break every exhaustive match of a [`CallFailure`].
+    #[deprecated(note = "write `KvFailure::OtherService`")]
+    #[expect(non_snake_case, reason = "it stands in for a variant")]
+    pub const fn NotKv(group: roadstead_spec::GroupId) -> Self {
+        Self::OtherService(group)
+    }
+}
+
+impl From<KvError> for KvFailure {
+    fn from(error: KvError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<ServiceClient> for KvClient {
+    fn from(via: ServiceClient) -> Self {
+        match via {
+            ServiceClient::OneNode(group) => Self::new(group),
+            ServiceClient::Verified(group) => Self::verifying(group),
+        }
+    }
+}
+
+macro_rules! expect {
+    ($self:ident, $response:expr, $variant:ident) => {
+        match $response {
+            Response::$variant(response) => Ok(response),
+            _ => Err(KvFailure::OtherService($self.group())),
+        }
+    };
+}
+
+impl KvClient {
+    /// Speaks with this group.
+    pub const fn new(mut group: GroupClient) -> Self {
+        group.required_features = roadstead_kv::required_features;
+        Self { via: ServiceClient::OneNode(group), login: OnceLock::new() }
+    }
+
+    /// See [`ServiceClient::Verified`].
+    pub const fn verifying(group: VerifyingClient) -> Self {
+        Self { via: ServiceClient::Verified(group), login: OnceLock::new() }
+    }
+
+    /// This client as a user. It logs in when the group first asks who is calling, and again when its
+    /// token has ended; clones share the token. Without TLS the password travels unencrypted.
+    #[must_use]
+    pub fn with_user(self, name: impl Into<String>, password: impl Into<String>) -> Self {
+        let credentials = Credentials { user: name.into(), password: password.into() };
+        Self { login: Arc::new(Login::with(credentials)).into(), ..self }
+    }
+
+    /// The group's number.
+    pub fn group(&self) -> roadstead_spec::GroupId {
+        self.via.group()
+    }
+
+    /// Sets a key.
+    pub async fn put(&self, request: PutRequest) -> Result<PutResponse, KvFailure> {
+        expect!(self, self.change(&Request::Put(request)).await?, Put)
+    }
+
+    /// Deletes a key or a range.
+    pub async fn delete(
+        &self,
+        request: DeleteRangeRequest,
+    ) -> Result<DeleteRangeResponse, KvFailure> {
+        expect!(self, self.change(&Request::DeleteRange(request)).await?, DeleteRange)
+    }
+
+    /// Makes the revisions below one unreadable.
+    pub async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvFailure> {
+        expect!(self, self.change(&Request::Compact(request)).await?, Compact)
+    }
+
+    /// Removes some superseded data; call it again while the response says `pending`.
+    pub async fn sweep(&self) -> Result<SweepResponse, KvFailure> {
+        expect!(self, self.change(&Request::Sweep).await?, Sweep)
+    }
+
+    /// Several operations, atomically. One that changes nothing is a linearizable query and leaves
+    /// no entry in the log.
+    pub async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvFailure> {
+        let request = Request::Txn(request);
+        let response = if request.is_read_only() {
+            self.ask(&request, Consistency::Linearizable).await?
+        } else {
+            self.change(&request).await?
+        };
+        expect!(self, response, Txn)
+    }
+
+    /// Reads one key or a range.
+    pub async fn range(
+        &self,
+        request: RangeRequest,
+        consistency: Consistency,
+    ) -> Result<RangeResponse, KvFailure> {
+        expect!(self, self.ask(&Request::Range(request), consistency).await?, Range)
+    }
+
+    /// A hash over everything visible at a revision; [`Consistency::Stale`] asks one member,
+    /// whichever it is.
+    pub async fn hash(
+        &self,
+        request: HashKvRequest,
+        consistency: Consistency,
+    ) -> Result<HashKvResponse, KvFailure> {
+        expect!(self, self.ask(&Request::HashKv(request), consistency).await?, HashKv)
+    }
+
+    /// Reads a page of the data as it is stored. Linearizably, each member that answers has what
+    /// the pages before had; [`Consistency::Stale`] asks one member, whichever it is.
+    pub async fn export(
+        &self,
+        request: ExportRequest,
+        consistency: Consistency,
+    ) -> Result<ExportResponse, KvFailure> {
+        expect!(self, self.ask(&Request::Export(request), consistency).await?, Export)
+    }
+
+    /// Writes pages of [`Self::export`] into an empty group.
+    pub async fn import(&self, request: ImportRequest) -> Result<ImportResponse, KvFailure> {
+        expect!(self, self.change(&Request::Import(request)).await?, Import)
+    }
+
+    /// Reads the value of one key, linearizably; `None` if there is no such key.
+    pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<Bytes>, KvFailure> {
+        let response = self.range(RangeRequest::key(key), Consistency::Linearizable).await?;
+        Ok(response.kvs.into_iter().next().map(|item| item.value))
+    }
+
+    /// The newest `top` versions of a key, newest first, as far as they are not compacted.
+    pub async fn history(&self, key: Bytes, top: usize) -> Result<Vec<KeyValue>, KvFailure> {
+        history(key, top, |request| async {
+            match self.range(request, Consistency::Linearizable).await {
+                Err(KvFailure::Refused(KvError::Compacted)) => Ok(None),
+                found => Ok(found?.kvs.pop()),
+            }
+        })
+        .await
+    }
+
+    /// Any request that changes something.
+    async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
+        request.check()?;
+        self.ask(request, Consistency::Linearizable).await
+    }
+
+    async fn ask(
+        &self,
+        request: &Request,
+        consistency: Consistency,
+    ) -> Result<Response, KvFailure> {
+        let call = |asker: Option<&Asker>| self.via.call_with(request.call(asker), consistency);
+        let asker = self.login.get().and_then(|login| login.asker());
+        let answer = call(asker.as_deref()).await;
+        // A command that was refused has changed nothing, so it may be sent again.
+        let Err(KvFailure::Refused(KvError::Auth(AuthError::NoUserName | AuthError::InvalidToken))) =
+            answer
+        else {
+            return answer;
+        };
+        let login = self.login.get_or_init(Arc::default);
+        let Some(asker) = login.renew(&self.via, asker.as_deref(), consistency).await? else {
+            return answer;
+        };
+        match (call(Some(&asker)).await, &*asker) {
+            // Earlier releases take no certificate's name from a client.
+            (Err(KvFailure::Rejected(Rejected::Malformed { .. })), Asker::Certificate(_)) => answer,
+            (again, _) => again,
+        }
+    }
+}

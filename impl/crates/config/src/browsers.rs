@@ -1,0 +1,103 @@
+//! `[listen] allowed_origins` and `allowed_hosts`: which web pages a node serves, and under which
+//! names.
+
+use super::keys_of;
+use roadstead_base::settings::{
+    error::{ConfigError, Problem},
+    section::Section,
+};
+use std::str::FromStr;
+
+/// Where a web page comes from, as browsers name it: `https://app.example`, `http://localhost:3000`.
+/// `*` stands for all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin(String);
+
+/// A name of a node, without a port: `db1.example`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostName(String);
+
+/// A text that is no [`Origin`], or no [`HostName`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("write {0}")]
+pub struct BadName(&'static str);
+
+const ORIGINS: &str = "origins such as \"https://app.example\" or \"http://localhost:3000\", \
+                       without a path and a default port, or \"*\" for all";
+const HOSTS: &str = "names such as \"db1.example\", without a port";
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it))
+}
+
+impl FromStr for Origin {
+    type Err = BadName;
+
+    /// What no browser would ever send is refused.
+    fn from_str(text: &str) -> Result<Self, BadName> {
+        let is_origin = text.split_once("://").is_some_and(|(scheme, place)| {
+            let (host, port) = match place.rsplit_once(':') {
+                Some((host, port)) if !place.ends_with(']') => (host, Some(port)),
+                _ => (place, None),
+            };
+            let address = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+            is_name(scheme)
+                && address.map_or(is_name(host), |it| it.parse::<std::net::Ipv6Addr>().is_ok())
+                && port.is_none_or(|it| it.parse::<u16>().is_ok())
+                && !matches!((scheme, port), ("http", Some("80")) | ("https", Some("443")))
+        });
+        (is_origin || text == "*").then(|| Self(text.to_owned())).ok_or(BadName(ORIGINS))
+    }
+}
+
+impl FromStr for HostName {
+    type Err = BadName;
+
+    fn from_str(text: &str) -> Result<Self, BadName> {
+        let name = text.trim_end_matches('.');
+        is_name(name).then(|| Self(name.to_owned())).ok_or(BadName(HOSTS))
+    }
+}
+
+impl Origin {
+    #[doc(hidden)]
+    pub fn covers(&self, origin: &str) -> bool {
+        self.0 == "*" || self.0.eq_ignore_ascii_case(origin)
+    }
+}
+
+impl HostName {
+    #[doc(hidden)]
+    pub fn is(&self, name: &str) -> bool {
+        self.0.eq_ignore_ascii_case(name)
+    }
+}
+
+/// Both keys.
+#[derive(Clone, Debug, Default)]
+#[doc(hidden)]
+pub struct Browsers {
+    #[doc(hidden)]
+    pub origins: Vec<Origin>,
+    #[doc(hidden)]
+    pub hosts: Vec<HostName>,
+}
+
+pub(super) fn read(top: &Section<'_>) -> Result<Browsers, ConfigError> {
+    let listen = top.table("listen", &keys_of("listen"))?;
+    Ok(Browsers {
+        origins: list(&listen, "allowed_origins", ORIGINS)?,
+        hosts: list(&listen, "allowed_hosts", HOSTS)?,
+    })
+}
+
+fn list<T: FromStr>(listen: &Section<'_>, key: &str, of: &str) -> Result<Vec<T>, ConfigError> {
+    let allowed = format!("a list of {of}");
+    let parse = |text: &str| {
+        text.parse().map_err(|_| {
+            let (value, allowed) = (format!("{text:?}"), allowed.clone());
+            listen.refuse(key, Problem::OutOfRange { value, allowed })
+        })
+    };
+    listen.strings(key, &allowed)?.into_iter().map(parse).collect()
+}

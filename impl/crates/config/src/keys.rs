@@ -1,0 +1,78 @@
+//! Keys of the nodes: `key` at the top of the file, and in each `[[peer]]`.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+
+use roadstead_spec::NodeId;
+
+use super::{GroupConfig, Protocol};
+use roadstead_base::{
+    keys::{Keyring, PublicKey, SecretKey},
+    settings::{
+        ClusterId,
+        error::{ConfigError, Problem},
+        section::Section,
+    },
+};
+
+/// The key of one `[[peer]]`.
+pub(super) fn of_peer(peer: &Section<'_>) -> Result<Option<PublicKey>, ConfigError> {
+    let Some(text) = peer.string("key", PublicKey::ALLOWED)? else { return Ok(None) };
+    let key = text.parse::<PublicKey>();
+    key.map(Some).map_err(|error| peer.refuse("key", Problem::Key { why: error.to_string() }))
+}
+
+/// This node's secret, with the keys that the file lists. `None` if it has none: then there can be
+/// no pbft group.
+pub(super) fn read(
+    top: &Section<'_>,
+    folder: &Path,
+    (cluster, node): (ClusterId, NodeId),
+    mut nodes: BTreeMap<NodeId, PublicKey>,
+) -> Result<Option<Arc<Keyring>>, ConfigError> {
+    let Some(path) = top.string("key", "the path of a file that `roadstead keys new` made")? else {
+        return Ok(None);
+    };
+    let file = folder.join(path);
+    let own = SecretKey::load(&file)
+        .map_err(|error| top.refuse("key", Problem::Key { why: error.to_string() }))?;
+    let public = own.public();
+    if let Some(listed) = nodes.insert(node, public).filter(|listed| *listed != public) {
+        let why = format!(
+            "{} holds the secret of {public}, but the [[peer]] of this node lists {listed}; write \
+             `key = \"{public}\"` there, in the files of all nodes",
+            file.display()
+        );
+        return Err(top.refuse("key", Problem::Key { why }));
+    }
+    let twice = nodes.iter().find_map(|(one, key)| {
+        let other = nodes.iter().find(|(other, of)| *other > one && *of == key)?;
+        Some((*one, *other.0))
+    });
+    if let Some((one, other)) = twice {
+        let why = format!(
+            "nodes {one} and {other} have the same key, so one could sign for the other; make one \
+             of them a key of its own (`roadstead keys new`)"
+        );
+        return Err(top.refuse("key", Problem::Key { why }));
+    }
+    Ok(Some(Arc::new(Keyring::new(cluster.0, own, nodes))))
+}
+
+/// Why members of a pbft group could not sign; `None` if they can, or need not.
+pub(super) fn missing(group: &GroupConfig, keys: Option<&Keyring>) -> Option<String> {
+    if group.protocol != Protocol::Pbft {
+        return None;
+    }
+    let Some(keys) = keys else {
+        return Some(
+            "this node has no key (`roadstead keys new n1.key` makes one; then write `key = \
+             \"n1.key\"` at the top of the file)"
+                .to_owned(),
+        );
+    };
+    let lacks = group.members.iter().find(|member| !keys.nodes.contains_key(member))?;
+    Some(format!(
+        "member {lacks} has no key (add the line that `roadstead keys show` prints there to its \
+         [[peer]])"
+    ))
+}

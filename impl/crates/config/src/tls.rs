@@ -1,0 +1,63 @@
+//! `[tls]`: certificates, and who must use TLS.
+
+use std::path::Path;
+
+use super::keys_of;
+use roadstead_base::settings::{
+    error::{ConfigError, Problem},
+    section::Section,
+};
+use roadstead_net::tls::{Demands, Protection, TlsOptions};
+
+const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
+const DEMANDS_ON_PEERS: &str = "\"plain\" (while a cluster turns TLS on) or \"certificate\"";
+const DOMAINS: &str = "a domain of lower-case letters, digits, dots and hyphens";
+
+/// `None` without the table. Files are relative to `folder`; whether they are there is seen at the
+/// start.
+pub(super) fn read(top: &Section<'_>, folder: &Path) -> Result<Option<TlsOptions>, ConfigError> {
+    let tls = top.table("tls", &keys_of("tls"))?;
+    if !tls.is_there() {
+        return Ok(None);
+    }
+    let file = |key: &str| {
+        let path = tls.string(key, "the path of a PEM file")?.filter(|path| !path.is_empty());
+        let path = tls.required(key, format!("\"tls/{key}.pem\""), path)?;
+        Ok::<_, ConfigError>(folder.join(path))
+    };
+    let mut options = TlsOptions::new(file("cert")?, file("key")?, file("ca")?);
+    if let Some(domain) = tls.parsed("domain", DOMAINS, domain)? {
+        options.domain = domain;
+    }
+    let strict = Demands::STRICT;
+    let demand = |key, default| {
+        Ok::<_, ConfigError>(tls.parsed(key, DEMANDS, protection)?.unwrap_or(default))
+    };
+    options.demands = Demands {
+        clients: demand("clients", strict.clients)?,
+        peers: demand("peers", strict.peers)?,
+        admin: demand("admin", strict.admin)?,
+    };
+    if options.demands.peers == Protection::Tls {
+        let (value, allowed) = ("\"tls\"".to_owned(), DEMANDS_ON_PEERS.to_owned());
+        return Err(tls.refuse("peers", Problem::OutOfRange { value, allowed }));
+    }
+    Ok(Some(options))
+}
+
+fn protection(word: &str) -> Option<Protection> {
+    [Protection::Plain, Protection::Tls, Protection::Certificate]
+        .into_iter()
+        .find(|protection| protection.name() == word)
+}
+
+fn domain(text: &str) -> Option<String> {
+    let label = |label: &str| {
+        let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        (1..=63).contains(&label.len())
+            && label.bytes().all(plain)
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+    };
+    (text.len() <= 200 && text.split('.').all(label)).then(|| text.to_owned())
+}

@@ -1,0 +1,112 @@
+//! Alarms: those that an operator has raised, which are data of the groups, and those of this
+//! node, which last as long as their cause.
+
+use super::{Etcd, asked::Asked, error, shared::Answered};
+use roadstead_base::api_types::{AlarmKind, NamedAlarm};
+use roadstead_kv as kv;
+use roadstead_kv::{Alarm, AlarmRequest, Request};
+use roadstead_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
+use std::collections::BTreeSet;
+use tonic::{Code, Status};
+
+impl Etcd {
+    /// The method `Alarm`.
+    pub(super) async fn serve_alarm(
+        &self,
+        asked: &Asked,
+        request: pb::AlarmRequest,
+    ) -> Result<pb::AlarmResponse, Status> {
+        match request.action() {
+            AlarmAction::Get => self.is_user(asked).await?,
+            AlarmAction::Activate | AlarmAction::Deactivate => self.is_root(asked).await?,
+        }
+        let named = match request.alarm() {
+            AlarmType::None => None,
+            AlarmType::Nospace => Some(Alarm::NoSpace(request.member_id)),
+            AlarmType::Corrupt => Some(Alarm::Corrupt(request.member_id)),
+        };
+        let mut alarms = match (request.action(), named) {
+            (AlarmAction::Get, _) => self.alarms(asked).await,
+            (_, None) => Vec::new(),
+            (AlarmAction::Activate, Some(alarm)) => {
+                self.change(asked, AlarmRequest::Activate(alarm)).await?
+            }
+            (AlarmAction::Deactivate, Some(alarm)) => {
+                self.change(asked, AlarmRequest::Deactivate(alarm)).await?
+            }
+        };
+        alarms.retain(|alarm| named.is_none() || alarm.alarm == request.alarm);
+        let first = *self.0.groups_of(asked)?.first().ok_or_else(error::stopped)?;
+        let (revision, from) = match self.0.revision(asked, first, true).await {
+            // The group may have stopped for one of them.
+            Err(status) if status.code() == Code::Unavailable && !alarms.is_empty() => {
+                (0, self.0.answerer(0))
+            }
+            answered => answered?,
+        };
+        Ok(pb::AlarmResponse { header: from.header(revision), alarms })
+    }
+
+    /// The alarms that this node knows of. It answers without a quorum, too.
+    pub(super) async fn alarms(&self, asked: &Asked) -> Vec<pb::AlarmMember> {
+        let named = self.0.handle.named_alarms().await.into_iter();
+        let corrupt = named.filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
+        self.alarms_with(asked, corrupt.map(|it| Alarm::Corrupt(it.node.into())).collect()).await
+    }
+
+    /// The names of those that make this node unhealthy. Another member's corruption does not: a
+    /// load balancer would take all members out.
+    pub(super) async fn own_alarms(&self, asked: &Asked) -> Vec<String> {
+        let named = self.0.handle.named_alarms().await.into_iter();
+        let named = named.filter(|alarm| u64::from(alarm.node) == self.0.member_id);
+        let others = self.alarms_with(asked, BTreeSet::new()).await.into_iter();
+        let others = others.map(|alarm| alarm.alarm().as_str_name().to_owned());
+        named.map(|alarm| alarm.kind.to_uppercase()).chain(others).collect()
+    }
+
+    /// These, that of a full disk, and those that an operator has raised.
+    async fn alarms_with(
+        &self,
+        asked: &Asked,
+        mut alarms: BTreeSet<Alarm>,
+    ) -> Vec<pb::AlarmMember> {
+        let own = self.0.handle.status().await.map(|status| status.alarms).unwrap_or_default();
+        let own = own.iter().map(|alarm| match alarm.kind {
+            AlarmKind::NoSpace => Alarm::NoSpace(self.0.member_id),
+        });
+        alarms.extend(own);
+        let list = Request::Alarm(AlarmRequest::List);
+        for group in self.0.groups_of(asked).unwrap_or_default() {
+            let answered = self.0.query(&asked.by_node(), group, &list, true).await;
+            alarms.extend(answered.and_then(listed).unwrap_or_default());
+        }
+        alarms.into_iter().map(described).collect()
+    }
+
+    async fn change(
+        &self,
+        asked: &Asked,
+        request: AlarmRequest,
+    ) -> Result<Vec<pb::AlarmMember>, Status> {
+        let mut alarms = BTreeSet::new();
+        for group in self.0.groups_of(asked)? {
+            alarms.extend(listed(self.0.write(asked, group, &Request::Alarm(request)).await?)?);
+        }
+        Ok(alarms.into_iter().map(described).collect())
+    }
+}
+
+fn listed(answered: Answered) -> Result<Vec<Alarm>, Status> {
+    match answered.response()? {
+        kv::Response::Alarm(response) => Ok(response.alarms),
+        _ => Err(answered.foreign()),
+    }
+}
+
+fn described(alarm: Alarm) -> pb::AlarmMember {
+    let (member_id, kind) = match alarm {
+        Alarm::NoSpace(member) => (member, AlarmType::Nospace),
+        Alarm::Corrupt(member) => (member, AlarmType::Corrupt),
+    };
+    pb::AlarmMember { member_id, alarm: kind.into() }
+}

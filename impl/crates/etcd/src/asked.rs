@@ -1,0 +1,204 @@
+//! What a request's metadata says: the group, how long the client waits, whether it wants an answer
+//! without a leader, and who asks.
+
+use super::memory::Share;
+use axum::http::{HeaderValue, Request};
+use roadstead_base::hex;
+use roadstead_kv::{Asker, jwt, jwt::Jwt};
+use roadstead_net::tls::ClientName;
+use roadstead_spec::GroupId;
+use std::{sync::Arc, time::Duration};
+use tonic::{Status, metadata::MetadataMap};
+
+/// Names the group that is to serve a request, whatever its keys are.
+pub(super) const GROUP_KEY: &str = "roadstead-group";
+/// gRPC's own: how long the client waits.
+const TIMEOUT_KEY: &str = "grpc-timeout";
+/// etcd's `WithRequireLeader`: with `true` a request fails at once while there is no leader.
+const REQUIRE_LEADER_KEY: &str = "hasleader";
+
+/// The user of the certificate that the client has shown, in hexadecimal digits. Only this node
+/// sets it; see [`name_client`].
+const CLIENT_KEY: &str = "roadstead-client";
+
+/// What a user got for its password, in gRPC and in JSON. Source: etcd's
+/// `rpctypes/metadatafields.go`.
+const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
+
+/// What a node allows requests, whatever their metadata says.
+#[derive(Debug)]
+pub(super) struct Policy {
+    /// How long a request may wait for its outcome.
+    pub(super) timeout: Duration,
+    /// Keys of tokens.
+    pub(super) jwt: Option<Jwt>,
+}
+
+/// The metadata that counts.
+#[derive(Clone, Debug)]
+pub(super) struct Asked {
+    /// Serves the request, if named.
+    pub(super) group: Option<GroupId>,
+    /// The client's patience, but at most the node's.
+    pub(super) timeout: Duration,
+    /// Whether to wait for a leader.
+    pub(super) require_leader: bool,
+    /// On whose behalf; `None`: nobody says.
+    pub(super) asker: Option<Arc<Asker>>,
+    /// What the answer counts as taken from; `None`: by nobody who takes anything else.
+    pub(super) share: Option<Share>,
+}
+
+impl Asked {
+    /// Reads the metadata of a client's request, which its connection answers for.
+    pub(super) fn of<T>(request: &tonic::Request<T>, policy: &Policy) -> Result<Self, Status> {
+        let share = request.extensions().get().cloned();
+        Ok(Self { share, ..Self::read(request.metadata(), policy)? })
+    }
+
+    /// Reads metadata. A deadline that is malformed counts as none, as gRPC demands no more; a
+    /// group that is malformed is refused.
+    pub(super) fn read(metadata: &MetadataMap, policy: &Policy) -> Result<Self, Status> {
+        let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
+        let client = || {
+            // A grpc-gateway in front of the node shows its own certificate for all its callers.
+            // Source: etcd's `AuthInfoFromTLS`.
+            if metadata.contains_key("grpcgateway-accept") {
+                return None;
+            }
+            let name = hex::decode(metadata.get(CLIENT_KEY)?.to_str().ok()?)?;
+            String::from_utf8(name.to_vec()).ok()
+        };
+        let asker = token.map(|token| jwt::asker(policy.jwt.as_ref(), token));
+        let group = metadata.get(GROUP_KEY).map(|value| {
+            let group =
+                value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
+            group.ok_or_else(|| {
+                Status::invalid_argument(format!(
+                    "roadstead: {GROUP_KEY}: {value:?} is no group; a group is a whole number, 0 \
+                     to 2147483647"
+                ))
+            })
+        });
+        let timeout = metadata.get(TIMEOUT_KEY).and_then(|value| duration(value.as_bytes()));
+        Ok(Self {
+            group: group.transpose()?,
+            timeout: timeout.map_or(policy.timeout, |timeout| timeout.min(policy.timeout)),
+            require_leader: metadata.get(REQUIRE_LEADER_KEY).is_some_and(|value| value == "true"),
+            asker: asker.or_else(|| client().map(Asker::Certificate)).map(Arc::new),
+            share: None,
+        })
+    }
+
+    /// What this node asks for itself, and waits for as long as it takes to answer.
+    pub(super) fn by_this_node() -> Self {
+        let (group, timeout) = (None, Duration::from_secs(5));
+        let asker = Some(Arc::new(Asker::Node));
+        Self { group, timeout, require_leader: true, asker, share: None }
+    }
+
+    /// The same, waiting so long at most, and not for a leader.
+    pub(super) fn within(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(self.timeout), require_leader: true, ..self.clone() }
+    }
+
+    /// The same, asked by this node for itself: users need no permission for what it tells them.
+    pub(super) fn by_node(&self) -> Self {
+        Self { asker: Some(Arc::new(Asker::Node)), ..self.clone() }
+    }
+}
+
+/// Puts the user of the client's certificate where [`Asked::read`] looks for it, and nobody else's
+/// word for it: services get metadata with each request, and nothing else of the connection.
+pub(super) fn name_client<B>(request: &mut Request<B>) {
+    request.headers_mut().remove(CLIENT_KEY);
+    let name = request.extensions().get::<ClientName>().map(|name| hex::encode(name.0.as_bytes()));
+    if let Some(name) = name.and_then(|name| HeaderValue::try_from(name).ok()) {
+        request.headers_mut().insert(CLIENT_KEY, name);
+    }
+}
+
+/// One to eight digits and a unit. Source: gRPC over HTTP/2, "Timeout".
+fn duration(text: &[u8]) -> Option<Duration> {
+    let (unit, digits) = text.split_last()?;
+    if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+    let number = digits.iter().fold(0, |number, digit| number * 10 + u64::from(digit - b'0'));
+    match unit {
+        b'H' => Some(Duration::from_secs(number * 3600)),
+        b'M' => Some(Duration::from_secs(number * 60)),
+        b'S' => Some(Duration::from_secs(number)),
+        b'm' => Some(Duration::from_millis(number)),
+        b'u' => Some(Duration::from_micros(number)),
+        b'n' => Some(Duration::from_nanos(number)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: a client is who its certificate says, and not who it says itself.
+    #[test]
+    fn only_the_certificate_names_the_client() {
+        let asker = |client: Option<&str>, token: Option<&str>| {
+            let mut request = Request::new(());
+            request.headers_mut().insert(CLIENT_KEY, hex::encode(b"root").try_into().unwrap());
+            if let Some(token) = token {
+                request.headers_mut().insert("token", token.parse().unwrap());
+            }
+            if let Some(client) = client {
+                request.extensions_mut().insert(ClientName(client.into()));
+            }
+            name_client(&mut request);
+            let metadata = MetadataMap::from_headers(request.into_parts().0.headers);
+            Asked::read(&metadata, &POLICY).unwrap().asker.map(|asker| Asker::clone(&asker))
+        };
+        assert_eq!(asker(None, None), None);
+        assert_eq!(asker(Some("ann"), None), Some(Asker::Certificate("ann".to_owned())));
+        assert_eq!(asker(Some("ann"), Some("a.1.b")), Some(Asker::Token("a.1.b".to_owned())));
+    }
+
+    const MAX: Duration = Duration::from_secs(5);
+    const POLICY: Policy = Policy { timeout: MAX, jwt: None };
+
+    fn read(pairs: &[(&'static str, &'static str)]) -> Result<Asked, Status> {
+        let mut metadata = MetadataMap::new();
+        pairs.iter().for_each(|(key, value)| drop(metadata.insert(*key, value.parse().unwrap())));
+        Asked::read(&metadata, &POLICY)
+    }
+
+    #[test]
+    fn metadata_is_read() {
+        for (pairs, expected) in [(&[][..], false), (&[("hasleader", "true")], true)] {
+            let Asked { group, timeout, require_leader, asker, .. } = read(pairs).unwrap();
+            assert_eq!((group, timeout, require_leader, asker), (None, MAX, expected, None));
+        }
+        for key in ["token", "authorization"] {
+            let asker = read(&[(key, "a.1.b")]).unwrap().asker;
+            assert_eq!(asker.as_deref(), Some(&Asker::Token("a.1.b".to_owned())));
+        }
+        assert_eq!(read(&[("roadstead-group", "7")]).unwrap().group, GroupId::new(7));
+        for bad in ["", "x", "-1", "2147483648", "7 8"] {
+            let refused = read(&[("roadstead-group", bad)]).unwrap_err();
+            assert!(refused.message().contains("whole number, 0 to 2147483647"), "{refused}");
+        }
+        for (text, expected) in [
+            ("1500m", 1500),
+            ("2S", 2000),
+            ("4999999u", 4999),
+            ("9S", 5000),
+            ("1H", 5000),
+            ("7", 5000),
+            ("123456789m", 5000),
+        ] {
+            assert_eq!(
+                read(&[("grpc-timeout", text)]).unwrap().timeout.as_millis(),
+                expected,
+                "{text}"
+            );
+        }
+    }
+}

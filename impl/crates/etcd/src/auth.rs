@@ -1,0 +1,223 @@
+//! The service `Auth`.
+
+use super::{Etcd, asked::Asked, copies, error};
+use roadstead_kv::{Access, AuthError, AuthRequest, Permission};
+use roadstead_proto::{
+    authpb::{self, permission::Type},
+    etcdserverpb::{self as pb, auth_server},
+};
+use tonic::{Request, Response, Status, async_trait};
+
+type Answer<T> = Result<Response<T>, Status>;
+
+#[async_trait]
+impl auth_server::Auth for Etcd {
+    async fn auth_enable(
+        &self,
+        request: Request<pb::AuthEnableRequest>,
+    ) -> Answer<pb::AuthEnableResponse> {
+        let enable = AuthRequest::Enable { secret: copies::new_secret()? };
+        let (header, _) = self.users(request.metadata(), enable).await?;
+        Ok(Response::new(pb::AuthEnableResponse { header }))
+    }
+
+    async fn auth_disable(
+        &self,
+        request: Request<pb::AuthDisableRequest>,
+    ) -> Answer<pb::AuthDisableResponse> {
+        let asked = &Asked::of(&request, &self.0.policy)?;
+        let header = match asked.group {
+            Some(group) => self.give_up_users(asked, group).await?,
+            None => self.users(request.metadata(), AuthRequest::Disable).await?.0,
+        };
+        Ok(Response::new(pb::AuthDisableResponse { header }))
+    }
+
+    async fn auth_status(
+        &self,
+        request: Request<pb::AuthStatusRequest>,
+    ) -> Answer<pb::AuthStatusResponse> {
+        let (header, answer) = self.users(request.metadata(), AuthRequest::Status).await?;
+        let (enabled, auth_revision) = (answer.enabled, answer.users_revision);
+        Ok(Response::new(pb::AuthStatusResponse { header, enabled, auth_revision }))
+    }
+
+    /// The token is for the metadata of further calls.
+    async fn authenticate(
+        &self,
+        request: Request<pb::AuthenticateRequest>,
+    ) -> Answer<pb::AuthenticateResponse> {
+        let by = self.0.hashing_for(&request);
+        let group = Asked::of(&request, &self.0.policy)?.group;
+        let pb::AuthenticateRequest { name, password } = request.into_inner();
+        let (header, token) = match group {
+            Some(group) if self.has_logins_of_its_own(group).await => {
+                self.login_at(group, &by, name, password).await?
+            }
+            _ => self.login(&by, name, password).await?,
+        };
+        Ok(Response::new(pb::AuthenticateResponse { header, token }))
+    }
+
+    async fn user_add(
+        &self,
+        request: Request<pb::AuthUserAddRequest>,
+    ) -> Answer<pb::AuthUserAddResponse> {
+        let by = self.0.hashing_for(&request);
+        let (metadata, _, request) = request.into_parts();
+        let pb::AuthUserAddRequest { name, password, options, hashed_password } = request;
+        let password = match options {
+            Some(authpb::UserAddOptions { no_password: true }) => None,
+            _ => Some(self.0.passwords.stored(&by, password, &hashed_password).await?),
+        };
+        let add = AuthRequest::AddUser { name, password };
+        let (header, _) = self.users(&metadata, add).await?;
+        Ok(Response::new(pb::AuthUserAddResponse { header }))
+    }
+
+    async fn user_get(
+        &self,
+        request: Request<pb::AuthUserGetRequest>,
+    ) -> Answer<pb::AuthUserGetResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let (header, answer) = self.users(&metadata, AuthRequest::GetUser(request.name)).await?;
+        Ok(Response::new(pb::AuthUserGetResponse { header, roles: answer.names }))
+    }
+
+    async fn user_list(
+        &self,
+        request: Request<pb::AuthUserListRequest>,
+    ) -> Answer<pb::AuthUserListResponse> {
+        let (header, answer) = self.users(request.metadata(), AuthRequest::ListUsers).await?;
+        Ok(Response::new(pb::AuthUserListResponse { header, users: answer.names }))
+    }
+
+    async fn user_delete(
+        &self,
+        request: Request<pb::AuthUserDeleteRequest>,
+    ) -> Answer<pb::AuthUserDeleteResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let (header, _) = self.users(&metadata, AuthRequest::DeleteUser(request.name)).await?;
+        Ok(Response::new(pb::AuthUserDeleteResponse { header }))
+    }
+
+    async fn user_change_password(
+        &self,
+        request: Request<pb::AuthUserChangePasswordRequest>,
+    ) -> Answer<pb::AuthUserChangePasswordResponse> {
+        let by = self.0.hashing_for(&request);
+        let (metadata, _, request) = request.into_parts();
+        let password =
+            self.0.passwords.stored(&by, request.password, &request.hashed_password).await?;
+        let set = AuthRequest::SetPassword { name: request.name, password };
+        let (header, _) = self.users(&metadata, set).await?;
+        Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))
+    }
+
+    async fn user_grant_role(
+        &self,
+        request: Request<pb::AuthUserGrantRoleRequest>,
+    ) -> Answer<pb::AuthUserGrantRoleResponse> {
+        let (metadata, _, pb::AuthUserGrantRoleRequest { user, role }) = request.into_parts();
+        let (header, _) = self.users(&metadata, AuthRequest::GrantRole { user, role }).await?;
+        Ok(Response::new(pb::AuthUserGrantRoleResponse { header }))
+    }
+
+    async fn user_revoke_role(
+        &self,
+        request: Request<pb::AuthUserRevokeRoleRequest>,
+    ) -> Answer<pb::AuthUserRevokeRoleResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let revoke = AuthRequest::RevokeRole { user: request.name, role: request.role };
+        let (header, _) = self.users(&metadata, revoke).await?;
+        Ok(Response::new(pb::AuthUserRevokeRoleResponse { header }))
+    }
+
+    async fn role_add(
+        &self,
+        request: Request<pb::AuthRoleAddRequest>,
+    ) -> Answer<pb::AuthRoleAddResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let (header, _) = self.users(&metadata, AuthRequest::AddRole(request.name)).await?;
+        Ok(Response::new(pb::AuthRoleAddResponse { header }))
+    }
+
+    async fn role_get(
+        &self,
+        request: Request<pb::AuthRoleGetRequest>,
+    ) -> Answer<pb::AuthRoleGetResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let (header, answer) = self.users(&metadata, AuthRequest::GetRole(request.role)).await?;
+        let perm = answer.permissions.into_iter().map(told).collect();
+        Ok(Response::new(pb::AuthRoleGetResponse { header, perm }))
+    }
+
+    async fn role_list(
+        &self,
+        request: Request<pb::AuthRoleListRequest>,
+    ) -> Answer<pb::AuthRoleListResponse> {
+        let (header, answer) = self.users(request.metadata(), AuthRequest::ListRoles).await?;
+        Ok(Response::new(pb::AuthRoleListResponse { header, roles: answer.names }))
+    }
+
+    async fn role_delete(
+        &self,
+        request: Request<pb::AuthRoleDeleteRequest>,
+    ) -> Answer<pb::AuthRoleDeleteResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let (header, _) = self.users(&metadata, AuthRequest::DeleteRole(request.role)).await?;
+        Ok(Response::new(pb::AuthRoleDeleteResponse { header }))
+    }
+
+    async fn role_grant_permission(
+        &self,
+        request: Request<pb::AuthRoleGrantPermissionRequest>,
+    ) -> Answer<pb::AuthRoleGrantPermissionResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let permission = request.perm.ok_or_else(error::no_permission)?;
+        let permission = asked_for(permission)?;
+        if !is_range(&permission) {
+            self.is_root(&Asked::read(&metadata, &self.0.policy)?).await?;
+            return Err(error::of_users(AuthError::InvalidManagement));
+        }
+        let grant = AuthRequest::GrantPermission { role: request.name, permission };
+        let (header, _) = self.users(&metadata, grant).await?;
+        Ok(Response::new(pb::AuthRoleGrantPermissionResponse { header }))
+    }
+
+    async fn role_revoke_permission(
+        &self,
+        request: Request<pb::AuthRoleRevokePermissionRequest>,
+    ) -> Answer<pb::AuthRoleRevokePermissionResponse> {
+        let (metadata, _, request) = request.into_parts();
+        let pb::AuthRoleRevokePermissionRequest { role, key, range_end } = request;
+        let revoke = AuthRequest::RevokePermission { role, key, range_end };
+        let (header, _) = self.users(&metadata, revoke).await?;
+        Ok(Response::new(pb::AuthRoleRevokePermissionResponse { header }))
+    }
+}
+
+/// Source: etcd's `isValidPermissionRange`.
+fn is_range(Permission { key, range_end, .. }: &Permission) -> bool {
+    !key.is_empty() && (matches!(range_end[..], [] | [0]) || key < range_end)
+}
+
+fn asked_for(permission: authpb::Permission) -> Result<Permission, Status> {
+    let access = match Type::try_from(permission.perm_type) {
+        Ok(Type::Read) => Access::Read,
+        Ok(Type::Write) => Access::Write,
+        Ok(Type::Readwrite) => Access::ReadWrite,
+        Err(_) => return Err(error::unknown_value("type of a permission", permission.perm_type)),
+    };
+    Ok(Permission { access, key: permission.key, range_end: permission.range_end })
+}
+
+fn told(permission: Permission) -> authpb::Permission {
+    let access = match permission.access {
+        Access::Read => Type::Read,
+        Access::Write => Type::Write,
+        Access::ReadWrite => Type::Readwrite,
+    };
+    let Permission { key, range_end, .. } = permission;
+    authpb::Permission { perm_type: access as i32, key, range_end }
+}

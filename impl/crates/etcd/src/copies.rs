@@ -1,0 +1,268 @@
+//! Users flow one way: from the group that decides to the other routed groups
+//! (`docs/decisions/0024-users-in-every-group.md`).
+//!
+//! A node first reads which users a group has, then those of the decider, and replaces the former
+//! only if they are still what it has read. So any node may copy at any time, and no copy goes back
+//! to an earlier state.
+
+use super::{
+    Etcd,
+    asked::Asked,
+    error,
+    reach::{PAUSE, SHORT_WAIT, left},
+};
+use futures_util::future::join_all;
+use rand::{TryRng, rngs::SysRng};
+use roadstead_kv::{
+    AuthRequest, Decider, NodeRequest, Origin, Provenance, Request, Users, UsersVersion,
+};
+use roadstead_spec::GroupId;
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Status};
+
+/// The users of a routed group and, read after them, those of the first group.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Versions {
+    pub(super) own: UsersVersion,
+    pub(super) first: UsersVersion,
+}
+
+impl Versions {
+    /// Whether there is nothing to copy. `can_name`: the group can store where its users come from.
+    pub(super) fn are_equal(self, can_name: bool) -> bool {
+        let wanted = provenance_of_copy(self.first).filter(|_| can_name);
+        self.own.digest == self.first.digest && (wanted.is_none() || wanted == self.own.provenance)
+    }
+}
+
+impl Etcd {
+    pub(super) async fn users_version(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        serializable: bool,
+    ) -> Result<UsersVersion, Status> {
+        self.0.node_query(asked, group, &NodeRequest::UsersVersion, serializable).await
+    }
+
+    async fn read_users(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+    ) -> Result<(UsersVersion, Box<Users>), Status> {
+        self.0.node_query(asked, group, &NodeRequest::Users, false).await
+    }
+
+    pub(super) async fn compare(&self, asked: &Asked, group: GroupId) -> Result<Versions, Status> {
+        let own = self.users_version(asked, group, true).await?;
+        Ok(Versions { own, first: self.users_version(asked, self.0.first_group()?, false).await? })
+    }
+
+    /// Returns when a routed group has all changes of users that were made before the call.
+    pub(super) async fn hand_over(&self, group: GroupId, deadline: Instant) -> Result<(), Status> {
+        let mut why = error::unknown();
+        while left(deadline) > PAUSE {
+            let asked = &Asked { timeout: left(deadline), ..Asked::by_this_node() };
+            let copy =
+                async { self.copy(asked, group, self.compare(asked, group).await?, false).await };
+            match copy.await {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                // Waiting does not help a group that is absent, or has other users.
+                Err(status)
+                    if matches!(status.code(), Code::NotFound | Code::FailedPrecondition) =>
+                {
+                    return Err(status);
+                }
+                Err(status) => why = status,
+            }
+            sleep(PAUSE).await;
+        }
+        Err(why)
+    }
+
+    /// Gives a routed group the users of the first one. `false`: its own have changed meanwhile.
+    /// With `force` it also gives up users that it would keep otherwise.
+    pub(super) async fn copy(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        versions: Versions,
+        force: bool,
+    ) -> Result<bool, Status> {
+        let (own, first) = (versions.own, self.0.first_group()?);
+        let can_name = own.provenance.is_some() || self.0.is_upgraded(group).await;
+        if versions.are_equal(can_name) {
+            return Ok(true);
+        }
+        let (version, users) = self.read_users(asked, first).await?;
+        let provenance = provenance_of_copy(version).filter(|_| can_name);
+        if !force && !follows(own, version.enabled, provenance) {
+            let (_, ours) = self.read_users(asked, group).await?;
+            // A decider that has lost data may be back in the time before users were turned on. If
+            // they were turned off since, it still has the key.
+            let is_named = !matches!(own.origin(), None | Some(Origin::Unrouted));
+            let may_be_older = is_named && !version.enabled && !ours.has_key_of(&users);
+            if may_be_older || !ours.is_related_to(&users) {
+                return Err(Status::failed_precondition(format!(
+                    "roadstead: users are on in group {group}, and they do not come from group \
+                     {first}, so it keeps them; its root can give them up (docs/etcd.md, Users in \
+                     several groups)"
+                )));
+            }
+        }
+        if let Some(provenance) = provenance {
+            let replace = NodeRequest::ReplaceUsers { seen: own, provenance, users };
+            return self.0.node_write(asked, group, &replace).await;
+        }
+        // Release 0.2 knows one way only: a higher revision replaces a lower one.
+        if own.provenance.is_some() || own.revision >= version.revision {
+            return Err(Status::unavailable(format!(
+                "roadstead: group {group} takes the users of group {first} when all members of \
+                 both run this release and have been in contact; start or upgrade them"
+            )));
+        }
+        let install = Request::Auth(AuthRequest::Install(users));
+        self.0.write_anywhere(asked, group, &install).await?.response().map(|_| true)
+    }
+
+    /// Has the first group name itself as the decider, and sign tokens with a private key, as soon
+    /// as it can. Only its members do so.
+    pub(super) async fn decide(&self, asked: &Asked, first: GroupId) -> Result<(), Status> {
+        if !self.0.is_here(first).await {
+            return Ok(());
+        }
+        let own = self.users_version(asked, first, true).await?;
+        if let Some(Origin::Decides(_)) = own.origin() {
+            return self.replace_key(asked, first, own).await;
+        }
+        let predecessor = self.predecessor(first, own).await?;
+        if own.provenance.is_none() && !self.0.is_upgraded(first).await {
+            return match predecessor {
+                None => Ok(()),
+                Some(group) => Err(Status::unavailable(format!(
+                    "roadstead: group {first} takes over the users of group {group} when all its \
+                     members run this release and have been in contact; start or upgrade them"
+                ))),
+            };
+        }
+        let (version, users) = self.read_users(asked, predecessor.unwrap_or(first)).await?;
+        let nonce = SysRng.try_next_u64().map_err(error::no_randomness)?;
+        let origin = Origin::Decides(Decider { group: first.get(), nonce });
+        self.replace(asked, first, own, origin, (version, users)).await
+    }
+
+    /// The group with the newest users, if the first group is new in that role: it has none yet, or
+    /// a copy. Else a change of `default_group` would turn users off.
+    pub(super) async fn predecessor(
+        &self,
+        first: GroupId,
+        own: UsersVersion,
+    ) -> Result<Option<GroupId>, Status> {
+        let followed = match own.origin() {
+            Some(Origin::Copy(decider)) => Some(decider),
+            None if own.revision == 0 => None,
+            _ => return Ok(None),
+        };
+        let mut groups = self.0.other_groups();
+        groups.extend(followed.and_then(|it| GroupId::new(it.group)).filter(|it| *it != first));
+        let asked = &Asked::by_this_node().within(SHORT_WAIT);
+        let versions = join_all(groups.iter().map(|it| self.users_version(asked, *it, true))).await;
+        let mut newest = (own.revision, None);
+        for (group, version) in groups.into_iter().zip(versions) {
+            let version = match version {
+                Ok(version) => version,
+                // A group that is opening will answer soon. One that is absent or has failed must
+                // not stop this one.
+                Err(why) if why.code() == Code::ResourceExhausted => return Err(why),
+                Err(why) if self.0.reach.is_dialling() => return Err(why),
+                Err(_) => continue,
+            };
+            if let Some(Origin::Decides(decider) | Origin::Copy(decider)) = version.origin()
+                && followed.map_or(version.enabled, |followed| followed == decider)
+                && version.revision > newest.0
+            {
+                newest = (version.revision, Some(group));
+            }
+        }
+        Ok(newest.1)
+    }
+
+    /// Replaces the key that signs tokens, if others may know it and the group can take that.
+    pub(super) async fn replace_key(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        own: UsersVersion,
+    ) -> Result<(), Status> {
+        if !needs_key(own) || (own.provenance.is_none() && !self.0.is_upgraded(group).await) {
+            return Ok(());
+        }
+        let (version, users) = self.read_users(asked, group).await?;
+        let origin = version.origin().unwrap_or(Origin::Unrouted);
+        self.replace(asked, group, version, origin, (version, users)).await
+    }
+
+    /// Makes the copy in a group that is no longer routed the group's own.
+    pub(super) async fn detach(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
+        let (version, users) = self.read_users(asked, group).await?;
+        if !matches!(version.origin(), Some(Origin::Copy(_))) {
+            return Ok(());
+        }
+        self.replace(asked, group, version, Origin::Unrouted, (version, users)).await
+    }
+
+    /// Makes users those of a group, with a new key if they need one.
+    async fn replace(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        seen: UsersVersion,
+        origin: Origin,
+        (version, mut users): (UsersVersion, Box<Users>),
+    ) -> Result<(), Status> {
+        if needs_key(version) {
+            *users = users.with_secret(new_secret()?);
+        }
+        // While users are off no key is in use, and *enable* makes a new one.
+        let provenance = Provenance { origin, has_private_key: version.enabled };
+        let replace = NodeRequest::ReplaceUsers { seen, provenance, users };
+        if !self.0.node_write::<bool>(asked, group, &replace).await? {
+            return Err(error::too_many_requests());
+        }
+        if needs_key(version) {
+            tracing::info!(%group, "a new key signs the tokens of users; clients log in again");
+        }
+        Ok(())
+    }
+}
+
+/// Whether tokens are signed with a key that others may know.
+pub(super) fn needs_key(users: UsersVersion) -> bool {
+    users.enabled && !users.provenance.is_some_and(|it| it.has_private_key)
+}
+
+/// `None` until the first group has named itself as the decider.
+fn provenance_of_copy(original: UsersVersion) -> Option<Provenance> {
+    let provenance = original.provenance?;
+    let Origin::Decides(decider) = provenance.origin else { return None };
+    Some(Provenance { origin: Origin::Copy(decider), ..provenance })
+}
+
+/// Whether a group takes the users that are offered, whatever they are. Users that are on make way
+/// only for others that are on: those of the decider that they name, or any if they name none, as
+/// those of a backup.
+fn follows(own: UsersVersion, are_on: bool, offered: Option<Provenance>) -> bool {
+    match own.origin() {
+        _ if !own.enabled => true,
+        None | Some(Origin::Unrouted) => are_on,
+        named => are_on && named == offered.map(|it| it.origin),
+    }
+}
+
+/// A key for tokens.
+pub(super) fn new_secret() -> Result<[u8; 32], Status> {
+    let mut secret = [0; 32];
+    SysRng.try_fill_bytes(&mut secret).map_err(error::no_randomness)?;
+    Ok(secret)
+}

@@ -1,0 +1,316 @@
+//! Errors as etcd reports them: gRPC code and text of `api/v3rpc/rpctypes/error.go`, since clients
+//! match on both. What etcd has no words for begins with `roadstead:`.
+//!
+//! Two of them matter for writes. *Unavailable* `etcdserver: no leader`: nothing has happened.
+//! *Unavailable* `etcdserver: request timed out`: a write may have happened or may still happen.
+//! etcd's own clients repeat neither for a write; whoever does must know that doing it twice does
+//! no harm.
+
+use super::keyspace::NoGroup;
+use roadstead_base::response::{Rejection, Response};
+use roadstead_kv::{AuthError, KvError};
+use roadstead_node::GroupError;
+use roadstead_shard::{NotChanged, NotPassedOn};
+use roadstead_spec::GroupId;
+use tonic::{Code, Status};
+
+/// Bytes of a request's message at most: etcd's `--max-request-bytes` and what it adds for the
+/// protocol. A request that fits and whose command is larger than
+/// [`roadstead_kv::COMMAND_BYTES_MAX`] is refused in etcd's own words.
+pub(super) const MESSAGE_BYTES_MAX: usize = (1536 + 512) << 10;
+
+pub(super) const NO_LEADER: &str = "etcdserver: no leader";
+pub(super) const TIMEOUT: &str = "etcdserver: request timed out";
+pub(super) const REQUEST_TOO_LARGE: &str = "etcdserver: request is too large";
+pub(super) const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
+const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
+const STOPPED: &str = "etcdserver: server stopped";
+const NOT_LEADER: &str = "etcdserver: not leader";
+const BAD_TRANSFEREE: &str = "etcdserver: bad leader transferee";
+const TRANSFER_TIMEOUT: &str = "etcdserver: request timed out, leader transfer took too long";
+const KEY_NOT_FOUND: &str = "etcdserver: key not found";
+
+/// What the service refused.
+pub(super) fn of_service(error: KvError) -> Status {
+    let code = match error {
+        KvError::Compacted | KvError::FutureRevision => Code::OutOfRange,
+        KvError::LeaseNotFound => Code::NotFound,
+        KvError::LeaseExists => Code::FailedPrecondition,
+        KvError::LeaseTtlTooLarge => Code::OutOfRange,
+        KvError::EmptyKey
+        | KvError::KeyNotFound
+        | KvError::ValueProvided
+        | KvError::LeaseProvided
+        | KvError::TooManyOps
+        | KvError::DuplicateKey
+        | KvError::TooLarge
+        | KvError::Malformed => Code::InvalidArgument,
+        KvError::AnswerTooLarge
+        | KvError::TooManyKeys
+        | KvError::NoSpace
+        | KvError::TooManyAlarms => Code::ResourceExhausted,
+        KvError::Corrupt => Code::DataLoss,
+        KvError::QueryWrites => Code::Internal,
+        KvError::NotEmpty => Code::FailedPrecondition,
+        KvError::Auth(error) => return of_users(error),
+    };
+    Status::new(code, error.to_string())
+}
+
+/// What users may not do, or what cannot be done with them.
+pub(super) fn of_users(error: AuthError) -> Status {
+    let code = match error {
+        AuthError::NoUserName
+        | AuthError::NoRoleName
+        | AuthError::Failed
+        | AuthError::InvalidManagement => Code::InvalidArgument,
+        AuthError::Denied | AuthError::NodesOnly => Code::PermissionDenied,
+        AuthError::InvalidToken => Code::Unauthenticated,
+        AuthError::TooMany => Code::ResourceExhausted,
+        AuthError::NoPassword => Code::Unknown,
+        AuthError::NoRootUser
+        | AuthError::NoRootRole
+        | AuthError::UserExists
+        | AuthError::UserNotFound
+        | AuthError::RoleExists
+        | AuthError::RoleNotFound
+        | AuthError::RoleNotGranted
+        | AuthError::PermissionNotGranted
+        | AuthError::NotEnabled => Code::FailedPrecondition,
+    };
+    Status::new(code, error.to_string())
+}
+
+/// What the group did not do, or may have done.
+pub(super) fn of_group(group: GroupId, response: &Response) -> Status {
+    match response {
+        Response::Rejected(rejection) => rejected(group, rejection),
+        Response::Unknown { .. } => unknown(),
+        // Neither comes without an answer; whoever asked has taken it.
+        Response::Committed { .. } | Response::Answered { .. } => foreign_answer(group),
+    }
+}
+
+fn rejected(group: GroupId, rejection: &Rejection) -> Status {
+    match rejection {
+        Rejection::NotLeader { .. } => Status::unavailable(NO_LEADER),
+        Rejection::DeadlineExceeded => Status::unavailable(TIMEOUT),
+        Rejection::ShuttingDown => stopped(),
+        Rejection::Busy(_) => too_many_requests(),
+        Rejection::NoSpace { .. } => Status::resource_exhausted(NO_SPACE),
+        Rejection::TooLarge { .. } => Status::invalid_argument(REQUEST_TOO_LARGE),
+        Rejection::NoSuchGroup => Status::not_found(format!(
+            "roadstead: group {group} is not on this node; ask one of its members (`roadstead \
+             group list` shows what is where)"
+        )),
+        Rejection::GroupFailed(reason) => Status::unavailable(format!(
+            "roadstead: group {group} has stopped on this node ({reason}); ask another member"
+        )),
+        Rejection::PeerIsLegacy(why) => {
+            Status::unavailable(format!("roadstead: group {group}: {why}"))
+        }
+        // Answers within the process travel in no frame.
+        Rejection::AnswerTooLarge { .. } => {
+            Status::resource_exhausted(format!("roadstead: {rejection}"))
+        }
+        // This node has encoded the request, so a member runs another release.
+        Rejection::Malformed(_) | Rejection::Unnumbered => {
+            Status::failed_precondition(format!("roadstead: group {group}: {rejection}"))
+        }
+    }
+}
+
+/// Why another member does not lead. Source: etcd's `MoveLeader` in `v3rpc/maintenance.go` and
+/// `server.go`.
+pub(super) fn of_transfer(group: GroupId, error: &GroupError) -> Status {
+    match error {
+        GroupError::NotPassedOn { why, .. } => match why {
+            NotPassedOn::NotLeader { .. } => Status::failed_precondition(NOT_LEADER),
+            NotPassedOn::NoMember(_) => Status::failed_precondition(BAD_TRANSFEREE),
+            NotPassedOn::GivenUp(_) => Status::unknown(TRANSFER_TIMEOUT),
+            NotPassedOn::TakeTurns => Status::unimplemented(format!("roadstead: {error}")),
+            // etcd would try until the client gives up.
+            NotPassedOn::Away(_)
+            | NotPassedOn::TooOld(_)
+            | NotPassedOn::Stops(_)
+            | NotPassedOn::TooEarly => Status::unavailable(format!("roadstead: {error}")),
+        },
+        GroupError::NoSuchGroup(_) => rejected(group, &Rejection::NoSuchGroup),
+        _ => stopped(),
+    }
+}
+
+/// Why the members stay as they are.
+pub(super) fn of_change(error: &GroupError) -> Status {
+    match error {
+        GroupError::NotChanged { why: NotChanged::Unknown, .. } => unknown(),
+        GroupError::NotChanged { why: NotChanged::NoLeader, .. } => Status::unavailable(NO_LEADER),
+        _ => Status::failed_precondition(format!("roadstead: {error}")),
+    }
+}
+
+/// A routed group does not know yet who may use it.
+pub(super) fn waits_for_users(group: GroupId) -> Status {
+    Status::unavailable(format!(
+        "roadstead: group {group} serves nobody until it has the users of the default group; see \
+         that both have a leader (`roadstead group list`), and read this node's log"
+    ))
+}
+
+/// Something is full; nothing has happened.
+pub(super) fn too_many_requests() -> Status {
+    Status::resource_exhausted(TOO_MANY_REQUESTS)
+}
+
+/// The answer to a call for which there is no memory.
+pub(super) fn exceeded(_: roadstead_base::budget::Exceeded) -> Status {
+    too_many_requests()
+}
+
+/// A write may have happened.
+pub(super) fn unknown() -> Status {
+    Status::unavailable(TIMEOUT)
+}
+
+/// The node ends.
+pub(super) fn stopped() -> Status {
+    Status::unavailable(STOPPED)
+}
+
+/// The group's state machine is not the key-value service.
+pub(super) fn foreign_answer(group: GroupId) -> Status {
+    Status::failed_precondition(format!(
+        "roadstead: group {group} does not replicate the service \"kv\""
+    ))
+}
+
+/// The request's keys tell no group, or two.
+pub(super) fn no_group(why: &NoGroup) -> Status {
+    let code = match why {
+        NoGroup::Spans { .. } => Code::InvalidArgument,
+        NoGroup::Unrouted(_) | NoGroup::NoDefault => Code::FailedPrecondition,
+    };
+    Status::new(code, why.to_string())
+}
+
+/// An operation of a transaction that is none. Source: etcd's `checkRequestOp`.
+pub(super) fn empty_operation() -> Status {
+    Status::invalid_argument(KEY_NOT_FOUND)
+}
+
+/// The system has no random bytes.
+pub(super) fn no_randomness(why: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("roadstead: no random bytes: {why}"))
+}
+
+/// A permission that is to be granted is missing.
+pub(super) fn no_permission() -> Status {
+    Status::invalid_argument("etcdserver: permission not given")
+}
+
+/// An enumeration has no such value.
+pub(super) fn unknown_value(what: &str, value: i32) -> Status {
+    Status::invalid_argument(format!("roadstead: {what} has no value {value}"))
+}
+
+/// The method is not served, whether etcd has it or not.
+pub(super) fn not_served(path: &str) -> Status {
+    Status::unimplemented(format!("roadstead does not serve {}", path.trim_start_matches('/')))
+}
+
+/// A message that is larger than the service takes, in the words of gRPC's Go implementation, which
+/// is etcd's.
+pub(super) fn message_too_large(found: &str) -> Status {
+    Status::resource_exhausted(format!(
+        "grpc: received message larger than max ({found} vs. {MESSAGE_BYTES_MAX})"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roadstead_spec::NodeId;
+
+    /// Goal: every way to fail has etcd's code and text. Source: etcd's `rpctypes/error.go`.
+    #[test]
+    fn failures_have_etcds_codes_and_texts() {
+        use Code::{
+            FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
+            Unavailable,
+        };
+        let group = GroupId::DEFAULT;
+        let rejected = |rejection| of_group(group, &Response::Rejected(rejection));
+        let cases = [
+            (
+                of_service(KvError::Compacted),
+                OutOfRange,
+                "etcdserver: mvcc: required revision has been compacted",
+            ),
+            (
+                of_service(KvError::FutureRevision),
+                OutOfRange,
+                "etcdserver: mvcc: required revision is a future revision",
+            ),
+            (of_service(KvError::EmptyKey), InvalidArgument, "etcdserver: key is not provided"),
+            (of_service(KvError::KeyNotFound), InvalidArgument, "etcdserver: key not found"),
+            (of_service(KvError::ValueProvided), InvalidArgument, "etcdserver: value is provided"),
+            (of_service(KvError::LeaseProvided), InvalidArgument, "etcdserver: lease is provided"),
+            (of_service(KvError::LeaseNotFound), NotFound, "etcdserver: requested lease not found"),
+            (
+                of_service(KvError::TooManyOps),
+                InvalidArgument,
+                "etcdserver: too many operations in txn request",
+            ),
+            (
+                of_service(KvError::DuplicateKey),
+                InvalidArgument,
+                "etcdserver: duplicate key given in txn request",
+            ),
+            (of_service(KvError::TooLarge), InvalidArgument, "etcdserver: request is too large"),
+            (
+                of_service(KvError::AnswerTooLarge),
+                ResourceExhausted,
+                "roadstead: the answer is too large; ask for less, with a limit and from the last \
+                 key on",
+            ),
+            (
+                of_service(KvError::TooManyKeys),
+                ResourceExhausted,
+                "roadstead: the request touches too many keys at once; split it into several \
+                 ranges",
+            ),
+            (
+                rejected(Rejection::TooLarge { limit: 7 }),
+                InvalidArgument,
+                "etcdserver: request is too large",
+            ),
+            (rejected(Rejection::NotLeader { leader: None }), Unavailable, "etcdserver: no leader"),
+            (rejected(Rejection::DeadlineExceeded), Unavailable, "etcdserver: request timed out"),
+            (
+                of_group(group, &Response::Unknown { why: "lost".into() }),
+                Unavailable,
+                "etcdserver: request timed out",
+            ),
+            (rejected(Rejection::ShuttingDown), Unavailable, "etcdserver: server stopped"),
+            (rejected(Rejection::Busy("full")), ResourceExhausted, "etcdserver: too many requests"),
+            (
+                rejected(Rejection::NoSpace { node: NodeId(2) }),
+                ResourceExhausted,
+                "etcdserver: mvcc: database space exceeded",
+            ),
+            (
+                rejected(Rejection::Malformed("why".into())),
+                FailedPrecondition,
+                "roadstead: group 0: why",
+            ),
+            (
+                foreign_answer(group),
+                FailedPrecondition,
+                "roadstead: group 0 does not replicate the service \"kv\"",
+            ),
+        ];
+        for (status, code, text) in cases {
+            assert_eq!((status.code(), status.message()), (code, text));
+        }
+    }
+}

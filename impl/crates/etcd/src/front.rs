@@ -1,0 +1,71 @@
+//! What the access control of `roadstead-server` needs of etcd's interface: its users' groups, its thread for
+//! passwords, and refusals in its form.
+
+use super::{Etcd, asked::Asked, error, gateway};
+use axum::response::{IntoResponse, Response};
+use roadstead_base::budget::Taker;
+use roadstead_http::{error::ApiError, refusal::Refusal};
+use roadstead_shard as shard;
+use roadstead_shard::Operation;
+use roadstead_spec::{GroupId, wire::body::Relay};
+use std::time::Duration;
+use tonic::{Code, Status};
+
+/// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
+pub struct PasswordCheck(Etcd, Taker);
+
+impl PasswordCheck {
+    /// `None` if too many wait. A hash that cannot be read fits no password.
+    pub async fn is_right(&self, password: String, hash: String) -> Option<bool> {
+        match self.0.0.passwords.is_right(&self.1, password, hash).await {
+            Err(status) if status.message() == error::TOO_MANY_REQUESTS => None,
+            checked => Some(checked.unwrap_or(false)),
+        }
+    }
+}
+
+impl Etcd {
+    /// The groups that keys are routed to, the default group first.
+    pub fn routed_groups(&self) -> Vec<GroupId> {
+        self.0.all_groups().unwrap_or_default()
+    }
+
+    /// Asks the users' group of the first peer that has it, and waits for no leader.
+    pub async fn ask_users_elsewhere(
+        &self,
+        query: Operation,
+        timeout: Duration,
+    ) -> shard::Response {
+        let asked = Asked { timeout, require_leader: true, ..Asked::by_this_node() };
+        self.0.ask_members(&asked, Relay::USERS, query, true).await
+    }
+
+    /// The way to the thread that hashes passwords.
+    pub fn password_check(&self) -> PasswordCheck {
+        PasswordCheck(self.clone(), self.0.passwords.taker())
+    }
+}
+
+/// For a client of gRPC. Clients match on etcd's texts, for example to log in again.
+pub fn status(refusal: Refusal) -> Status {
+    let code = match refusal {
+        Refusal::NotRoot(why) => return error::of_users(why),
+        Refusal::NoGrpcMethod(path) => return error::not_served(&path),
+        Refusal::NoPath => return Status::not_found("Not Found"),
+        Refusal::Busy => return error::too_many_requests(),
+        Refusal::Unprotected { .. } => {
+            return Status::unauthenticated(ApiError::from(refusal).to_string());
+        }
+        Refusal::UsersUnknown => Code::Unavailable,
+        _ => Code::PermissionDenied,
+    };
+    Status::new(code, format!("roadstead: {}", ApiError::from(refusal)))
+}
+
+/// For a client of the paths below `/v3/`.
+pub fn json(refusal: Refusal) -> Response {
+    match refusal {
+        Refusal::Unprotected { .. } | Refusal::OtherMethod(_) => refusal.into_response(),
+        _ => gateway::refused(&status(refusal)),
+    }
+}

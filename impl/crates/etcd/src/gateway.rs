@@ -1,0 +1,367 @@
+//! etcd's interface as JSON: `POST /v3/kv/range` and the like, for programs without gRPC.
+//!
+//! A request becomes the call of gRPC that it stands for and its answer becomes JSON again, both by
+//! the descriptors of the protocol itself. So there is no second translation, and whatever the
+//! services do holds here, too. Source: grpc-gateway, with the options that etcd gives it.
+
+use super::{
+    Etcd, Services, error,
+    memory::{self, Held, Share},
+};
+use axum::{
+    Extension, Router,
+    body::Body,
+    extract::{DefaultBodyLimit, Path},
+    http::{HeaderMap, HeaderName, Request, StatusCode, header},
+    response::{IntoResponse, Response},
+    routing::post,
+};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use hyper::body::Body as HttpBody;
+use prost_reflect::{
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
+    SerializeOptions, prost::Message,
+};
+use roadstead_base::budget::Taker;
+use roadstead_kv::KvError;
+use roadstead_net::tls::ClientName;
+use serde_json::{Value, json};
+use std::{convert::Infallible, future::poll_fn, pin::Pin, sync::LazyLock};
+use tokio::sync::mpsc;
+use tonic::{Code, Status, codegen::tokio_stream::wrappers::ReceiverStream};
+
+/// Bytes of a request: those of a call, in base64 and with names.
+const BODY_BYTES_MAX: usize = 4 << 20;
+/// Bytes of an answer: a larger one is to be read in parts.
+const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// An answer is in memory as a message, as values and as a text in base64.
+const ANSWER_COPIES: usize = 5;
+/// Length of a message's head: whether it is compressed, and its length.
+const HEAD_BYTES: usize = 5;
+
+/// How its paths begin.
+pub const JSON_PREFIX: &str = "/v3/";
+
+/// The paths behind `/v3/` and their methods. Source: the annotations of etcd's `rpc.proto`.
+const PATHS: &[(&str, &str)] = &[
+    ("kv/range", "KV/Range"),
+    ("kv/put", "KV/Put"),
+    ("kv/deleterange", "KV/DeleteRange"),
+    ("kv/txn", "KV/Txn"),
+    ("kv/compaction", "KV/Compact"),
+    ("watch", "Watch/Watch"),
+    ("lease/grant", "Lease/LeaseGrant"),
+    ("lease/revoke", "Lease/LeaseRevoke"),
+    ("kv/lease/revoke", "Lease/LeaseRevoke"),
+    ("lease/keepalive", "Lease/LeaseKeepAlive"),
+    ("lease/timetolive", "Lease/LeaseTimeToLive"),
+    ("kv/lease/timetolive", "Lease/LeaseTimeToLive"),
+    ("lease/leases", "Lease/LeaseLeases"),
+    ("kv/lease/leases", "Lease/LeaseLeases"),
+    ("cluster/member/add", "Cluster/MemberAdd"),
+    ("cluster/member/remove", "Cluster/MemberRemove"),
+    ("cluster/member/update", "Cluster/MemberUpdate"),
+    ("cluster/member/list", "Cluster/MemberList"),
+    ("cluster/member/promote", "Cluster/MemberPromote"),
+    ("maintenance/alarm", "Maintenance/Alarm"),
+    ("maintenance/status", "Maintenance/Status"),
+    ("maintenance/defragment", "Maintenance/Defragment"),
+    ("maintenance/hash", "Maintenance/Hash"),
+    ("maintenance/hashkv", "Maintenance/HashKV"),
+    ("maintenance/snapshot", "Maintenance/Snapshot"),
+    ("maintenance/transfer-leadership", "Maintenance/MoveLeader"),
+    ("maintenance/downgrade", "Maintenance/Downgrade"),
+    ("lock/lock", "v3lockpb.Lock/Lock"),
+    ("lock/unlock", "v3lockpb.Lock/Unlock"),
+    ("election/campaign", "v3electionpb.Election/Campaign"),
+    ("election/proclaim", "v3electionpb.Election/Proclaim"),
+    ("election/leader", "v3electionpb.Election/Leader"),
+    ("election/observe", "v3electionpb.Election/Observe"),
+    ("election/resign", "v3electionpb.Election/Resign"),
+    ("auth/enable", "Auth/AuthEnable"),
+    ("auth/disable", "Auth/AuthDisable"),
+    ("auth/status", "Auth/AuthStatus"),
+    ("auth/authenticate", "Auth/Authenticate"),
+    ("auth/user/add", "Auth/UserAdd"),
+    ("auth/user/get", "Auth/UserGet"),
+    ("auth/user/list", "Auth/UserList"),
+    ("auth/user/delete", "Auth/UserDelete"),
+    ("auth/user/changepw", "Auth/UserChangePassword"),
+    ("auth/user/grant", "Auth/UserGrantRole"),
+    ("auth/user/revoke", "Auth/UserRevokeRole"),
+    ("auth/role/add", "Auth/RoleAdd"),
+    ("auth/role/get", "Auth/RoleGet"),
+    ("auth/role/list", "Auth/RoleList"),
+    ("auth/role/delete", "Auth/RoleDelete"),
+    ("auth/role/grant", "Auth/RoleGrantPermission"),
+    ("auth/role/revoke", "Auth/RoleRevokePermission"),
+];
+
+static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    // The bytes are a part of this program, and a test decodes them.
+    DescriptorPool::decode(roadstead_proto::DESCRIPTORS).unwrap_or_default()
+});
+
+/// The paths below `/v3/`.
+pub(super) fn router(etcd: &Etcd) -> Router {
+    let services = Services::new(etcd);
+    let call = move |Extension(share): Extension<Share>,
+                     client: Option<Extension<ClientName>>,
+                     Path(path): Path<String>,
+                     headers: HeaderMap,
+                     body: Bytes| {
+        let services = services.clone();
+        async move {
+            let Some(method) = method(&path) else {
+                return refused(&Status::not_found("Not Found"));
+            };
+            let client = client.map(|Extension(name)| name);
+            let answer = call((services, share), &method, (client, &headers), &body).await;
+            answer.unwrap_or_else(|status| refused(&status))
+        }
+    };
+    Router::new().route("/v3/{*path}", post(call)).layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+}
+
+async fn call(
+    (services, share): (Services, Share),
+    method: &MethodDescriptor,
+    (client, headers): (Option<ClientName>, &HeaderMap),
+    body: &[u8],
+) -> Result<Response, Status> {
+    let mut request =
+        Request::post(grpc_path(method)).header(header::CONTENT_TYPE, "application/grpc");
+    for (name, value) in headers {
+        // `Grpc-Metadata-X` is how grpc-gateway's clients say X.
+        let name = name.as_str().strip_prefix("grpc-metadata-").unwrap_or(name.as_str());
+        if ["roadstead-group", "hasleader", "grpc-timeout", "token", "authorization"]
+            .contains(&name)
+        {
+            request = request.header(name, value);
+        }
+    }
+    let request = request.body(Body::from(messages(method, body)?));
+    let mut request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    if let Some(client) = client {
+        request.extensions_mut().insert(client);
+    }
+    let taker = share.calls.clone();
+    let (head, body) = services.call(share, request).await.into_parts();
+    if let Some(status) = Status::from_header_map(&head.headers).filter(|s| s.code() != Code::Ok) {
+        return Err(status);
+    }
+    let mut answers =
+        Answers { body, read: BytesMut::new(), of: method.output(), taker, held: None };
+    if method.is_server_streaming() {
+        return Ok(stream(answers));
+    }
+    let answer = answers.next().await.unwrap_or_else(|| Err(Status::internal("no answer")))?;
+    Ok((json_head(), answers.counted(answer.to_string())).into_response())
+}
+
+/// The path in gRPC of a path behind `/v3/`.
+pub fn method_of(path: &str) -> Option<String> {
+    method(path).as_ref().map(grpc_path)
+}
+
+fn grpc_path(method: &MethodDescriptor) -> String {
+    format!("/{}/{}", method.parent_service().full_name(), method.name())
+}
+
+fn method(path: &str) -> Option<MethodDescriptor> {
+    let (_, name) = PATHS.iter().find(|(known, _)| *known == path)?;
+    let (service, method) = name.split_once('/')?;
+    let service = POOL
+        .get_service_by_name(service)
+        .or_else(|| POOL.get_service_by_name(&format!("etcdserverpb.{service}")))?;
+    service.methods().find(|known| known.name() == method)
+}
+
+/// The messages of a body, framed as gRPC frames them: one, or several if the method takes a
+/// stream.
+fn messages(method: &MethodDescriptor, body: &[u8]) -> Result<Bytes, Status> {
+    let invalid =
+        |error: serde_json::Error| Status::invalid_argument(format!("invalid JSON: {error}"));
+    let mut texts = serde_json::Deserializer::from_slice(body).into_iter::<Value>();
+    let mut framed = BytesMut::new();
+    let mut first = texts.next().transpose().map_err(invalid)?.or_else(|| Some(json!({})));
+    while let Some(mut text) = first.take() {
+        remove_unknown(&mut text, &method.input());
+        let message = DynamicMessage::deserialize(method.input(), text).map_err(invalid)?;
+        framed.put_u8(0);
+        framed.put_u32(u32::try_from(message.encoded_len()).unwrap_or(u32::MAX));
+        framed.extend_from_slice(&message.encode_to_vec());
+        if method.is_client_streaming() {
+            first = texts.next().transpose().map_err(invalid)?;
+        }
+    }
+    Ok(framed.freeze())
+}
+
+/// Removes the fields that a message does not have, as etcd does: clients may be newer than we are.
+/// The library's own option for it would also accept unknown names of enum values.
+fn remove_unknown(value: &mut Value, message: &MessageDescriptor) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_unknown(item, message)),
+        Value::Object(fields) => fields.retain(|name, value| {
+            let field =
+                message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name));
+            if let Some(Kind::Message(inner)) = field.as_ref().map(FieldDescriptor::kind) {
+                remove_unknown(value, &inner);
+            }
+            field.is_some()
+        }),
+        _ => {}
+    }
+}
+
+/// The messages of an answer.
+struct Answers {
+    body: tonic::body::Body,
+    read: BytesMut,
+    of: MessageDescriptor,
+    taker: Taker,
+    /// What the message that is read takes of the memory of all calls.
+    held: Option<Held>,
+}
+
+impl Answers {
+    /// The next one, or why there is none; `None` at the end.
+    async fn next(&mut self) -> Option<Result<Value, Status>> {
+        loop {
+            match self.take() {
+                Ok(Some(message)) => return Some(self.as_json(&message)),
+                Ok(None) => {}
+                Err(status) => return Some(Err(status)),
+            }
+            match poll_fn(|context| Pin::new(&mut self.body).poll_frame(context)).await? {
+                Err(status) => return Some(Err(status)),
+                Ok(frame) => match frame.into_data() {
+                    Ok(data) => self.read.extend_from_slice(&data),
+                    Err(frame) => {
+                        let status = Status::from_header_map(&frame.into_trailers().ok()?)?;
+                        return (status.code() != Code::Ok).then_some(Err(status));
+                    }
+                },
+            }
+        }
+    }
+
+    /// The text of the last one, which counts until its last byte has left.
+    fn counted(&mut self, text: String) -> Bytes {
+        match self.held.take() {
+            Some(held) => held.keep(text.into()),
+            None => text.into(),
+        }
+    }
+
+    /// The next message, if all of it is there.
+    fn take(&mut self) -> Result<Option<Bytes>, Status> {
+        let Some(mut length) = self.read.get(1..HEAD_BYTES) else { return Ok(None) };
+        let length = length.get_u32() as usize;
+        if length > ANSWER_BYTES_MAX {
+            return Err(error::of_service(KvError::AnswerTooLarge));
+        }
+        if self.held.is_none() {
+            self.held = memory::take_answer(&self.taker, ANSWER_COPIES * length)
+                .map_err(error::exceeded)?;
+        }
+        if self.read.len() < HEAD_BYTES + length {
+            return Ok(None);
+        }
+        self.read.advance(HEAD_BYTES);
+        Ok(Some(self.read.split_to(length).freeze()))
+    }
+
+    fn as_json(&self, message: &[u8]) -> Result<Value, Status> {
+        const OPTIONS: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
+        let internal = |error: String| Status::internal(format!("roadstead: {error}"));
+        let message = DynamicMessage::decode(self.of.clone(), message)
+            .map_err(|error| internal(error.to_string()))?;
+        message
+            .serialize_with_options(serde_json::value::Serializer, &OPTIONS)
+            .map_err(|error| internal(error.to_string()))
+    }
+}
+
+/// Each answer as a line, for as long as the client reads.
+fn stream(mut answers: Answers) -> Response {
+    let (out, lines) = mpsc::channel::<Result<Bytes, Infallible>>(1);
+    tokio::spawn(async move {
+        loop {
+            let line = tokio::select! {
+                () = out.closed() => return,
+                answer = answers.next() => match answer {
+                    None => return,
+                    Some(Ok(answer)) => json!({ "result": answer }),
+                    Some(Err(status)) => json!({ "error": described(&status) }),
+                },
+            };
+            if out.send(Ok(answers.counted(format!("{line}\n")))).await.is_err()
+                || line.get("error").is_some()
+            {
+                return;
+            }
+        }
+    });
+    (json_head(), Body::from_stream(ReceiverStream::new(lines))).into_response()
+}
+
+fn json_head() -> [(HeaderName, &'static str); 1] {
+    [(header::CONTENT_TYPE, "application/json")]
+}
+
+fn described(status: &Status) -> Value {
+    let message = status.message();
+    json!({ "error": message, "code": status.code() as i32, "message": message })
+}
+
+/// As the grpc-gateway of etcd 3.5 maps them.
+pub(super) fn refused(status: &Status) -> Response {
+    let code = match status.code() {
+        Code::Ok => StatusCode::OK,
+        Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    (code, json_head(), described(status).to_string()).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_path_has_its_method() {
+        for (path, name) in PATHS {
+            assert!(method(path).is_some(), "{path}: there is no {name}");
+        }
+        assert!(method("kv/nothing").is_none());
+    }
+
+    #[test]
+    fn json_is_read_as_etcd_reads_it() {
+        let put = method("kv/put").unwrap();
+        let framed = |text: &str| messages(&put, text.as_bytes());
+        let strings = framed(r#"{"key": "Zm9v", "lease": "7", "prev_kv": true}"#).unwrap();
+        assert_eq!(framed(r#"{"key": "Zm9v", "lease": 7, "prevKv": true}"#).unwrap(), strings);
+        assert_eq!(&framed("").unwrap()[..], [0; HEAD_BYTES]);
+        assert_eq!(&framed(r#"{"of_tomorrow": 1}"#).unwrap()[..], [0; HEAD_BYTES]);
+        for wrong in ["{", r#"{"key": "?"}"#, r#"{"lease": "x"}"#, "[]", r#"{"lease": 1e30}"#] {
+            assert_eq!(framed(wrong).unwrap_err().code(), Code::InvalidArgument, "{wrong}");
+        }
+        let range = method("kv/range").unwrap();
+        assert!(messages(&range, br#"{"sort_order": "DESCEND"}"#).is_ok());
+        assert!(messages(&range, br#"{"sort_order": "SIDEWAYS"}"#).is_err());
+    }
+}

@@ -1,0 +1,83 @@
+//! Whether this node serves: gRPC's health check, and etcd's paths `/health` and `/version`.
+
+use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, asked::Asked, gateway};
+use axum::{
+    Json, Router,
+    extract::{RawQuery, State},
+    http::StatusCode,
+    response::IntoResponse,
+    routing::get,
+};
+use roadstead_proto::health::{
+    HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus, health_server,
+};
+use std::{collections::BTreeMap, time::Duration};
+use tonic::{Response, Status, async_trait};
+
+/// How long the read of a health check may take. Source: etcd.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[async_trait]
+impl health_server::Health for Etcd {
+    /// The node as a whole (the empty name), or a service by its name.
+    async fn check(
+        &self,
+        request: tonic::Request<HealthCheckRequest>,
+    ) -> Result<Response<HealthCheckResponse>, Status> {
+        let service = &request.get_ref().service;
+        if !service.is_empty() && !super::SERVED.iter().any(|(name, _)| name == service) {
+            return Err(Status::not_found("unknown service"));
+        }
+        let status = if self.ill("").await.is_none() {
+            ServingStatus::Serving
+        } else {
+            ServingStatus::NotServing
+        };
+        Ok(Response::new(HealthCheckResponse { status: status.into() }))
+    }
+}
+
+impl Etcd {
+    /// Why this node does not serve; `None` when it does: no alarm, and the default group answers a
+    /// linearizable read. As etcd's, the query of the path may leave out an alarm
+    /// (`exclude=NOSPACE`), or ask for this member alone (`serializable=true`).
+    async fn ill(&self, query: &str) -> Option<String> {
+        let asks = |name: &str, value: &str| {
+            query.split('&').any(|part| part.split_once('=') == Some((name, value)))
+        };
+        let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
+        let asked = &Asked { timeout, require_leader: false, ..Asked::by_this_node() };
+        let mut alarms = self.own_alarms(asked).await.into_iter();
+        if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {
+            return Some(format!("ALARM {alarm}"));
+        }
+        let read = match self.0.group_without_keys(asked) {
+            Ok(group) => self.0.revision(asked, group, asks("serializable", "true")).await,
+            Err(status) => Err(status),
+        };
+        read.err().map(|status| status.message().to_owned())
+    }
+}
+
+/// etcd's paths, and those that say how its clients' keys are routed.
+pub fn router(etcd: Etcd) -> Router {
+    let gateway = gateway::router(&etcd);
+    Router::new()
+        .route("/health", get(health))
+        .route("/version", get(version))
+        .route("/v1/route", get(super::route::route))
+        .route("/v1/routes", get(super::route::routes))
+        .with_state(etcd)
+        .merge(gateway)
+}
+
+async fn health(State(etcd): State<Etcd>, RawQuery(query): RawQuery) -> impl IntoResponse {
+    let ill = etcd.ill(query.as_deref().unwrap_or_default()).await;
+    let code = if ill.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let healthy = ill.is_none().to_string();
+    (code, Json(BTreeMap::from([("health", healthy), ("reason", ill.unwrap_or_default())])))
+}
+
+async fn version() -> impl IntoResponse {
+    Json(BTreeMap::from([("etcdserver", ETCD_VERSION), ("etcdcluster", ETCD_CLUSTER_VERSION)]))
+}

@@ -1,0 +1,151 @@
+//! etcd's v3 gRPC interface, so that etcd's clients and tools work against a group. docs/etcd.md
+//! says what is served and what differs.
+//!
+//! A call is decoded, its group is found ([`keyspace`]), the request is translated ([`translate`])
+//! and handed to the group as any other client's, and the answer is translated back ([`answer`],
+//! [`error`]). All of it happens on the node's one thread, in the connection's own task.
+
+mod alarms;
+mod answer;
+mod asked;
+mod auth;
+mod borrowed;
+mod cluster;
+mod copies;
+mod election;
+mod error;
+mod front;
+mod gateway;
+mod health;
+mod history;
+mod keyspace;
+mod kv;
+mod lease;
+mod lock;
+mod maintenance;
+mod memory;
+mod passwords;
+mod permission;
+mod queue;
+mod reach;
+mod route;
+mod services;
+mod shared;
+mod translate;
+mod upkeep;
+mod users;
+mod watch;
+
+use self::{keyspace::Keyspace, shared::Shared};
+use roadstead_node::{Handle, NodeOptions};
+use std::sync::Arc;
+
+pub use self::{
+    front::{PasswordCheck, json, status},
+    gateway::{JSON_PREFIX, method_of},
+    health::router,
+    memory::Share,
+    services::Services,
+};
+
+/// The version that clients are reported, who choose by it what they ask for: that of the etcd
+/// whose answers the tests compare with ours.
+const ETCD_VERSION: &str = "3.5.16";
+/// The same for the cluster, which has no patch level.
+const ETCD_CLUSTER_VERSION: &str = "3.5.0";
+
+/// What is served; every other method answers *Unimplemented*.
+const SERVED: [(&str, &[&str]); 9] = [
+    ("etcdserverpb.KV", &["Range", "Put", "DeleteRange", "Txn", "Compact"]),
+    ("etcdserverpb.Watch", &["Watch"]),
+    (
+        "etcdserverpb.Lease",
+        &["LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases"],
+    ),
+    ("v3lockpb.Lock", &["Lock", "Unlock"]),
+    ("v3electionpb.Election", &["Campaign", "Proclaim", "Leader", "Observe", "Resign"]),
+    (
+        "etcdserverpb.Maintenance",
+        &["Alarm", "Status", "HashKV", "Hash", "Defragment", "Snapshot", "MoveLeader"],
+    ),
+    (
+        "etcdserverpb.Cluster",
+        &["MemberList", "MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote"],
+    ),
+    (
+        "etcdserverpb.Auth",
+        &[
+            "AuthEnable",
+            "AuthDisable",
+            "AuthStatus",
+            "Authenticate",
+            "UserAdd",
+            "UserGet",
+            "UserList",
+            "UserDelete",
+            "UserChangePassword",
+            "UserGrantRole",
+            "UserRevokeRole",
+            "RoleAdd",
+            "RoleGet",
+            "RoleList",
+            "RoleDelete",
+            "RoleGrantPermission",
+            "RoleRevokePermission",
+        ],
+    ),
+    ("grpc.health.v1.Health", &["Check"]),
+];
+
+/// Serves all of it. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Etcd(Arc<Shared>);
+
+impl Etcd {
+    /// For a node with these options.
+    pub fn new(handle: Handle, options: &NodeOptions) -> Self {
+        let mut kv = options
+            .groups
+            .iter()
+            .filter(|group| group.service == KV_SERVICE)
+            .map(|group| group.group);
+        let only = kv.next().filter(|_| kv.next().is_none());
+        let keyspace = Keyspace::new(&options.etcd, only);
+        for group in keyspace
+            .groups()
+            .filter(|group| !options.groups.iter().any(|here| here.group == *group))
+        {
+            tracing::info!(
+                %group,
+                "keys are routed to a group that the configuration does not name; they are refused \
+                 while it is not on this node"
+            );
+        }
+        let cluster = options.cluster;
+        let etcd = Self(Arc::new(Shared {
+            handle,
+            calls: memory::calls(),
+            passwords: passwords::Passwords::default(),
+            feeds: watch::Feeds::default(),
+            watches: memory::watches(),
+            keyspace,
+            reach: reach::Reach::default(),
+            cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
+            member_id: options.node.0.into(),
+            has_tls: options.tls.is_some(),
+            progress_interval: options.etcd.progress_interval(),
+            policy: asked::Policy {
+                timeout: options.timers.request_timeout,
+                jwt: options.etcd.jwt.clone(),
+            },
+        }));
+        upkeep::start(&etcd);
+        if let Some(kept) = options.etcd.history {
+            history::keep(&etcd, kept);
+        }
+        etcd
+    }
+}
+
+/// Name of the service whose groups can be a default.
+const KV_SERVICE: &str = "kv";

@@ -1,0 +1,98 @@
+//! Tells clients that do know groups where those that do not look for their keys.
+
+use super::{Etcd, keyspace::NoGroup};
+use axum::{
+    Json,
+    extract::{RawQuery, State},
+};
+use bytes::Bytes;
+use roadstead_base::{
+    api_types::{ErrorCode, Routed, RoutedPart, RoutedParts},
+    hex,
+};
+use roadstead_http::error::ApiError;
+
+/// `GET /v1/route`.
+pub(super) async fn route(
+    State(etcd): State<Etcd>,
+    RawQuery(query): RawQuery,
+) -> Result<Json<Routed>, ApiError> {
+    let ranges = ranges(query.as_deref().unwrap_or_default()).ok_or_else(malformed)?;
+    match etcd.0.keyspace.group_of(ranges.iter().map(|(key, end)| (key, end))) {
+        Ok(group) => Ok(Json(Routed { group: group.get() })),
+        Err(NoGroup::Spans { first, first_group, second, second_group }) => {
+            let error = format!(
+                "the request spans group {first_group} ({first}) and group {second_group} \
+                 ({second})"
+            );
+            Err(ApiError::new(ErrorCode::BadRequest, error).with_hint(
+                "send one request to each, or name the group that is to serve all of it",
+            ))
+        }
+        Err(NoGroup::Unrouted(_) | NoGroup::NoDefault) => {
+            let error = ApiError::new(ErrorCode::NoSuchGroup, "no group is meant for the request");
+            Err(error.with_hint(
+                "name one; or set default_group under [etcd] in the nodes' configuration, or add a \
+                 [[route]]",
+            ))
+        }
+    }
+}
+
+/// `GET /v1/routes`.
+pub(super) async fn routes(
+    State(etcd): State<Etcd>,
+    RawQuery(query): RawQuery,
+) -> Result<Json<RoutedParts>, ApiError> {
+    let ranges = ranges(query.as_deref().unwrap_or_default()).ok_or_else(malformed)?;
+    let [(key, range_end)] = &ranges[..] else {
+        let error = ApiError::new(ErrorCode::BadRequest, "name exactly one range");
+        return Err(error.with_hint("for all keys: /v1/routes?range=00,00"));
+    };
+    let segments = Vec::from_iter(etcd.0.keyspace.segments_of(key, range_end));
+    let ends = segments.iter().skip(1).map(|(start, _)| *start).chain([range_end]);
+    let parts = segments.iter().zip(ends).map(|((start, group), end)| {
+        RoutedPart::new(hex::encode(start), hex::encode(end), group.map(|group| group.get()))
+    });
+    Ok(Json(parts.collect()))
+}
+
+fn malformed() -> ApiError {
+    let error = ApiError::new(
+        ErrorCode::BadRequest,
+        "a range is hexadecimal: a key, or a key, a comma and the end of the range",
+    );
+    error.with_hint("for example ?range=61,62")
+}
+
+fn ranges(query: &str) -> Option<Vec<(Bytes, Bytes)>> {
+    let parts = query.split('&').filter(|part| !part.is_empty());
+    parts
+        .map(|part| {
+            let (key, end) = part
+                .strip_prefix("range=")
+                .map(|range| range.split_once(',').unwrap_or((range, "")))?;
+            Some((hex::decode(key)?, hex::decode(end)?))
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_are_read_from_the_query() {
+        let range = |key: &'static [u8], end: &'static [u8]| {
+            (Bytes::from_static(key), Bytes::from_static(end))
+        };
+        assert_eq!(ranges(""), Some(vec![]));
+        assert_eq!(
+            ranges("range=61&range=2fFf,00"),
+            Some(vec![range(b"a", b""), range(b"/\xff", b"\0")])
+        );
+        for malformed in ["range=6", "range=6x", "range=61,6", "key=61", "range=é"] {
+            assert_eq!(ranges(malformed), None, "{malformed}");
+        }
+    }
+}

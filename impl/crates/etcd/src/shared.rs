@@ -1,0 +1,269 @@
+//! What the services share: the way from a request to its group and back.
+
+use super::{
+    answer::Answerer,
+    asked::{Asked, Policy},
+    error,
+    keyspace::Keyspace,
+    memory::{self, Held, Share},
+    passwords::Passwords,
+    reach::Reach,
+    watch::Feeds,
+};
+use bytes::Bytes;
+use roadstead_base::{
+    budget::{Budget, Taker},
+    response::{Rejection, Response},
+};
+use roadstead_kv as kv;
+use roadstead_kv::{Asker, COMMAND_BYTES_MAX, KvError, RangeRequest, Request};
+use roadstead_node::{Group, Handle};
+use roadstead_shard::Operation;
+use roadstead_spec::{GroupId, wire::body::Consistency};
+use serde::Deserialize;
+use std::time::Duration;
+use tonic::Status;
+
+/// What the services share.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) handle: Handle,
+    /// Memory of all calls.
+    pub(super) calls: Budget,
+    pub(super) passwords: Passwords,
+    /// What is watched on this node.
+    pub(super) feeds: Feeds,
+    /// Memory of all watches.
+    pub(super) watches: Budget,
+    pub(super) keyspace: Keyspace,
+    pub(super) reach: Reach,
+    pub(super) cluster_id: u64,
+    pub(super) member_id: u64,
+    pub(super) has_tls: bool,
+    /// Time between progress notifications of a watch.
+    pub(super) progress_interval: Duration,
+    pub(super) policy: Policy,
+}
+
+/// What a group answered.
+pub(super) struct Answered {
+    group: GroupId,
+    pub(super) from: Answerer,
+    pub(super) bytes: Bytes,
+    held: Option<Held>,
+}
+
+impl Answered {
+    /// The service's answer: what it did, or why it refused.
+    pub(super) fn response(&self) -> Result<kv::Response<&[u8]>, Status> {
+        self.decode()
+    }
+
+    /// The same, of any type.
+    pub(super) fn decode<'a, T: Deserialize<'a>>(&'a self) -> Result<T, Status> {
+        let answer: Result<T, KvError> = kv::decode(&self.bytes).map_err(|_| self.foreign())?;
+        answer.map_err(error::of_service)
+    }
+
+    /// Why the service refused, if it did. An answer that is no refusal is not decoded.
+    pub(super) fn refusal(&self) -> Option<KvError> {
+        kv::decode::<Result<(), KvError>>(&self.bytes).ok()?.err()
+    }
+
+    /// The answer to the client.
+    pub(super) fn respond<T>(&self, message: T) -> tonic::Response<T> {
+        let mut response = tonic::Response::new(message);
+        if let Some(held) = &self.held {
+            response.extensions_mut().insert(held.clone());
+        }
+        response
+    }
+
+    /// The answer is one to another request.
+    pub(super) fn foreign(&self) -> Status {
+        error::foreign_answer(self.group)
+    }
+}
+
+impl Shared {
+    /// For a new connection.
+    pub(super) fn share(&self) -> Share {
+        Share {
+            calls: self.calls.taker(),
+            watches: self.watches.taker(),
+            passwords: self.passwords.taker(),
+            is_admin: false,
+        }
+    }
+
+    /// As whom a request waits for the hashing of its password.
+    pub(super) fn hashing_for<T>(&self, request: &tonic::Request<T>) -> Taker {
+        let share = request.extensions().get::<Share>();
+        share.map_or_else(|| self.passwords.taker(), |share| share.passwords.clone())
+    }
+
+    /// The group of a request without keys.
+    pub(super) fn group_without_keys(&self, asked: &Asked) -> Result<GroupId, Status> {
+        asked
+            .group
+            .map_or_else(|| self.keyspace.default_group(), Ok)
+            .map_err(|why| error::no_group(&why))
+    }
+
+    /// All groups that keys are routed to, the default group first.
+    pub(super) fn all_groups(&self) -> Result<Vec<GroupId>, Status> {
+        let default = self.keyspace.default_group();
+        let mut groups: Vec<GroupId> = default.iter().copied().collect();
+        groups.extend(self.keyspace.groups().filter(|group| Ok(*group) != default));
+        match default {
+            Err(why) if groups.is_empty() => Err(error::no_group(&why)),
+            _ => Ok(groups),
+        }
+    }
+
+    /// The first of [all](Self::all_groups): it decides about users, and grants leases.
+    pub(super) fn first_group(&self) -> Result<GroupId, Status> {
+        self.all_groups()?.first().copied().ok_or_else(error::stopped)
+    }
+
+    /// The others.
+    pub(super) fn other_groups(&self) -> Vec<GroupId> {
+        self.all_groups().unwrap_or_default().into_iter().skip(1).collect()
+    }
+
+    /// The group that the metadata names, or else [all](Self::all_groups).
+    pub(super) fn groups_of(&self, asked: &Asked) -> Result<Vec<GroupId>, Status> {
+        asked.group.map_or_else(|| self.all_groups(), |group| Ok(vec![group]))
+    }
+
+    /// The group of a request with keys.
+    pub(super) fn group_of<'a>(
+        &self,
+        asked: &Asked,
+        ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
+    ) -> Result<GroupId, Status> {
+        asked
+            .group
+            .map_or_else(|| self.keyspace.group_of(ranges), Ok)
+            .map_err(|why| error::no_group(&why))
+    }
+
+    /// Replicates a request.
+    pub(super) async fn write(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+    ) -> Result<Answered, Status> {
+        request.check().map_err(error::of_service)?;
+        let command = encode(asked, request);
+        if command.len() > COMMAND_BYTES_MAX {
+            return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
+        }
+        self.ask(asked, group, Operation::Write(command)).await
+    }
+
+    /// Asks without changing anything.
+    pub(super) async fn query(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+        serializable: bool,
+    ) -> Result<Answered, Status> {
+        self.ask(asked, group, query(encode(asked, request), serializable)).await
+    }
+
+    /// Waits for a leader while there is none, unless the client does not want to.
+    pub(super) async fn ask(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        operation: Operation,
+    ) -> Result<Answered, Status> {
+        let is_own = asked.asker.as_deref() == Some(&Asker::Node);
+        let response = if is_own {
+            self.ask_members(asked, group, operation, false).await
+        } else if asked.require_leader {
+            self.handle.request(group, operation, asked.timeout).await
+        } else {
+            Group::of(self.handle.clone(), group, asked.timeout).request(operation).await
+        };
+        if !is_own
+            && matches!(response, Response::Rejected(Rejection::NotLeader { .. }))
+            && self.waits_for_users(group).await
+        {
+            return Err(error::waits_for_users(group));
+        }
+        self.answered(asked, group, response)
+    }
+
+    /// Whether a closed gate, and not the lack of a leader, keeps clients out of a group.
+    async fn waits_for_users(&self, group: GroupId) -> bool {
+        self.reach.is_closed(group) && self.status(group).await.is_ok_and(|it| it.leader.is_some())
+    }
+
+    /// Takes the memory of an answer.
+    pub(super) fn answered(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        response: Response,
+    ) -> Result<Answered, Status> {
+        let (term, bytes, refused) = match response {
+            // "Busy" would say that nothing has happened.
+            Response::Committed { term, answer, .. } => (term, answer, error::unknown()),
+            Response::Answered { term, answer, .. } => (term, answer, error::too_many_requests()),
+            refused => return Err(error::of_group(group, &refused)),
+        };
+        let alone = || self.calls.taker();
+        let taker = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
+        let held = memory::take_answer(&taker, bytes.len()).map_err(|_| refused)?;
+        Ok(Answered { group, from: self.answerer(term.0), bytes, held })
+    }
+
+    /// Who answers, in a term.
+    pub(super) fn answerer(&self, raft_term: u64) -> Answerer {
+        Answerer { cluster_id: self.cluster_id, member_id: self.member_id, raft_term }
+    }
+
+    /// The newest revision of the group's data on this node, and its term.
+    pub(super) async fn revision(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        serializable: bool,
+    ) -> Result<(i64, Answerer), Status> {
+        let nothing = RangeRequest {
+            key: Bytes::from_static(&[0]),
+            count_only: true,
+            ..RangeRequest::default()
+        };
+        let request = Request::Range(nothing);
+        let answered = self.query(&asked.by_node(), group, &request, serializable).await?;
+        match answered.response()? {
+            kv::Response::Range(range) => Ok((range.revision, answered.from)),
+            _ => Err(answered.foreign()),
+        }
+    }
+
+    /// How the group stands on this node.
+    pub(super) async fn status(
+        &self,
+        group: GroupId,
+    ) -> Result<roadstead_base::api_types::GroupStatus, Status> {
+        let status = self.handle.group(group).await;
+        status.ok_or_else(|| error::of_group(group, &Response::Rejected(Rejection::NoSuchGroup)))
+    }
+}
+
+/// A query.
+pub(super) const fn query(bytes: Bytes, serializable: bool) -> Operation {
+    let consistency = if serializable { Consistency::Stale } else { Consistency::Linearizable };
+    Operation::Query { bytes, consistency }
+}
+
+/// The bytes of a request, with who asks.
+pub(super) fn encode(asked: &Asked, request: &Request) -> Bytes {
+    asked.asker.as_deref().map_or_else(|| request.encode(), |asker| request.encode_for(asker))
+}

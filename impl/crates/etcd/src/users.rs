@@ -1,0 +1,165 @@
+//! Users and roles, as clients ask for them and change them.
+//!
+//! The first of the routed groups decides. The others have [copies](super::copies).
+
+use super::{Etcd, asked::Asked, copies::needs_key, error, reach::SHORT_WAIT, shared::Answered};
+use futures_util::future::join_all;
+use roadstead_base::budget::Taker;
+use roadstead_kv as kv;
+use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request};
+use roadstead_proto::etcdserverpb as pb;
+use roadstead_spec::GroupId;
+use tokio::time::Instant;
+use tonic::{Status, metadata::MetadataMap};
+
+impl Etcd {
+    /// Asks or changes users and roles.
+    pub(super) async fn users(
+        &self,
+        metadata: &MetadataMap,
+        request: AuthRequest,
+    ) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
+        let asked = &Asked::read(metadata, &self.0.policy)?;
+        if asked.group.is_some() {
+            return Err(Status::invalid_argument(
+                "roadstead: users and roles are the same in all groups that keys are routed to; \
+                 leave roadstead-group out",
+            ));
+        }
+        // A client that gives up first would not hear which groups lack its change.
+        let (first, deadline) = (self.0.first_group()?, Instant::now() + asked.timeout * 3 / 4);
+        let request = Request::Auth(request);
+        if request.is_read_only() {
+            return answer(&self.0.query_anywhere(asked, first, &request, false).await?);
+        }
+        // A key that is made before this step is replaced later, with all its tokens. What keeps
+        // the group from taking the step, the write will say.
+        let _ = self.decide(&asked.by_node(), first).await;
+        let answer = answer(&self.0.write_anywhere(asked, first, &request).await?)?;
+        let hand_over = async |group| {
+            let why = self.hand_over(group, deadline).await.err()?;
+            Some(format!("group {group} ({})", why.message()))
+        };
+        let lacking = join_all(self.0.other_groups().into_iter().map(hand_over)).await;
+        let lacking: Vec<String> = lacking.into_iter().flatten().collect();
+        if lacking.is_empty() {
+            return Ok(answer);
+        }
+        Err(Status::unavailable(format!(
+            "roadstead: this is done in group {first}, but not yet in {}; a group fetches the \
+             change when it can, and goes by the users that it has until then",
+            lacking.join(", ")
+        )))
+    }
+
+    /// `AuthDisable` for one group, by a root of that group. A routed group takes the users of the
+    /// first one instead of those that it has; any other one turns its users off.
+    pub(super) async fn give_up_users(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+    ) -> Result<Option<pb::ResponseHeader>, Status> {
+        if self.0.first_group().is_ok_and(|first| first == group) {
+            return Err(Status::invalid_argument(format!(
+                "roadstead: group {group} decides for all routed groups; leave roadstead-group out"
+            )));
+        }
+        let list = Request::Auth(AuthRequest::ListUsers);
+        let (header, _) = answer(&self.0.query(asked, group, &list, false).await?)?;
+        let own = &asked.by_node();
+        if self.0.other_groups().contains(&group) {
+            let versions = self.compare(own, group).await?;
+            let is_done = self.copy(own, group, versions, true).await?;
+            return is_done.then_some(header).ok_or_else(error::too_many_requests);
+        }
+        self.detach(own, group).await?;
+        Ok(answer(&self.0.write(asked, group, &Request::Auth(AuthRequest::Disable)).await?)?.0)
+    }
+
+    /// Whether users are on in a group, and not those of the first one. A JWT holds in every group,
+    /// so only a password of the first one may earn it.
+    pub(super) async fn has_logins_of_its_own(&self, group: GroupId) -> bool {
+        if self.0.policy.jwt.is_some() {
+            return false;
+        }
+        let asked = &Asked::by_this_node();
+        let Ok(own) = self.users_version(asked, group, true).await else { return false };
+        let Ok(first) = self.0.first_group() else { return own.enabled };
+        let theirs = self.users_version(asked, first, true).await.ok().and_then(|it| it.origin());
+        let is_copy = matches!(
+            (own.origin(), theirs),
+            (Some(Origin::Copy(ours)), Some(Origin::Decides(theirs))) if ours == theirs
+        );
+        own.enabled && !is_copy
+    }
+
+    /// Gives the routed groups a moment to get these users, whose tokens they might refuse.
+    async fn hurry_copies(&self, revision: u64) {
+        let asked = &Asked::by_this_node().within(SHORT_WAIT);
+        let hurry = async |group| {
+            if self.users_version(asked, group, true).await.is_ok_and(|it| it.revision < revision) {
+                let _ = self.hand_over(group, Instant::now() + 2 * SHORT_WAIT).await;
+            }
+        };
+        join_all(self.0.other_groups().into_iter().map(hurry)).await;
+    }
+
+    /// A token for a password.
+    pub(super) async fn login(
+        &self,
+        by: &Taker,
+        name: String,
+        password: String,
+    ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
+        self.login_at(self.0.first_group()?, by, name, password).await
+    }
+
+    /// Before a login: a token of a key that is about to be replaced would end within seconds.
+    pub async fn replace_due_key(&self, group: GroupId) -> Result<(), Status> {
+        let asked = &Asked::by_this_node();
+        let version = self.users_version(asked, group, false).await?;
+        if needs_key(version) && !matches!(version.origin(), Some(Origin::Copy(_))) {
+            let _ = if self.0.first_group().is_ok_and(|first| first == group) {
+                self.decide(asked, group).await
+            } else {
+                self.replace_key(asked, group, version).await
+            };
+        }
+        Ok(())
+    }
+
+    /// Logs in by the users of one group.
+    pub(super) async fn login_at(
+        &self,
+        group: GroupId,
+        by: &Taker,
+        name: String,
+        password: String,
+    ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
+        let request = Request::Auth(AuthRequest::Login(name.clone()));
+        let asked = &Asked::by_this_node();
+        self.replace_due_key(group).await?;
+        let (header, answer) =
+            answer(&self.0.query_anywhere(asked, group, &request, false).await?)?;
+        let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;
+        if !self.0.passwords.is_right(by, password, login.password).await? {
+            return Err(error::of_users(AuthError::Failed));
+        }
+        self.hurry_copies(answer.users_revision).await;
+        let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };
+        let token = jwt.sign(name, answer.users_revision).ok_or_else(|| {
+            Status::failed_precondition(
+                "roadstead: this node checks tokens and signs none; get one from their issuer, or \
+                 add private_key to [jwt]",
+            )
+        })?;
+        Ok((header, token))
+    }
+}
+
+fn answer(answered: &Answered) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
+    match answered.response()? {
+        kv::Response::Auth(answer) => Ok((answered.from.header(answer.revision), answer)),
+        _ => Err(answered.foreign()),
+    }
+}

@@ -1,0 +1,432 @@
+//! What changed lately in a group: read from the store once, for all watches of this node.
+
+use super::{
+    super::{
+        Etcd, answer,
+        answer::Answerer,
+        asked::Asked,
+        error,
+        shared::{Answered, query},
+    },
+    message::Events,
+    places::{Place, Places, Waker, Wanted},
+};
+use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
+use roadstead_spec::{
+    GroupId,
+    watch::{Source, Window},
+};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    time::Duration,
+};
+use tokio::sync::Notify;
+use tonic::Status;
+
+/// Bytes of recent changes that all feeds of a node keep together, and that one keeps at least: a
+/// watch that is further behind reads the store.
+const RECENT_BYTES_MAX: usize = 16 << 20;
+const FEED_BYTES_MIN: usize = 64 << 10;
+/// Memory of the batches that one step of a watch takes, and the rest of the last one. Most clients
+/// refuse a response of more than 4 MiB.
+const STEP_BYTES_MAX: usize = 512 << 10;
+/// Wait after a read that was refused since too much else waits.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// The feeds of the groups that are watched on this node.
+#[derive(Debug, Default)]
+pub(in super::super) struct Feeds(Mutex<HashMap<GroupId, Weak<Feed>>>);
+
+/// One group's.
+#[derive(Debug)]
+pub(super) struct Feed {
+    pub(super) group: GroupId,
+    state: Mutex<State>,
+    /// The window has moved, or the feed has ended.
+    moved: Notify,
+}
+
+#[derive(Debug)]
+struct State {
+    places: Places,
+    window: Window,
+    /// The changes in the window, and their memory.
+    recent: VecDeque<Arc<Batch>>,
+    recent_bytes: usize,
+    /// Of the last answer.
+    from: Answerer,
+    /// The stamp of the users: of the moment of the newest change in the window, or of a later one.
+    users: u64,
+    /// How many watches want to know what was there before.
+    want_previous: usize,
+    /// Why there will be no more.
+    ended: Option<Status>,
+}
+
+/// Whole revisions, all of them from the end of the last batch to the end of this one.
+#[derive(Debug)]
+pub(super) struct Batch {
+    through: i64,
+    pub(super) events: Events,
+}
+
+/// What a watch is to do next.
+pub(super) enum Step {
+    /// Nothing: it has seen everything.
+    Rest,
+    /// Send what it wants of these, from a revision on.
+    Recent { batches: Vec<Arc<Batch>>, from: i64 },
+    /// Read the store from this revision on.
+    Store { from: i64 },
+    /// End.
+    Ended(Status),
+}
+
+impl Feeds {
+    /// The feed of a group; it is there as long as somebody holds it.
+    pub(super) async fn of(
+        &self,
+        etcd: &Etcd,
+        asked: &Asked,
+        group: GroupId,
+    ) -> Result<Arc<Feed>, Status> {
+        if let Some(feed) = self.known(group) {
+            return Ok(feed);
+        }
+        let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
+        let (revision, from) = patiently(|| etcd.0.revision(asked, group, true)).await?;
+        let users: UsersVersion =
+            read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
+        let mut feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        feeds.retain(|_, feed| feed.strong_count() > 0);
+        if let Some(feed) = running(&feeds, group) {
+            return Ok(feed); // another stream was faster
+        }
+        let state = State {
+            places: Places::default(),
+            window: Window::after(revision),
+            recent_bytes: 0,
+            recent: VecDeque::new(),
+            from,
+            users: users.stamp(),
+            want_previous: 0,
+            ended: None,
+        };
+        let feed = Arc::new(Feed { group, state: Mutex::new(state), moved: Notify::new() });
+        feeds.insert(group, Arc::downgrade(&feed));
+        tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
+        Ok(feed)
+    }
+
+    /// The [stamp](Feed::users) of a group's feed, if it has one.
+    pub(super) fn users(&self, group: GroupId) -> Option<u64> {
+        self.known(group).map(|feed| feed.users())
+    }
+
+    fn known(&self, group: GroupId) -> Option<Arc<Feed>> {
+        let feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        running(&feeds, group)
+    }
+
+    /// Bytes that each feed may keep.
+    fn share(&self) -> usize {
+        let feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner).len();
+        (RECENT_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN)
+    }
+}
+
+fn running(feeds: &HashMap<GroupId, Weak<Feed>>, group: GroupId) -> Option<Arc<Feed>> {
+    feeds.get(&group).and_then(Weak::upgrade).filter(|feed| feed.lock().ended.is_none())
+}
+
+/// Reads on whenever the group has applied something, until nobody watches it any more.
+async fn run(
+    etcd: Etcd,
+    feed: Weak<Feed>,
+    mut moved: tokio::sync::watch::Receiver<roadstead_spec::Index>,
+) {
+    let asked = &Asked::by_this_node();
+    let mut stopped = moved.clone();
+    let follow = async {
+        loop {
+            let Some(feed) = feed.upgrade() else { return };
+            match feed.read_on(&etcd, asked).await {
+                Ok(true) => continue,
+                Ok(false) => {}
+                Err(refused) => return feed.end(refused),
+            }
+            drop(feed);
+            if moved.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = stopped.wait_for(|_| false) => {}
+        () = follow => return,
+    }
+    // The group has stopped or was removed, and a read says which. If it is back already, its
+    // revisions may be those of another history.
+    let Some(feed) = feed.upgrade() else { return };
+    tokio::time::sleep(PAUSE).await;
+    let refused = etcd.0.revision(asked, feed.group, true).await.err();
+    feed.end(refused.filter(|it| !is_busy(it)).unwrap_or_else(|| {
+        Status::aborted(format!(
+            "roadstead: group {} may have another history on this node now; read its keys again, \
+             and watch from there",
+            feed.group
+        ))
+    }));
+}
+
+fn is_busy(status: &Status) -> bool {
+    [error::TOO_MANY_REQUESTS, error::TIMEOUT].contains(&status.message())
+}
+
+/// Repeats a read of this member's store while the member is too busy for it. Clients give up a
+/// watch that is canceled.
+pub(super) async fn patiently<T, F>(read: impl Fn() -> F) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    loop {
+        match read().await {
+            Err(status) if is_busy(&status) => {
+                tokio::time::sleep(PAUSE).await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+impl Feed {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Who answers, with the newest revision that was read.
+    pub(super) fn now(&self) -> (Answerer, i64) {
+        let state = self.lock();
+        (state.from, state.window.through)
+    }
+
+    /// A number that changes with the users. All watches are woken then.
+    pub(super) fn users(&self) -> u64 {
+        self.lock().users
+    }
+
+    /// Adds a watch from a revision on.
+    pub(super) fn add(
+        &self,
+        wanted: &Wanted,
+        start: i64,
+        with_previous: bool,
+        stream: (Arc<Waker>, i64),
+    ) -> Place {
+        let mut state = self.lock();
+        state.want_previous += usize::from(with_previous);
+        state.places.add(wanted, start, stream)
+    }
+
+    pub(super) fn remove(&self, place: Place, with_previous: bool) {
+        let mut state = self.lock();
+        state.want_previous -= usize::from(with_previous);
+        state.places.remove(place);
+    }
+
+    /// What a watch that was woken does next. It has sent what it got before.
+    pub(super) fn step(&self, place: Place, with_previous: bool) -> Step {
+        let state = &mut *self.lock();
+        let from = match state.places.poll(place, state.window) {
+            None => return state.ended.clone().map_or(Step::Rest, Step::Ended),
+            Some(Source::Store(from)) => return Step::Store { from },
+            Some(Source::Window(from)) => from,
+        };
+        let batches = state.batches(from);
+        if with_previous && batches.iter().any(|batch| !batch.events.has_previous()) {
+            return Step::Store { from };
+        }
+        state.places.sent(place, batches.last().map_or(state.window.through, |last| last.through));
+        Step::Recent { batches, from }
+    }
+
+    /// The watch has got everything up to this revision from the store.
+    pub(super) fn sent(&self, place: Place, through: i64) {
+        self.lock().places.sent(place, through);
+    }
+
+    /// Whether the watch needs no further step until it is woken.
+    pub(super) fn rests(&self, place: Place) -> bool {
+        let state = &mut *self.lock();
+        state.places.poll(place, state.window).is_none() && state.ended.is_none()
+    }
+
+    /// Who answers, and the revision of a progress notification, if the watch may have one.
+    pub(super) fn progress(&self, place: Place) -> Option<(Answerer, i64)> {
+        let state = self.lock();
+        Some((state.from, state.places.progress(place, state.window)?))
+    }
+
+    /// Waits until a revision of this member's store was read, or never will be.
+    pub(super) async fn reached(&self, revision: i64) {
+        let is_behind = |state: &State| state.window.through < revision && state.ended.is_none();
+        loop {
+            let moved = self.moved.notified();
+            if !is_behind(&self.lock()) {
+                return;
+            }
+            moved.await;
+        }
+    }
+
+    /// Reads what is new; whether there is more.
+    async fn read_on(&self, etcd: &Etcd, asked: &Asked) -> Result<bool, Status> {
+        let next = {
+            let state = self.lock();
+            (state.window.through + 1, state.want_previous > 0)
+        };
+        let changes = changes(etcd, asked, self.group, &Wanted::all(), next).await?;
+        let (newest, share) = (changes.revision, etcd.0.feeds.share());
+        let state = &mut *self.lock();
+        state.from = changes.from;
+        if std::mem::replace(&mut state.users, changes.users) != changes.users {
+            state.places.wake_all();
+        }
+        if changes.compact_revision > 0 {
+            state.skip(newest);
+        } else if changes.through > state.window.through {
+            state.push(Batch { through: changes.through, events: changes.events }, share);
+        }
+        state.places.moved(state.window);
+        self.moved.notify_waiters();
+        Ok(state.window.through < newest)
+    }
+
+    /// Nothing more will come: the group is not here any more, or the node ends.
+    fn end(&self, why: Status) {
+        let mut state = self.lock();
+        state.ended = Some(why);
+        state.places.wake_all();
+        self.moved.notify_waiters();
+    }
+}
+
+impl State {
+    /// The batches of one step, from the one with this revision on.
+    fn batches(&self, from: i64) -> Vec<Arc<Batch>> {
+        let first = self.recent.partition_point(|batch| batch.through < from);
+        let mut bytes = 0;
+        let fits = |batch: &&Arc<Batch>| {
+            let before = bytes;
+            bytes += batch.bytes();
+            before < STEP_BYTES_MAX
+        };
+        self.recent.range(first..).take_while(fits).cloned().collect()
+    }
+
+    /// Adds a batch, and gives up the oldest beyond so many bytes: the new one, too, or each idle
+    /// group would keep its last change, however large.
+    fn push(&mut self, batch: Batch, bytes_max: usize) {
+        for mark in batch.events.marks() {
+            self.places.changed(&Wanted::one(mark.key.clone()), mark.revision);
+        }
+        self.window.through = batch.through;
+        self.recent_bytes += batch.bytes();
+        self.recent.push_back(Arc::new(batch));
+        while self.recent_bytes > bytes_max
+            && let Some(oldest) = self.recent.pop_front()
+        {
+            self.recent_bytes -= oldest.bytes();
+            self.window.since = oldest.through;
+        }
+    }
+
+    /// What comes next was compacted, or a snapshot has replaced the data. Each watch learns from
+    /// the store whether it has missed something.
+    fn skip(&mut self, to: i64) {
+        self.places.changed(&Wanted::all(), self.window.through + 1);
+        (self.window, self.recent, self.recent_bytes) = (Window::after(to), VecDeque::new(), 0);
+    }
+}
+
+impl Batch {
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.events.bytes()
+    }
+}
+
+/// Asks this member.
+async fn read(
+    etcd: &Etcd,
+    asked: &Asked,
+    group: GroupId,
+    request: NodeRequest,
+) -> Result<Answered, Status> {
+    let query = query(request.encode(), true);
+    patiently(|| etcd.0.ask(asked, group, query.clone())).await
+}
+
+/// Changes as the store has them.
+pub(super) struct Changes {
+    pub(super) from: Answerer,
+    pub(super) revision: i64,
+    pub(super) through: i64,
+    pub(super) compact_revision: i64,
+    /// The stamp of the users when they were read.
+    pub(super) users: u64,
+    pub(super) events: Events,
+}
+
+/// Asks this member for changes from a revision on.
+pub(super) async fn changes(
+    etcd: &Etcd,
+    asked: &Asked,
+    group: GroupId,
+    wanted: &Wanted,
+    (from, prev_kv): (i64, bool),
+) -> Result<Changes, Status> {
+    let Wanted { key, range_end } = wanted.clone();
+    let request = NodeRequest::Changes(ChangesRequest { key, range_end, from, prev_kv });
+    let answered = read(etcd, asked, group, request).await?;
+    let (users, response): (u64, ChangesResponse<&[u8]>) = answered.decode()?;
+    let ChangesResponse { revision, through, compact_revision, changes } = response;
+    let events = changes.into_iter().map(|change| answer::event(change, &answered.bytes));
+    Ok(Changes {
+        from: answered.from,
+        revision,
+        through,
+        compact_revision,
+        users,
+        events: Events::new(events, prev_kv),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_beyond_the_share_is_left_to_the_store() {
+        let mut state = State {
+            places: Places::default(),
+            window: Window::after(1),
+            recent: VecDeque::new(),
+            recent_bytes: 0,
+            from: Answerer { cluster_id: 1, member_id: 1, raft_term: 1 },
+            users: 0,
+            want_previous: 0,
+            ended: None,
+        };
+        let batch = |through| Batch { through, events: Events::new([].into_iter(), false) };
+        let bytes = batch(0).bytes();
+        state.push(batch(2), bytes);
+        assert_eq!((state.recent.len(), state.window.since), (1, 1));
+        state.push(batch(3), bytes - 1);
+        assert_eq!(
+            (state.recent.len(), state.recent_bytes, state.window),
+            (0, 0, Window::after(3))
+        );
+    }
+}

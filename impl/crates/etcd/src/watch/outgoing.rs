@@ -1,0 +1,138 @@
+//! What a stream sends: gRPC messages, gathered, and counted until their bytes have left.
+//!
+//! They are framed here and not by tonic, since events are encoded once for all watches.
+
+use axum::http::HeaderMap;
+use bytes::{BufMut, Bytes};
+use hyper::body::{Body, Frame};
+use prost_reflect::prost::Message;
+use roadstead_base::budget::{Counted, Taken, Taker};
+use roadstead_proto::etcdserverpb as pb;
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+use tokio::sync::mpsc;
+use tonic::Status;
+
+/// Responses are sent when they have this many bytes together.
+const GATHERED_BYTES: usize = 64 << 10;
+/// Memory that is taken before events are read: one step of a watch, unless a revision is larger.
+const STEP_BYTES: usize = 1 << 20;
+/// How long a stream waits when its connection has no memory left.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The client has gone, or must go.
+pub(super) struct Over;
+
+/// The stream's end of a response.
+pub(super) struct Outgoing {
+    frames: mpsc::Sender<Frame<Bytes>>,
+    gathered: Vec<u8>,
+    taker: Taker,
+}
+
+/// The connection's end.
+pub(super) struct Frames(mpsc::Receiver<Frame<Bytes>>);
+
+/// A response whose bytes count for `taker`.
+pub(super) fn channel(taker: Taker) -> (Outgoing, Frames) {
+    let (frames, body) = mpsc::channel(1);
+    (Outgoing { frames, gathered: Vec::new(), taker }, Frames(body))
+}
+
+impl Outgoing {
+    /// Waits until the client has gone.
+    pub(super) async fn closed(&self) {
+        self.frames.closed().await;
+    }
+
+    /// Waits until the client reads, and takes the memory for a step.
+    pub(super) async fn room(&self) -> Result<Taken, Over> {
+        let mut taken = self.taker.taken();
+        loop {
+            drop(self.frames.reserve().await.map_err(|_| Over)?);
+            if taken.add_fairly(STEP_BYTES).is_ok() {
+                return Ok(taken);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Adds a response. `events` are parts of its message, encoded already.
+    pub(super) fn push(&mut self, head: &pb::WatchResponse, events: &[Bytes]) {
+        let length = head.encoded_len() + events.iter().map(Bytes::len).sum::<usize>();
+        self.gathered.reserve(length + 5);
+        // Source: gRPC over HTTP/2, "Length-Prefixed-Message".
+        self.gathered.put_u8(0);
+        self.gathered.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
+        let _ = head.encode(&mut self.gathered); // a vector takes everything
+        events.iter().for_each(|part| self.gathered.extend_from_slice(part));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.gathered.len() >= GATHERED_BYTES
+    }
+
+    /// Sends what was added.
+    pub(super) async fn flush(&mut self) -> Result<(), Over> {
+        if self.gathered.is_empty() {
+            return Ok(());
+        }
+        let (bytes, mut taken) = (std::mem::take(&mut self.gathered), self.taker.taken());
+        // The bytes exist, so they count in any case. It is the next step that waits for room.
+        let _ = taken.add(bytes.capacity());
+        let counted = Bytes::from_owner(Counted::new(bytes, Arc::new(taken)));
+        self.frames.send(Frame::data(counted)).await.map_err(|_| Over)
+    }
+
+    /// Ends the call with an error.
+    pub(super) async fn end(&mut self, why: &Status) -> Over {
+        let mut trailers = HeaderMap::new();
+        if self.flush().await.is_ok() && why.add_header(&mut trailers).is_ok() {
+            let _ = self.frames.send(Frame::trailers(trailers)).await;
+        }
+        Over
+    }
+}
+
+impl Body for Frames {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        self.0.poll_recv(context).map(|frame| frame.map(Ok))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roadstead_base::budget::Budget;
+    use std::{pin::pin, task::Waker};
+
+    fn has_room(out: &Outgoing) -> bool {
+        pin!(out.room()).poll(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    /// Goal: all streams of a connection stop when what they have not sent takes its memory.
+    #[tokio::test]
+    async fn responses_count_until_their_bytes_are_gone() {
+        let budget = Budget::new(8 * STEP_BYTES);
+        let connection = budget.taker();
+        let ((mut out, mut frames), (beside, _kept)) =
+            (channel(connection.clone()), channel(connection));
+        out.push(&pb::WatchResponse::default(), &[vec![0; 4 * STEP_BYTES].into()]);
+        assert!(out.flush().await.is_ok());
+        let in_transport = frames.0.recv().await;
+        assert!(!has_room(&out) && !has_room(&beside));
+        assert!(has_room(&channel(budget.taker()).0), "another connection goes on");
+        drop(in_transport);
+        assert!(has_room(&out) && has_room(&beside));
+    }
+}

@@ -1,0 +1,438 @@
+//! One call of `Watch`: its watches, and what they send.
+
+use super::{
+    super::{Etcd, answer::Answerer, asked::Asked, error},
+    feed::{Feed, Step, changes, patiently},
+    message::Mark,
+    outgoing::{Outgoing, Over},
+    places::{Place, Waker, Wanted},
+};
+use bytes::Bytes;
+use roadstead_base::budget::Taken;
+use roadstead_kv as kv;
+use roadstead_kv::{AuthError, AuthRequest, KvError};
+use roadstead_proto::etcdserverpb::{
+    self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
+};
+use roadstead_spec::GroupId;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep_until};
+use tonic::{Status, Streaming};
+
+/// Bytes that a watch counts beside its keys.
+const WATCH_BYTES: usize = 1 << 10;
+/// How often a stream that requires a leader looks for one, and how often it may find none.
+const LEADER_INTERVAL: Duration = Duration::from_millis(500);
+const LEADERLESS_MAX: u32 = 3;
+/// Steps of watches between two looks at what the client asks.
+const STEPS_MAX: usize = 64;
+/// The id of responses that belong to no watch, or to all.
+const NO_WATCH: i64 = -1;
+
+/// A client's stream.
+pub(super) struct Stream {
+    etcd: Etcd,
+    asked: Asked,
+    out: Outgoing,
+    waker: Arc<Waker>,
+    watches: BTreeMap<i64, Watch>,
+    /// The feeds of their groups, and how many watches each has.
+    feeds: BTreeMap<GroupId, (Arc<Feed>, usize)>,
+    /// Memory of the watches.
+    taken: Taken,
+    next_id: i64,
+    /// The watch that sent last.
+    last: i64,
+    leaderless: u32,
+    /// A progress request waits until the watches have caught up.
+    progress_asked: bool,
+    /// The next progress notifications, from when a watch has asked for them.
+    notify_at: Option<Instant>,
+}
+
+/// What a client watches.
+struct Watch {
+    feed: Arc<Feed>,
+    place: Place,
+    wanted: Wanted,
+    prev_kv: bool,
+    fragment: bool,
+    no_puts: bool,
+    no_deletions: bool,
+    progress_notify: bool,
+    /// Whether it has had events since the last progress notifications.
+    was_busy: bool,
+    /// The [stamp](Feed::users) of the users that it was permitted by, if that is known.
+    permitted: Option<u64>,
+    /// Its part of what the stream has taken.
+    bytes: usize,
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.feed.remove(self.place, self.prev_kv);
+    }
+}
+
+impl Stream {
+    pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, taken: Taken) -> Self {
+        Self {
+            etcd,
+            asked,
+            out,
+            waker: Arc::default(),
+            watches: BTreeMap::new(),
+            feeds: BTreeMap::new(),
+            taken,
+            next_id: 0,
+            last: i64::MIN,
+            leaderless: 0,
+            progress_asked: false,
+            notify_at: None,
+        }
+    }
+
+    /// Runs until the client goes.
+    pub(super) async fn run(
+        mut self,
+        mut requests: Streaming<pb::WatchRequest>,
+    ) -> Result<(), Over> {
+        let (waker, mut look_at) = (Arc::clone(&self.waker), Instant::now() + LEADER_INTERVAL);
+        let mut asks_on = true;
+        loop {
+            tokio::select! {
+                () = self.out.closed() => return Ok(()),
+                request = requests.message(), if asks_on => match request {
+                    Ok(Some(request)) => self.request(request).await?,
+                    // A client that has asked for everything may close its half.
+                    Ok(None) => asks_on = false,
+                    Err(status) => return Err(self.out.end(&status).await),
+                },
+                () = waker.woken() => self.send_woken().await?,
+                () = sleep_until(look_at), if self.asked.require_leader => {
+                    look_at = Instant::now() + LEADER_INTERVAL;
+                    self.look_for_leaders().await?;
+                }
+                () = sleep_until(self.notify_at.unwrap_or(look_at)),
+                    if self.notify_at.is_some() =>
+                {
+                    self.notify();
+                }
+            }
+            if self.progress_asked && waker.is_quiet() {
+                self.answer_progress();
+            }
+            self.out.flush().await?;
+        }
+    }
+
+    async fn request(&mut self, request: pb::WatchRequest) -> Result<(), Over> {
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(create)) => self.create(create).await?,
+            Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id, 0, ""),
+            Some(RequestUnion::ProgressRequest(_)) => self.ask_progress().await,
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn create(&mut self, request: pb::WatchCreateRequest) -> Result<(), Over> {
+        let mut now = (self.etcd.0.answerer(0), 0);
+        let response = match self.try_create(request, &mut now).await {
+            Ok(id) => header(now, id),
+            // Clients try again when a stream ends so. A watch that is canceled they give up.
+            Err(status) if status.code() == tonic::Code::Unavailable => {
+                return Err(self.out.end(&status).await);
+            }
+            Err(status) => {
+                let cancel_reason = status.message().to_owned();
+                pb::WatchResponse { canceled: true, cancel_reason, ..header(now, NO_WATCH) }
+            }
+        };
+        self.out.push(&pb::WatchResponse { created: true, ..response }, &[]);
+        Ok(())
+    }
+
+    /// The new watch's id; `now` becomes who has made it, and at which revision. Source: etcd's
+    /// `recvLoop` (`server/etcdserver/api/v3rpc/watch.go`).
+    async fn try_create(
+        &mut self,
+        request: pb::WatchCreateRequest,
+        now: &mut (Answerer, i64),
+    ) -> Result<i64, Status> {
+        // Copies: a part of the request would keep all that was read with it.
+        let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
+        let wanted = Wanted { key, range_end: Bytes::copy_from_slice(&request.range_end) };
+        let group = self.etcd.0.group_of(&self.asked, [(&wanted.key, &wanted.range_end)])?;
+        if self.asked.require_leader && self.etcd.0.status(group).await?.leader.is_none() {
+            return Err(Status::unavailable(error::NO_LEADER));
+        }
+        let permitted = self.etcd.0.feeds.users(group);
+        self.may_begin(group, &wanted).await?;
+        let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
+        // Not the feed's revision, which may be behind: a client has seen its own writes.
+        let (revision, from) = patiently(|| self.etcd.0.revision(&self.asked, group, true)).await?;
+        *now = (from, revision);
+        if wanted.is_empty() {
+            return Err(Status::invalid_argument("mvcc: watcher range is empty"));
+        }
+        // 2^63 is negative on the wire. Source: etcd-io/etcd#20693.
+        if request.start_revision < 0 {
+            return Err(error::of_service(KvError::Compacted));
+        }
+        let id = self.choose_id(request.watch_id)?;
+        let bytes = WATCH_BYTES + 2 * wanted.key.len() + wanted.range_end.len();
+        self.taken.add_fairly(bytes).map_err(error::exceeded)?;
+        let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
+        let has = |filter| request.filters.contains(&(filter as i32));
+        let place = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
+        self.feeds.entry(group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
+        if request.progress_notify {
+            self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
+        }
+        if Some(feed.users()) != permitted {
+            self.waker.wake(id);
+        }
+        let watch = Watch {
+            feed,
+            place,
+            wanted,
+            prev_kv: request.prev_kv,
+            fragment: request.fragment,
+            no_puts: has(FilterType::Noput),
+            no_deletions: has(FilterType::Nodelete),
+            progress_notify: request.progress_notify,
+            was_busy: false,
+            permitted,
+            bytes,
+        };
+        self.watches.insert(id, watch);
+        Ok(id)
+    }
+
+    /// Where users are on, the newest ones decide: this member may be behind. Where it knows of
+    /// none, it needs no leader; it shows nothing that was written after they were turned on
+    /// without [asking again](Watch::may_go_on).
+    async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
+        let request = may_read(wanted);
+        let answered = patiently(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
+        if matches!(answered.response(), Ok(kv::Response::Auth(users)) if !users.enabled) {
+            return Ok(());
+        }
+        let answered = self.etcd.0.query(&self.asked, group, &request, false).await;
+        // Whatever keeps the group from answering, the client is to try again.
+        let answered = answered.map_err(|why| Status::unavailable(why.message()))?;
+        answered.response().map(drop).map_err(refused)
+    }
+
+    /// 0 leaves the choice to us.
+    fn choose_id(&mut self, wanted: i64) -> Result<i64, Status> {
+        if wanted != 0 {
+            return if self.watches.contains_key(&wanted) {
+                Err(Status::invalid_argument(
+                    "mvcc: duplicate watch ID provided on the WatchStream",
+                ))
+            } else {
+                Ok(wanted)
+            };
+        }
+        while self.watches.contains_key(&self.next_id) {
+            self.next_id += 1;
+        }
+        self.next_id += 1;
+        Ok(self.next_id - 1)
+    }
+
+    /// Sends for watches that were woken, in turn. The client is heard again before all of them
+    /// rest, which may be never.
+    async fn send_woken(&mut self) -> Result<(), Over> {
+        let _room = self.out.room().await?;
+        for _ in 0..STEPS_MAX {
+            let Some(id) = self.waker.take(self.last) else { return Ok(()) };
+            self.last = id;
+            match self.step(id).await {
+                Ok(()) => {}
+                // The node stops, or the group has stopped here: another member can go on.
+                Err(status) if status.code() == tonic::Code::Unavailable => {
+                    return Err(self.out.end(&status).await);
+                }
+                Err(status) => self.cancel(id, 0, status.message()),
+            }
+            if self.out.is_full() {
+                break;
+            }
+        }
+        self.waker.go_on();
+        Ok(())
+    }
+
+    /// One step of a watch. If there is more, it is woken again, behind the others.
+    async fn step(&mut self, id: i64) -> Result<(), Status> {
+        let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
+        let mut events = Vec::new();
+        let (step, mut users) = (watch.feed.step(watch.place, watch.prev_kv), watch.feed.users());
+        let who = match step {
+            Step::Rest => watch.feed.now(),
+            Step::Ended(status) => return Err(status),
+            Step::Recent { batches, from } => {
+                let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
+                for batch in &batches {
+                    batch.events.select(watch.prev_kv, wants, &mut events);
+                }
+                watch.feed.now()
+            }
+            Step::Store { from } => {
+                let (asked, range) = (&Asked::by_this_node(), (from, watch.prev_kv));
+                let read =
+                    changes(&self.etcd, asked, watch.feed.group, &watch.wanted, range).await?;
+                if read.compact_revision > 0 {
+                    self.cancel(id, read.compact_revision, "");
+                    return Ok(());
+                }
+                if self.progress_asked {
+                    // A watch that is ahead of the window would get no answer.
+                    watch.feed.reached(read.through).await;
+                }
+                watch.feed.sent(watch.place, read.through);
+                read.events.select(watch.prev_kv, |mark| watch.wants(mark), &mut events);
+                users = read.users;
+                (read.from, read.revision)
+            }
+        };
+        // After the events were read, so by users that are no older than any of them.
+        if Some(users) != watch.permitted {
+            watch.may_go_on(&self.etcd, &self.asked).await?;
+            watch.permitted = Some(users);
+        }
+        if !watch.feed.rests(watch.place) {
+            self.waker.wake(id);
+        }
+        // All events of a revision go in one response, unless the client takes fragments.
+        while watch.fragment
+            && let Some(part) = first_part(&mut events)
+        {
+            self.out.push(&pb::WatchResponse { fragment: true, ..header(who, id) }, &part);
+        }
+        if !events.is_empty() {
+            watch.was_busy = true;
+            self.out.push(&header(who, id), &events);
+        }
+        Ok(())
+    }
+
+    fn cancel(&mut self, id: i64, compact_revision: i64, why: &str) {
+        let Some(watch) = self.watches.remove(&id) else { return };
+        self.taken.give_back(watch.bytes);
+        self.feeds.retain(|group, (_, watches)| {
+            *watches -= usize::from(*group == watch.feed.group);
+            *watches > 0
+        });
+        // etcd names no revision beside the compact one.
+        let (answerer, revision) = watch.feed.now();
+        let head = header((answerer, if compact_revision > 0 { 0 } else { revision }), id);
+        let cancel_reason = why.to_owned();
+        let response =
+            pb::WatchResponse { canceled: true, compact_revision, cancel_reason, ..head };
+        self.out.push(&response, &[]);
+    }
+
+    /// The answer is to cover all that this member has applied by now.
+    async fn ask_progress(&mut self) {
+        for (group, (feed, _)) in &self.feeds {
+            if let Ok((revision, _)) = self.etcd.0.revision(&self.asked, *group, true).await {
+                feed.reached(revision).await;
+            }
+        }
+        self.progress_asked = true;
+    }
+
+    /// One response for all watches if they are at one revision of one group, else one for each
+    /// that may have one.
+    fn answer_progress(&mut self) {
+        self.progress_asked = false;
+        let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.place)?, *id));
+        let each: Vec<_> = self.watches.iter().filter_map(of).collect();
+        match each.first() {
+            Some((at, _)) if self.feeds.len() == 1 && each.len() == self.watches.len() => {
+                self.out.push(&header(*at, NO_WATCH), &[]);
+            }
+            _ => each.into_iter().for_each(|(at, id)| self.out.push(&header(at, id), &[])),
+        }
+    }
+
+    /// Progress notifications for the watches that asked for them, and had no events.
+    fn notify(&mut self) {
+        self.notify_at = Some(Instant::now() + self.etcd.0.progress_interval);
+        for (id, watch) in self.watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
+            if !std::mem::take(&mut watch.was_busy)
+                && let Some(at) = watch.feed.progress(watch.place)
+            {
+                self.out.push(&header(at, *id), &[]);
+            }
+        }
+    }
+
+    /// Ends the stream if one of its groups has had no leader for some time.
+    async fn look_for_leaders(&mut self) -> Result<(), Over> {
+        let mut are_led = true;
+        for group in self.feeds.keys() {
+            are_led &= self.etcd.0.status(*group).await.is_ok_and(|status| status.leader.is_some());
+        }
+        self.leaderless = if are_led { 0 } else { self.leaderless + 1 };
+        if self.leaderless >= LEADERLESS_MAX {
+            return Err(self.out.end(&Status::unavailable(error::NO_LEADER)).await);
+        }
+        Ok(())
+    }
+}
+
+impl Watch {
+    /// Whether the users of this member still permit it.
+    async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
+        let request = may_read(&self.wanted);
+        let answered = patiently(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
+        // The user may be able to log in again, as after a change of the key that signs tokens.
+        // etcd's clients do so when they open the next stream, and resume their watches.
+        if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {
+            return Err(Status::unavailable(AuthError::InvalidToken.to_string()));
+        }
+        answered.response().map(drop).map_err(refused)
+    }
+
+    fn wants(&self, mark: &Mark) -> bool {
+        let filtered = if mark.is_deletion { self.no_deletions } else { self.no_puts };
+        !filtered && self.wanted.contains(&mark.key)
+    }
+}
+
+fn may_read(wanted: &Wanted) -> kv::Request {
+    let Wanted { key, range_end } = wanted.clone();
+    kv::Request::Auth(AuthRequest::MayRead { key, range_end })
+}
+
+/// etcd says why a watch is refused with gRPC's words around its own.
+fn refused(why: Status) -> Status {
+    Status::new(why.code(), format!("rpc error: code = {:?} desc = {}", why.code(), why.message()))
+}
+
+/// Takes as much off the front as fits a message, if not all of it does.
+fn first_part(events: &mut Vec<Bytes>) -> Option<Vec<Bytes>> {
+    let mut bytes = 0;
+    let fits = |part: &&Bytes| {
+        bytes += part.len();
+        bytes <= error::MESSAGE_BYTES_MAX
+    };
+    let count = events.iter().take_while(fits).count().max(1);
+    (count < events.len()).then(|| {
+        let rest = events.split_off(count);
+        std::mem::replace(events, rest)
+    })
+}
+
+fn header((answerer, revision): (Answerer, i64), watch_id: i64) -> pb::WatchResponse {
+    pb::WatchResponse {
+        header: answerer.header(revision),
+        watch_id,
+        ..pb::WatchResponse::default()
+    }
+}

@@ -1,0 +1,13 @@
+//! Handlers of HTTP on the shared port: the admin API, metrics, JSON-RPC and GraphQL.
+//!
+//! Connections and access control are in `roadstead-server`, which calls these routers.
+
+pub mod error;
+mod health;
+mod members;
+mod metrics;
+mod old_commands;
+mod process;
+pub mod refusal;
+pub mod routes;
+pub mod services;

@@ -1,0 +1,62 @@
+//! The paths of the admin API that change who belongs where.
+
+use super::{
+    error::ApiError,
+    routes::{Admin, Answer, changed, group_id},
+};
+use axum::{
+    Json,
+    extract::{Path, State, rejection::JsonRejection},
+};
+use roadstead_base::{
+    api_types::{ErrorCode, GroupChanged, MembersChange, NodeAddress},
+    settings::HostPort,
+};
+use roadstead_spec::{Index, NodeId};
+
+fn bad(why: impl ToString) -> ApiError {
+    ApiError::new(ErrorCode::BadRequest, why.to_string())
+}
+
+/// Answers when the goal is committed.
+pub(super) async fn change(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    change: Result<Json<MembersChange>, JsonRejection>,
+) -> Answer<MembersChange> {
+    let change = change.map_err(|rejection| bad(rejection.body_text()))?;
+    admin.handle.change_members(group_id(&id)?, Index(change.on), &change.goal()).await?;
+    Ok(change)
+}
+
+pub(super) async fn recover(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+) -> Answer<GroupChanged> {
+    let id = group_id(&id)?;
+    Ok(Json(changed(id, admin.handle.recover(id).await?)))
+}
+
+pub(super) async fn address(
+    State(admin): State<Admin>,
+    asked: Result<Json<NodeAddress>, JsonRejection>,
+) -> Answer<NodeAddress> {
+    let asked = asked.map_err(|rejection| bad(rejection.body_text()))?;
+    let address = asked.addr.as_deref().map(str::parse::<HostPort>).transpose().map_err(bad)?;
+    if !NodeId(asked.node).is_valid() {
+        return Err(bad(format!("{} is no node id", asked.node)));
+    }
+    if address.is_none()
+        && let Some(group) =
+            admin.handle.groups().await.iter().find(|it| it.everybody().contains(&asked.node))
+    {
+        return Err(bad(format!(
+            "node {} is a member of group {}; remove it first",
+            asked.node, group.id
+        )));
+    }
+    if !admin.handle.set_address(NodeId(asked.node), address).await {
+        return Err(ApiError::new(ErrorCode::Busy, "the node keeps no more addresses, or ends"));
+    }
+    Ok(asked)
+}

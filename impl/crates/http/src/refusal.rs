@@ -1,0 +1,127 @@
+//! Why a request reaches no handler, and what its caller can do.
+
+use crate::error::ApiError;
+use axum::{
+    http::header,
+    response::{IntoResponse, Response},
+};
+use roadstead_base::api_types::ErrorCode;
+use roadstead_kv::AuthError;
+use roadstead_net::tls::Protection;
+
+/// Why a request does not reach its handler.
+#[derive(Debug)]
+pub enum Refusal {
+    /// The access table has no such path.
+    NoPath,
+    /// The path has these methods.
+    OtherMethod(String),
+    /// Nor this method of gRPC.
+    NoGrpcMethod(String),
+    /// The path names no valid group.
+    Malformed(ApiError),
+    /// It comes from a web page that the configuration does not allow.
+    ForeignOrigin,
+    /// It comes over loopback, for a name that is not this node's.
+    ForeignHost,
+    /// This key of `[tls]` asks for more.
+    Unprotected {
+        /// The key.
+        key: &'static str,
+        /// What the connection has.
+        given: Protection,
+    },
+    /// Users are on, and the caller is not root.
+    NotRoot(AuthError),
+    /// The admin token is missing or wrong.
+    NoToken,
+    /// The caller has shown no certificate.
+    NoCertificate,
+    /// It comes from another machine, and proves nothing.
+    NotNear,
+    /// This node cannot tell whether users are on.
+    UsersUnknown,
+    /// Too much waits for the disk, or for the check of passwords.
+    Busy,
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let allow = match &self {
+            Self::OtherMethod(methods) => Some([(header::ALLOW, methods.clone())]),
+            _ => None,
+        };
+        (allow, ApiError::from(self)).into_response()
+    }
+}
+
+impl From<Refusal> for ApiError {
+    fn from(refusal: Refusal) -> Self {
+        let forbidden = |why: &str, hint| Self::new(ErrorCode::Forbidden, why).with_hint(hint);
+        match refusal {
+            Refusal::NoGrpcMethod(path) => {
+                Self::new(ErrorCode::NotFound, format!("no such method: {path}"))
+            }
+            Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path")
+                .with_hint("paths are /v1/status, /v1/groups, /metrics, /livez and /readyz"),
+            Refusal::OtherMethod(_) => {
+                Self::new(ErrorCode::MethodNotAllowed, "this path does not know the method")
+            }
+            Refusal::Malformed(error) => error,
+            Refusal::ForeignOrigin => forbidden(
+                "pages of other origins are not served",
+                "add the origin to `[listen] allowed_origins` in the node's configuration",
+            ),
+            Refusal::ForeignHost => forbidden(
+                "the request names a host that this node does not know as its own",
+                "use the node's IP address or localhost, or add the name to `[listen] \
+                 allowed_hosts` in the node's configuration",
+            ),
+            Refusal::Unprotected { key, given: Protection::Plain } => Self::new(
+                ErrorCode::Forbidden,
+                format!("`[tls] {key}` of this node asks for TLS; use https://"),
+            ),
+            Refusal::Unprotected { key, .. } => Self::new(
+                ErrorCode::Forbidden,
+                format!(
+                    "`[tls] {key}` of this node asks for a client certificate; show one that an \
+                     authority of `ca` signed"
+                ),
+            ),
+            Refusal::NotRoot(why) => forbidden(
+                &format!("users are on, and this takes the role root ({why})"),
+                "name such a user (--user NAME:PASSWORD, or its certificate), or show the token of \
+                 [admin] (--token) or a node's certificate (--cert and --key)",
+            ),
+            Refusal::NoToken => forbidden(
+                "this node has an admin token, and the request does not show it",
+                "send `Authorization: Bearer TOKEN` with the token of [admin] (--token), or show a \
+                 node's certificate (--cert and --key)",
+            ),
+            Refusal::NoCertificate => forbidden(
+                "requests that change something need a client certificate, or the token",
+                "show a certificate that an authority of `[tls] ca` signed (--cert and --key), or \
+                 set a token under [admin] in the node's configuration and send it (--token)",
+            ),
+            Refusal::NotNear => forbidden(
+                "requests that change something are taken from this machine only, or with the \
+                 token",
+                "run the command on the node, or set a token under [admin] in the node's \
+                 configuration and send it (--token)",
+            ),
+            Refusal::UsersUnknown => Self::new(
+                ErrorCode::Unavailable,
+                "this node cannot tell whether users are on: their group recovers here, or its \
+                 state cannot be read",
+            )
+            .with_hint(
+                "try again later, or show the token of [admin] (--token) or a node's certificate \
+                 (--cert and --key)",
+            ),
+            Refusal::Busy => Self::new(
+                ErrorCode::Busy,
+                "the node is too busy to check who is calling; try again",
+            ),
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The paths of the admin API. Each needs a row in [the table](roadstead_net::access), which says who may
+//! ask for it.
+
+use super::{error::ApiError, health, members, metrics, old_commands, process::Process};
+use crate::refusal::Refusal;
+use axum::{
+    Json, Router,
+    extract::{DefaultBodyLimit, Path, Query, Request, State, rejection::JsonRejection},
+    http::{HeaderMap, header},
+    middleware::{self, Next},
+    response::{IntoResponse, Response},
+    routing::{get, post},
+};
+use roadstead_base::api_types::{
+    ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
+    NextLeader, SnapshotTaken, StateDigest, StatusAnswer,
+};
+use roadstead_config::GroupDraft;
+use roadstead_node::{GroupOptions, Handle};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
+use roadstead_store::format::FORMAT;
+use serde::Deserialize;
+use std::time::Duration;
+
+/// How long a request may take. Reads are answered at once and changes within some syncs; but a
+/// disk may stall for as long as it likes.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What the handlers share.
+#[derive(Clone)]
+pub struct Admin {
+    /// The way to the event loop.
+    pub handle: Handle,
+}
+
+pub(super) type Answer<T> = Result<Json<T>, ApiError>;
+
+/// The routes of the admin API, of probes and of metrics.
+pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
+    let health = health::router(admin.handle.clone());
+    Router::new()
+        .route("/v1/status", get(status))
+        .route("/v1/groups", get(groups).post(add_group))
+        .route("/v1/groups/{id}", get(group).delete(remove_group))
+        .route("/v1/groups/{id}/log", get(log))
+        .route("/v1/groups/{id}/snapshot", post(snapshot))
+        .route("/v1/groups/{id}/digest", post(digest))
+        .route("/v1/groups/{id}/lead", post(lead))
+        .route("/v1/groups/{id}/members", post(members::change))
+        .route("/v1/groups/{id}/recover", post(members::recover))
+        .route("/v1/nodes", post(members::address))
+        .route("/metrics", get(exposition))
+        // Paths of interfaces that this build lacks.
+        .fallback(|| async { Refusal::NoPath })
+        .layer(DefaultBodyLimit::max(body_bytes_max))
+        .layer(middleware::from_fn(in_time))
+        .with_state(admin)
+        .merge(health)
+}
+
+/// Nobody waits forever.
+async fn in_time(request: Request, next: Next) -> Response {
+    let reads = request.method().is_safe();
+    match tokio::time::timeout(ANSWER_TIMEOUT, next.run(request)).await {
+        Ok(response) => response,
+        Err(_) if reads => ApiError::new(
+            ErrorCode::Unavailable,
+            "the node did not answer in time; look at its disk",
+        )
+        .into_response(),
+        Err(_) => {
+            let error = ApiError::new(
+                ErrorCode::OutcomeUnknown,
+                "the node has not finished in time, and may still do so; look at its disk",
+            );
+            error
+                .with_hint("`roadstead status` and `roadstead group list` show what has happened")
+                .into_response()
+        }
+    }
+}
+
+async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
+    let status = admin.handle.status().await.ok_or_else(ApiError::ending)?;
+    let named_alarms = admin.handle.named_alarms().await;
+    Ok(Json(StatusAnswer::new(status, FORMAT, named_alarms)))
+}
+
+async fn groups(State(admin): State<Admin>) -> Answer<GroupList> {
+    let node = admin.handle.status().await.ok_or_else(ApiError::ending)?.node;
+    Ok(Json(GroupList { node, groups: admin.handle.groups().await }))
+}
+
+async fn group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<GroupStatus> {
+    let id = group_id(&id)?;
+    let found = admin.handle.group(id).await;
+    found.map(Json).ok_or_else(|| {
+        ApiError::new(ErrorCode::NoSuchGroup, format!("group {id} is not on this node"))
+    })
+}
+
+async fn add_group(
+    State(admin): State<Admin>,
+    spec: Result<Json<GroupSpec>, JsonRejection>,
+) -> Answer<GroupChanged> {
+    let Json(spec) =
+        spec.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
+    let draft = GroupDraft {
+        id: spec.id,
+        generation: spec.generation,
+        service: spec.service.as_deref(),
+        protocol: spec.consensus_protocol.as_deref(),
+        members: &spec.members,
+        genesis: &spec.genesis,
+    };
+    let config = draft
+        .check()
+        .map_err(|invalid| ApiError::new(ErrorCode::BadRequest, invalid.to_string()))?;
+    let id = config.id;
+    let options = GroupOptions { is_new: spec.is_new, ..GroupOptions::from(config) };
+    let incarnation = admin.handle.add_group(options, None).await?;
+    Ok(Json(changed(id, incarnation)))
+}
+
+async fn remove_group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<GroupChanged> {
+    let id = group_id(&id)?;
+    let incarnation = admin.handle.remove_group(id).await?;
+    Ok(Json(changed(id, incarnation)))
+}
+
+pub(super) fn changed(id: GroupId, incarnation: Incarnation) -> GroupChanged {
+    GroupChanged { id: id.get(), incarnation: format!("{:016x}", incarnation.0) }
+}
+
+/// Which part of a log.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Page {
+    from: Option<u64>,
+    to: Option<u64>,
+}
+
+async fn log(
+    State(admin): State<Admin>,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+    page: Result<Query<Page>, axum::extract::rejection::QueryRejection>,
+) -> Answer<LogPage> {
+    let id = group_id(&id)?;
+    let Query(page) = page.map_err(|rejection| {
+        ApiError::new(ErrorCode::BadRequest, rejection.body_text())
+            .with_hint("for example /v1/groups/1/log?from=10&to=20")
+    })?;
+    let from = page.from.unwrap_or(1);
+    let to = page.to.unwrap_or_else(|| from.saturating_add(LOG_ENTRIES_MAX - 1));
+    let page = admin.handle.log(id, Index(from), Index(to)).await?;
+    Ok(Json(if old_commands::is_asking(&headers) { old_commands::log(page) } else { page }))
+}
+
+async fn snapshot(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<SnapshotTaken> {
+    let id = group_id(&id)?;
+    let through = admin.handle.snapshot(id).await?;
+    Ok(Json(SnapshotTaken { id: id.get(), index: through.0 }))
+}
+
+async fn digest(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<StateDigest> {
+    Ok(Json(admin.handle.digest(group_id(&id)?).await?))
+}
+
+/// Answers when the other node leads.
+async fn lead(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    next: Result<Json<NextLeader>, JsonRejection>,
+) -> Answer<Led> {
+    let id = group_id(&id)?;
+    let Json(NextLeader { to }) =
+        next.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
+    admin.handle.lead(id, NodeId(to)).await?;
+    Ok(Json(Led { id: id.get(), leader: to }))
+}
+
+async fn exposition(State(admin): State<Admin>) -> Result<impl IntoResponse, ApiError> {
+    let observation = admin.handle.observe().await.ok_or_else(ApiError::ending)?;
+    let process = Process::read(); // what /proc says comes from memory
+    let text = metrics::encode(&observation, &admin.handle.named_alarms().await, process)
+        .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
+    Ok((
+        [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")],
+        text,
+    ))
+}
+
+/// The group that a part of a path names.
+pub fn group_id(text: &str) -> Result<GroupId, ApiError> {
+    text.parse().ok().and_then(GroupId::new).ok_or_else(|| {
+        ApiError::new(ErrorCode::BadRequest, format!("{text:?} is no group id"))
+            .with_hint("a group id is a whole number, 0 to 2147483647")
+    })
+}

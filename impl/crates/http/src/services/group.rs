@@ -1,0 +1,159 @@
+//! A group as one request sees it: what the request may cost, and its calls.
+
+use super::{Host, Visitor};
+use crate::error::ApiError;
+use axum::{
+    body::Body,
+    http::header,
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use roadstead_base::{
+    api_types::ErrorCode,
+    budget::{Counted, Taken},
+    call::Call,
+    response::NoAnswer,
+};
+use roadstead_shard::Operation;
+use roadstead_spec::GroupId;
+use roadstead_spec::wire::body::Consistency;
+use serde::{Serialize, de::DeserializeOwned};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// What one request may take of the memory of all.
+const REQUEST_BYTES_MAX: usize = 64 << 20;
+/// What it takes to wait for an answer.
+const WAITING_BYTES: usize = 16 << 10;
+/// Parsed, a byte of a request may take so many.
+const PARSED: usize = 32;
+/// A byte of an answer takes so many: decoded, as a value, and as text.
+pub(super) const ANSWERED: usize = 8;
+
+/// Why a request gets no answer from its service.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum Unserved {
+    #[error(transparent)]
+    NoAnswer(#[from] NoAnswer),
+    #[error(
+        "the answer is too large; ask for less (changes that were asked for may have happened)"
+    )]
+    TooLarge,
+    #[error(
+        "busy: requests take all their memory; try again (changes that were asked for may have \
+         happened)"
+    )]
+    Busy,
+    #[error("the group has another service by now")]
+    OtherService,
+}
+
+pub(super) struct Group {
+    pub(super) host: Arc<Host>,
+    pub(super) id: GroupId,
+    pub(super) visitor: Visitor,
+    /// What is taken, and how much that is. Once it was refused, it stays so.
+    spent: Mutex<Result<(Taken, usize), Unserved>>,
+    /// One call at a time: its answer is counted before the next is asked for.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Group {
+    pub(super) fn new(host: Arc<Host>, id: GroupId, visitor: Visitor) -> Self {
+        let spent = Mutex::new(Ok((visitor.memory.taken(), 0)));
+        Self { host, id, visitor, spent, turn: tokio::sync::Mutex::new(()) }
+    }
+
+    fn spent(&self) -> MutexGuard<'_, Result<(Taken, usize), Unserved>> {
+        self.spent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes memory until the request ends.
+    pub(super) fn spend(&self, bytes: usize) -> Result<(), Unserved> {
+        let mut spent = self.spent();
+        let (taken, sum) = spent.as_mut().map_err(|why| why.clone())?;
+        *sum = sum.saturating_add(bytes);
+        let granted = if *sum > REQUEST_BYTES_MAX {
+            Err(Unserved::TooLarge)
+        } else {
+            taken.add_fairly(bytes).map_err(|_| Unserved::Busy)
+        };
+        granted.inspect_err(|why| *spent = Err(why.clone()))
+    }
+
+    /// Gives all back: a subscription goes on with its next answer.
+    pub(super) fn renew(&self) {
+        *self.spent() = Ok((self.visitor.memory.taken(), 0));
+    }
+
+    /// Takes memory until the result is dropped.
+    pub(super) fn hold(&self, bytes: usize) -> Result<Taken, Unserved> {
+        let mut taken = self.visitor.memory.taken();
+        taken.add_fairly(bytes).map(|()| taken).map_err(|_| Unserved::Busy)
+    }
+
+    pub(super) async fn call<T: DeserializeOwned, E: DeserializeOwned>(
+        &self,
+        call: Call<T, E>,
+    ) -> Result<Result<T, E>, Unserved> {
+        self.call_with(call, Consistency::Linearizable).await
+    }
+
+    pub(super) async fn call_with<T: DeserializeOwned, E: DeserializeOwned>(
+        &self,
+        call: Call<T, E>,
+        consistency: Consistency,
+    ) -> Result<Result<T, E>, Unserved> {
+        let _turn = self.turn.lock().await;
+        self.spend(WAITING_BYTES)?;
+        let bytes = call.bytes.clone();
+        let operation = if call.writes {
+            Operation::Write(bytes)
+        } else {
+            Operation::Query { bytes, consistency }
+        };
+        let response =
+            self.host.handle.request(self.id, operation, self.host.request_timeout).await;
+        let answer = response.answer()?;
+        self.spend(answer.len() * ANSWERED)?;
+        call.read(&answer).ok_or(Unserved::OtherService)
+    }
+
+    /// Reads the request's body.
+    pub(super) async fn body(&self, mut body: Body) -> Result<Vec<u8>, ApiError> {
+        let bad = |why: String| ApiError::new(ErrorCode::BadRequest, why);
+        let (mut bytes, most) = (Vec::new(), self.host.body_bytes_max);
+        let read = async {
+            while let Some(frame) = body.frame().await {
+                let data =
+                    frame.map_err(|error| bad(error.to_string()))?.into_data().unwrap_or_default();
+                if bytes.len() + data.len() > most {
+                    return Err(bad(format!(
+                        "the request is larger than limits.http_body_bytes ({most})"
+                    )));
+                }
+                self.spend(data.len() * PARSED)?;
+                bytes.extend_from_slice(&data);
+            }
+            Ok(bytes)
+        };
+        let read = tokio::time::timeout(self.host.read_timeout, read).await;
+        read.map_err(|_| bad("the request did not arrive in time".to_owned()))?
+    }
+
+    /// The answer counts until its last byte has left.
+    pub(super) fn respond(&self, answer: &impl Serialize) -> Result<Response, ApiError> {
+        let text = serde_json::to_vec(answer)
+            .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
+        self.renew();
+        let held = Arc::new(self.hold(text.len())?);
+        let body = Bytes::from_owner(Counted::new(text, held));
+        Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
+    }
+}
+
+impl From<Unserved> for ApiError {
+    fn from(why: Unserved) -> Self {
+        Self::new(ErrorCode::Busy, why.to_string())
+    }
+}

@@ -1,0 +1,145 @@
+//! Interfaces of services below `/v1/groups/ID/`: Ethereum's JSON-RPC, and GraphQL.
+//!
+//! Their requests are parsed and their answers built on a thread of their own, which begins with
+//! the first request: heartbeats never wait for that work.
+#![cfg_attr(
+    not(all(feature = "evm", feature = "graphql")),
+    allow(dead_code, reason = "each interface has a feature, and uses a part of this")
+)]
+
+#[cfg(feature = "evm")]
+mod eth;
+#[cfg(feature = "graphql")]
+mod graphql;
+mod group;
+
+use self::group::Group;
+use super::{error::ApiError, routes::group_id};
+use axum::Router;
+use roadstead_base::{
+    api_types::ErrorCode,
+    budget::{Budget, Taker},
+    response::Rejection,
+};
+use roadstead_kv::LoginAnswer;
+use roadstead_net::{access::Credentials, port::ConnectionSlot};
+use roadstead_node::{Handle, NodeOptions};
+use roadstead_spec::GroupId;
+use std::{
+    io,
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::{
+    runtime,
+    sync::{oneshot, watch},
+};
+
+/// Bytes that all requests, answers and subscriptions of a node take.
+const MEMORY_BYTES_MAX: usize = 256 << 20;
+/// Parsers of nested texts call themselves.
+const STACK_BYTES: usize = 32 << 20;
+
+/// The memory that the requests to these interfaces share.
+pub fn memory() -> Budget {
+    Budget::new(MEMORY_BYTES_MAX)
+}
+
+/// A connection. Each of its requests carries it, and so does the WebSocket that it may become.
+#[derive(Clone)]
+pub struct Visitor {
+    memory: Taker,
+    leaving: watch::Receiver<bool>,
+    _slot: Arc<ConnectionSlot>,
+}
+
+impl Visitor {
+    /// A connection with its account of that memory.
+    pub fn new(memory: Taker, slot: ConnectionSlot, leaving: watch::Receiver<bool>) -> Self {
+        Self { memory, leaving, _slot: Arc::new(slot) }
+    }
+}
+
+/// Checks a password with the users of a group, and gives a token for the header `Authorization`.
+pub type Logins = Box<dyn Fn(GroupId, Credentials) -> Checking + Send + Sync>;
+type Checking = Pin<Box<dyn Future<Output = Result<LoginAnswer, Rejection>> + Send>>;
+
+/// What the handlers share.
+struct Host {
+    handle: Handle,
+    request_timeout: Duration,
+    read_timeout: Duration,
+    body_bytes_max: usize,
+    #[cfg(feature = "graphql")]
+    jwt: Option<roadstead_kv::jwt::Jwt>,
+    logins: Logins,
+    /// The thread ends when the sender is dropped.
+    thread: OnceLock<io::Result<(runtime::Handle, oneshot::Sender<()>)>>,
+}
+
+/// The routes of these interfaces.
+pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router {
+    let router = Router::new();
+    #[cfg(feature = "evm")]
+    let router = router.route("/v1/groups/{id}/eth", axum::routing::post(eth::post));
+    #[cfg(feature = "graphql")]
+    let router = router
+        .route("/v1/groups/{id}/graphql", axum::routing::post(graphql::post).get(graphql::get));
+    router.with_state(Arc::new(Host {
+        handle: handle.clone(),
+        request_timeout: options.timers.request_timeout,
+        read_timeout: options.timers.read_timeout,
+        body_bytes_max: options.limits.http_body_bytes,
+        #[cfg(feature = "graphql")]
+        jwt: options.etcd.jwt.clone(),
+        logins,
+        thread: OnceLock::new(),
+    }))
+}
+
+impl Host {
+    /// The group of a path, and what `choose` has for its service.
+    async fn group<T>(
+        self: &Arc<Self>,
+        id: &str,
+        visitor: Visitor,
+        choose: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<(Group, T), ApiError> {
+        let id = group_id(id)?;
+        let status =
+            self.handle.group(id).await.ok_or(roadstead_node::GroupError::NoSuchGroup(id))?;
+        let chosen = choose(&status.service).ok_or_else(|| {
+            let error = format!(
+                "group {id} has the service {:?}, which has no such interface",
+                status.service
+            );
+            ApiError::new(ErrorCode::NotFound, error)
+                .with_hint("contract groups have /eth; kv, ledger and utxo groups have /graphql")
+        })?;
+        Ok((Group::new(Arc::clone(self), id, visitor), chosen))
+    }
+
+    /// Does work on the thread of these interfaces.
+    async fn aside<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let failed = |why: &dyn ToString| ApiError::new(ErrorCode::Internal, why.to_string());
+        let (thread, _) =
+            self.thread.get_or_init(start_thread).as_ref().map_err(|why| failed(why))?;
+        thread.spawn(work).await.map_err(|why| failed(&why))
+    }
+}
+
+fn start_thread() -> io::Result<(runtime::Handle, oneshot::Sender<()>)> {
+    let (keep, ended) = oneshot::channel();
+    let (give, given) = oneshot::channel::<runtime::Runtime>();
+    // The thread comes first: a runtime that gets none could not be dropped here.
+    let thread = std::thread::Builder::new().name("service-api".to_owned()).stack_size(STACK_BYTES);
+    thread.spawn(move || given.blocking_recv().and_then(|runtime| runtime.block_on(ended)))?;
+    let runtime = runtime::Builder::new_current_thread().enable_time().build()?;
+    let handle = runtime.handle().clone();
+    let _ = give.send(runtime);
+    Ok((handle, keep))
+}

@@ -1,0 +1,108 @@
+//! Alarms that an operator raises, and what they refuse. Source: etcd's `applierV3Capped` and
+//! `applierV3Corrupt`.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    command::Request, item::corrupt, leases::LeaseRequest, response::KvError, view::Failure,
+};
+use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
+
+/// Where they are stored; it sorts before all items.
+const RECORD: &[u8] = b"\0alarms";
+/// Alarms of one group. Whoever raises one chooses its member, so their number needs a bound.
+const ALARMS_MAX: usize = 64;
+
+/// An alarm, with the id of the member that it is about. It holds for the whole group.
+///
+/// The order of the variants is part of the stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Alarm {
+    /// Puts and new leases are refused.
+    NoSpace(u64),
+    /// Keys are neither read nor changed.
+    Corrupt(u64),
+}
+
+/// What is asked about alarms. The order of the variants is part of the stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AlarmRequest {
+    /// Answers all alarms; changes nothing.
+    List,
+    /// Raises an alarm, and answers it.
+    Activate(Alarm),
+    /// Ends an alarm, and answers it if it was raised.
+    Deactivate(Alarm),
+}
+
+/// The answer to an [`AlarmRequest`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlarmResponse {
+    /// Newest revision.
+    pub revision: i64,
+    /// See the request.
+    pub alarms: Vec<Alarm>,
+}
+
+/// The alarms of a group.
+#[derive(Debug, Default)]
+pub(super) struct Alarms(BTreeSet<Alarm>);
+
+impl Alarms {
+    pub(super) fn load(state: &dyn StateRead) -> Result<Self, StateMachineError> {
+        let Some(bytes) = state.get(RECORD)? else { return Ok(Self::default()) };
+        let alarms = postcard::from_bytes(&bytes).map(Self);
+        alarms.map_err(|error| corrupt(format_args!("alarms cannot be read: {error}")))
+    }
+
+    pub(super) fn list(&self) -> Vec<Alarm> {
+        self.0.iter().copied().collect()
+    }
+
+    /// Carries a request out; the alarms of its answer.
+    pub(super) fn change(
+        &mut self,
+        request: AlarmRequest,
+        state: &mut dyn StateWrite,
+    ) -> Result<Vec<Alarm>, Failure> {
+        let answer = match request {
+            AlarmRequest::List => return Ok(self.list()),
+            AlarmRequest::Activate(_) if self.0.len() >= ALARMS_MAX => {
+                return Err(KvError::TooManyAlarms.into());
+            }
+            AlarmRequest::Activate(alarm) => {
+                self.0.insert(alarm);
+                vec![alarm]
+            }
+            AlarmRequest::Deactivate(alarm) => self.0.take(&alarm).into_iter().collect(),
+        };
+        let bytes = postcard::to_allocvec(&self.0)
+            .map_err(|error| corrupt(format_args!("alarms cannot be encoded: {error}")))?;
+        state.put(Bytes::from_static(RECORD), bytes.into());
+        Ok(answer)
+    }
+
+    /// Whether a client's request may be carried out.
+    pub(super) fn permit(&self, request: &Request<&[u8]>) -> Result<(), KvError> {
+        let Some(worst) = self.0.last() else { return Ok(()) };
+        let grows = match request {
+            Request::Put(_) | Request::Import(_) | Request::Lease(LeaseRequest::Grant { .. }) => {
+                true
+            }
+            Request::Txn(txn) => txn.puts(),
+            Request::Range(_)
+            | Request::DeleteRange(_)
+            | Request::Compact(_)
+            | Request::Lease(LeaseRequest::Revoke { .. }) => false,
+            _ => return Ok(()),
+        };
+        match worst {
+            Alarm::Corrupt(_) => Err(KvError::Corrupt),
+            Alarm::NoSpace(_) if grows => Err(KvError::NoSpace),
+            Alarm::NoSpace(_) => Ok(()),
+        }
+    }
+}

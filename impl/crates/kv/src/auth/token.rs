@@ -1,0 +1,59 @@
+//! Tokens: a user's name and the revision of its password, signed.
+
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
+
+use roadstead_base::hex;
+
+/// What a token says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Token {
+    pub(super) user: String,
+    /// The revision of [`super::Users`] at which the user got its password.
+    pub(super) password: u64,
+}
+
+impl Token {
+    /// The token as text: three parts that HTTP headers take.
+    pub(super) fn sign(&self, secret: &[u8; 32]) -> String {
+        let says = format!("{}.{}", hex::encode(self.user.as_bytes()), self.password);
+        let signature = hex::encode(&signer(secret, &says).finalize().into_bytes());
+        format!("{says}.{signature}")
+    }
+
+    /// What a text says, if it was signed with this secret.
+    pub(super) fn read(text: &str, secret: &[u8; 32]) -> Option<Self> {
+        let (says, signature) = text.rsplit_once('.')?;
+        signer(secret, says).verify_slice(&hex::decode(signature)?).ok()?;
+        let (user, password) = says.split_once('.')?;
+        let user = String::from_utf8(hex::decode(user)?.to_vec()).ok()?;
+        Some(Self { user, password: password.parse().ok()? })
+    }
+}
+
+fn signer(secret: &[u8; 32], says: &str) -> Hmac<Sha256> {
+    // A short key is one with zeros behind it. Source: RFC 2104 §2.
+    let mut key = [0; 64];
+    key[..secret.len()].copy_from_slice(secret);
+    Hmac::new(&key.into()).chain_update(says)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_was_signed_is_a_token() {
+        let (token, secret) = (Token { user: "ännchen.1".to_owned(), password: 7 }, [3; 32]);
+        let text = token.sign(&secret);
+        assert_eq!(Token::read(&text, &secret), Some(token));
+        assert_eq!(Token::read(&text, &[4; 32]), None);
+        for at in 0..text.len() {
+            let mut other = text.clone().into_bytes();
+            other[at] = if other[at] == b'7' { b'8' } else { b'7' };
+            let other = String::from_utf8(other).unwrap();
+            assert_eq!(Token::read(&other, &secret), None, "{other}");
+            assert_eq!(Token::read(&text[..at], &secret), None);
+        }
+    }
+}

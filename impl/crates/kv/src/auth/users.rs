@@ -1,0 +1,227 @@
+//! Users and roles as they are stored, and how requests change them. Source: etcd's
+//! `server/auth/store.go`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Access, AuthError, AuthRequest, Login, Permission, ROOT, USERS_BYTES_MAX, token::Token,
+};
+
+/// All users and roles, and whether they count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Users {
+    /// Grows with every change; 0 if there never was one.
+    pub(super) revision: u64,
+    pub(super) enabled: bool,
+    pub(super) secret: [u8; 32],
+    users: BTreeMap<String, User>,
+    pub(super) roles: BTreeMap<String, Role>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct User {
+    /// By bcrypt; `None` for users who only come with a certificate.
+    password: Option<String>,
+    /// The revision that gave the user its password.
+    since: u64,
+    pub(super) roles: BTreeSet<String>,
+}
+
+/// A role's permissions, by first key and end of range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Role(pub(super) BTreeMap<(Bytes, Bytes), Access>);
+
+impl Users {
+    /// Grows with every change; 0 if there never was one.
+    pub const fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Whether both are states of the same users, as far as that shows: they share a secret that a
+    /// stranger could not have put there.
+    #[doc(hidden)]
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        let [ours, theirs] = [self, other].map(|it| it.users.get(ROOT)?.password.as_deref());
+        self.has_key_of(other) || (ours.is_some_and(|it| !it.is_empty()) && ours == theirs)
+    }
+
+    /// Whether one key signs the tokens of both.
+    #[doc(hidden)]
+    pub fn has_key_of(&self, other: &Self) -> bool {
+        self.secret == other.secret
+    }
+
+    /// The next revision, in which another key signs tokens.
+    #[doc(hidden)]
+    pub fn with_secret(self, secret: [u8; 32]) -> Self {
+        Self { revision: self.revision + 1, secret, ..self }
+    }
+
+    pub(super) fn user(&self, name: &str) -> Result<&User, AuthError> {
+        self.users.get(name).ok_or(AuthError::UserNotFound)
+    }
+
+    pub(super) fn role(&self, name: &str) -> Result<&Role, AuthError> {
+        self.roles.get(name).ok_or(AuthError::RoleNotFound)
+    }
+
+    pub(super) fn user_names(&self) -> Vec<String> {
+        self.users.keys().cloned().collect()
+    }
+
+    pub(super) fn role_names(&self) -> Vec<String> {
+        self.roles.keys().cloned().collect()
+    }
+
+    /// Whose token this is.
+    pub(super) fn read_token(&self, text: &str) -> Result<String, AuthError> {
+        let token = Token::read(text, &self.secret).ok_or(AuthError::InvalidToken)?;
+        let user = self.users.get(&token.user).filter(|user| user.since == token.password);
+        user.map(|_| token.user).ok_or(AuthError::InvalidToken)
+    }
+
+    /// The user, if its password is still the one that it had at this revision.
+    pub(super) fn with_password_of(&self, name: &str, revision: u64) -> Result<String, AuthError> {
+        let user = self.users.get(name).filter(|user| user.since <= revision);
+        user.map(|_| name.to_owned()).ok_or(AuthError::InvalidToken)
+    }
+
+    /// What a node needs to let a user in.
+    pub(super) fn login(&self, name: &str) -> Result<Login, AuthError> {
+        if !self.enabled {
+            return Err(AuthError::NotEnabled);
+        }
+        let user = self.users.get(name).ok_or(AuthError::Failed)?;
+        let password = user.password.clone().ok_or(AuthError::NoPassword)?;
+        let token = Token { user: name.to_owned(), password: user.since }.sign(&self.secret);
+        Ok(Login { password, token })
+    }
+
+    /// What a request makes of them; `None` if it changes nothing.
+    pub(super) fn changed(&self, request: &AuthRequest) -> Result<Option<Self>, AuthError> {
+        let mut changed = self.clone();
+        changed.revision += 1;
+        let is_new = match request {
+            AuthRequest::Install(users) => {
+                changed = Self::clone(users);
+                users.revision > self.revision
+            }
+            request => changed.change(request)?,
+        };
+        Ok(is_new.then_some(changed))
+    }
+
+    /// As they are stored.
+    pub(super) fn encode(&self) -> Result<Bytes, AuthError> {
+        match postcard::to_allocvec(self) {
+            Ok(bytes) if bytes.len() <= USERS_BYTES_MAX => Ok(bytes.into()),
+            _ => Err(AuthError::TooMany),
+        }
+    }
+
+    /// Whether there was something to change.
+    fn change(&mut self, request: &AuthRequest) -> Result<bool, AuthError> {
+        match request {
+            AuthRequest::Enable { .. } if self.enabled => return Ok(false),
+            AuthRequest::Enable { secret } => {
+                let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
+                if !root.roles.contains(ROOT) {
+                    return Err(AuthError::NoRootRole);
+                }
+                (self.enabled, self.secret) = (true, *secret);
+            }
+            AuthRequest::Disable => return Ok(std::mem::take(&mut self.enabled)),
+            AuthRequest::AddUser { name, password } => self.add_user(name, password.clone())?,
+            AuthRequest::DeleteUser(name) => {
+                self.keeps_root(name == ROOT)?;
+                self.users.remove(name).ok_or(AuthError::UserNotFound)?;
+            }
+            AuthRequest::SetPassword { name, password } => {
+                let since = self.revision;
+                let user = self.user_mut(name)?;
+                user.since = since;
+                user.password = user.password.is_some().then(|| password.clone());
+            }
+            AuthRequest::GrantRole { user, role } => {
+                self.user(user)?;
+                if role != ROOT {
+                    self.role(role)?;
+                }
+                return Ok(self.user_mut(user)?.roles.insert(role.clone()));
+            }
+            AuthRequest::RevokeRole { user, role } => {
+                self.keeps_root(user == ROOT && role == ROOT)?;
+                if !self.user_mut(user)?.roles.remove(role) {
+                    return Err(AuthError::RoleNotGranted);
+                }
+            }
+            AuthRequest::AddRole(name) => self.add_role(name)?,
+            AuthRequest::DeleteRole(name) => {
+                self.keeps_root(name == ROOT)?;
+                self.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
+                for user in self.users.values_mut() {
+                    user.roles.remove(name);
+                }
+            }
+            AuthRequest::GrantPermission { role, permission } => {
+                let Permission { access, key, range_end } = permission.clone();
+                self.role_mut(role)?.0.insert((key, range_end), access);
+            }
+            AuthRequest::RevokePermission { role, key, range_end } => {
+                let permissions = &mut self.role_mut(role)?.0;
+                let revoked = permissions.remove(&(key.clone(), range_end.clone()));
+                revoked.ok_or(AuthError::PermissionNotGranted)?;
+            }
+            // These change nothing, and the last one is installed as it is.
+            AuthRequest::Status
+            | AuthRequest::GetUser(_)
+            | AuthRequest::ListUsers
+            | AuthRequest::GetRole(_)
+            | AuthRequest::ListRoles
+            | AuthRequest::MayRead { .. }
+            | AuthRequest::Login(_)
+            | AuthRequest::Read { .. }
+            | AuthRequest::Install(_) => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn add_user(&mut self, name: &str, password: Option<String>) -> Result<(), AuthError> {
+        if name.is_empty() {
+            return Err(AuthError::NoUserName);
+        }
+        if self.users.contains_key(name) {
+            return Err(AuthError::UserExists);
+        }
+        let user = User { password, since: self.revision, roles: BTreeSet::new() };
+        self.users.insert(name.to_owned(), user);
+        Ok(())
+    }
+
+    fn add_role(&mut self, name: &str) -> Result<(), AuthError> {
+        if name.is_empty() {
+            return Err(AuthError::NoRoleName);
+        }
+        if self.roles.contains_key(name) {
+            return Err(AuthError::RoleExists);
+        }
+        self.roles.insert(name.to_owned(), Role::default());
+        Ok(())
+    }
+
+    fn user_mut(&mut self, name: &str) -> Result<&mut User, AuthError> {
+        self.users.get_mut(name).ok_or(AuthError::UserNotFound)
+    }
+
+    fn role_mut(&mut self, name: &str) -> Result<&mut Role, AuthError> {
+        self.roles.get_mut(name).ok_or(AuthError::RoleNotFound)
+    }
+
+    /// While authentication is on somebody must be able to turn it off.
+    const fn keeps_root(&self, takes_root: bool) -> Result<(), AuthError> {
+        if self.enabled && takes_root { Err(AuthError::InvalidManagement) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,152 @@
+//! The bytes of requests and answers: one format byte, then postcard.
+
+use bytes::Bytes;
+use roadstead_spec::wire::{FEATURE_NUMBERS, body::FEATURE_USERS};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+use std::cell::Cell;
+
+use super::{
+    auth::Asker,
+    command::{Request, TXN_DEPTH_MAX},
+};
+
+/// First byte of every command, query and answer. A later format gets the next number and this one
+/// stays readable: commands lie in logs.
+pub(super) const FORMAT: u8 = 1;
+/// First byte of a command or query that says who asks: the same, behind an [`Asker`].
+const FORMAT_ASKED: u8 = 2;
+/// First byte of a [`super::internal::NodeRequest`].
+pub(super) const FORMAT_NODE: u8 = 3;
+
+/// Bytes that are no request or answer of a known format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the bytes are no key-value message of format {FORMAT}; use the same version on client and \
+     server"
+)]
+pub struct Malformed;
+
+/// Largest message that is copied out of its buffer; a larger one takes the buffer along.
+const COPIED_MAX: usize = 4096;
+
+/// Encodes a request or an answer.
+pub(super) fn encode<T: Serialize>(message: &T) -> Bytes {
+    encode_with(&mut Vec::new(), message)
+}
+
+/// Encodes a request and who asks.
+pub(super) fn encode_asked<T: Serialize>(asker: &Asker, request: &T) -> Bytes {
+    encode_as(FORMAT_ASKED, &mut Vec::new(), &(asker, request))
+}
+
+/// Encodes by way of a buffer, which a caller with many small messages keeps: growing one for each
+/// costs more than the copy out of it.
+pub(super) fn encode_with<T: Serialize>(buffer: &mut Vec<u8>, message: &T) -> Bytes {
+    encode_as(FORMAT, buffer, message)
+}
+
+pub(super) fn encode_as<T: Serialize>(format: u8, buffer: &mut Vec<u8>, message: &T) -> Bytes {
+    buffer.clear();
+    buffer.push(format);
+    // A vector takes everything, and all our sequences know their length, so there is nothing that
+    // could fail; if there were, the empty message is one that every reader refuses.
+    let whole = postcard::to_extend(message, std::mem::take(buffer)).unwrap_or_default();
+    if whole.len() > COPIED_MAX {
+        return whole.into();
+    }
+    *buffer = whole;
+    Bytes::copy_from_slice(buffer)
+}
+
+/// Decodes a [`super::Request`] or an [`super::Answer`]. With `&[u8]` for their byte strings
+/// nothing is copied; with [`Bytes`] each is.
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Malformed> {
+    match bytes.split_first() {
+        Some((&FORMAT, body)) => whole(body),
+        _ => Err(Malformed),
+    }
+}
+
+/// A request, and who asks, if it says so.
+pub(super) type Asked<'a> = (Option<Asker<&'a str>>, Request<&'a [u8]>);
+
+/// Decodes a request and who asks.
+pub(super) fn decode_request(bytes: &[u8]) -> Result<Asked<'_>, Malformed> {
+    match bytes.split_first() {
+        Some((&FORMAT_ASKED, body)) => whole(body).map(|(asker, request)| (Some(asker), request)),
+        _ => decode(bytes).map(|request| (None, request)),
+    }
+}
+
+/// Whether a request says something of who asks that only a node may say.
+pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
+    match bytes.split_first() {
+        Some((&FORMAT_ASKED, body)) => postcard::take_from_bytes::<Asker<&str>>(body)
+            .map_or(true, |(asker, _)| asker.is_for_nodes()),
+        Some((&FORMAT_NODE, _)) => true,
+        _ => false,
+    }
+}
+
+/// The feature bits of the first release that knows a command. Only its first two bytes are looked
+/// at, since every write is asked.
+#[doc(hidden)]
+pub fn required_features(bytes: &[u8]) -> u64 {
+    /// The number of [`Request::HashKv`], the last request of release 0.1.
+    const LAST_OF_0_1: u8 = 6;
+    match bytes {
+        [FORMAT, request, ..] if *request > LAST_OF_0_1 => FEATURE_NUMBERS,
+        [FORMAT_ASKED, ..] => FEATURE_NUMBERS,
+        [FORMAT_NODE, ..] => FEATURE_USERS,
+        _ => 0,
+    }
+}
+
+pub(super) fn whole<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Malformed> {
+    match postcard::take_from_bytes(body) {
+        Ok((message, [])) => Ok(message),
+        _ => Err(Malformed),
+    }
+}
+
+thread_local! {
+    /// How many transactions the decoder of this thread is inside of.
+    static DEPTH: Cell<u8> = const { Cell::new(0) };
+}
+
+/// Restores the depth on every way out.
+struct Level;
+
+impl Drop for Level {
+    fn drop(&mut self) {
+        DEPTH.set(DEPTH.get() - 1);
+    }
+}
+
+/// Deserialises a transaction (or its answer) unless it is nested too deeply: three bytes per level
+/// would otherwise let a client choose how much stack we use.
+pub(super) fn nested<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
+    if DEPTH.get() >= TXN_DEPTH_MAX {
+        return Err(D::Error::custom("transactions nested too deeply"));
+    }
+    DEPTH.set(DEPTH.get() + 1);
+    let _level = Level;
+    T::deserialize(from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::required_features;
+    use crate::{Asker, ChangesRequest, HashKvRequest, PutRequest, Request};
+
+    #[test]
+    fn what_came_after_release_0_1_needs_a_feature() {
+        let put = Request::Put(PutRequest::new("a", "b"));
+        let last = Request::HashKv(HashKvRequest::default());
+        let next = Request::Changes(ChangesRequest::default());
+        let requests = [put.encode(), last.encode(), next.encode(), put.encode_for(&Asker::Node)];
+        assert_eq!(requests.map(|it| required_features(&it) != 0), [false, false, true, true]);
+    }
+}

@@ -1,0 +1,463 @@
+//! What clients ask of the key-value service.
+//!
+//! The requests, their defaults and their odd corners are those of etcd v3 (`etcdserverpb` in
+//! `rpc.proto`), with the same integer types, so that a gRPC front end translates field by field.
+//! Consistency (`serializable`) is no field: the caller chooses it when it hands a request to the
+//! group.
+//!
+//! Every type is generic over its byte strings: writers build `Request<Bytes>`, and the state
+//! machine decodes `Request<&[u8]>`, whose keys and values lie in the command's payload without a
+//! copy.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    alarms::AlarmRequest,
+    auth::{Asker, AuthRequest},
+    codec,
+    copy::{ExportRequest, IMPORT_BYTES_MAX, ImportRequest},
+    leases::LeaseRequest,
+    response::{KvError, Response},
+};
+use roadstead_base::call::Call;
+
+/// Most compares, success operations or failure operations in one transaction; a nested transaction
+/// has what its parent left. Source: etcd `--max-txn-ops`, default 128.
+pub const TXN_OPS_MAX: usize = 128;
+
+/// Deepest nesting of transactions, the outermost counted as 1. At the bound decoding fails (the
+/// bytes come from clients, decoding recurses, and the stack is finite); etcd has no such limit.
+pub const TXN_DEPTH_MAX: u8 = 16;
+
+/// Largest command in bytes, so that the item of any put fits a store. Source: etcd
+/// `--max-request-bytes`, default 1.5 MiB.
+pub const COMMAND_BYTES_MAX: usize = 1536 * 1024;
+
+/// Any request. As a command it goes through the log; a [read-only](Request::is_read_only) one may
+/// also be a query.
+///
+/// The order of the variants is part of the stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Request<B = Bytes> {
+    /// Reads one key or a range of keys.
+    Range(RangeRequest<B>),
+    /// Sets one key.
+    Put(PutRequest<B>),
+    /// Deletes one key or a range of keys.
+    DeleteRange(DeleteRangeRequest<B>),
+    /// Several operations, atomically, depending on comparisons.
+    Txn(#[serde(deserialize_with = "codec::nested")] TxnRequest<B>),
+    /// Makes all revisions below one unreadable, and their superseded data removable.
+    Compact(CompactRequest),
+    /// Removes superseded data of the last compaction, up to a bound
+    /// ([`super::SWEEP_COMMAND_MAX`]). Commands do a little of that as they come; a caller that
+    /// must wait until the data is gone (etcd's `physical`) proposes sweeps until
+    /// [`super::SweepResponse::pending`] is false.
+    Sweep,
+    /// A hash over all revisions that are visible at a revision; equal on all members.
+    HashKv(HashKvRequest),
+    /// Changes in the order in which they happened.
+    Changes(ChangesRequest<B>),
+    /// Leases.
+    Lease(LeaseRequest),
+    /// Users and roles.
+    Auth(AuthRequest),
+    /// Reads the data as it is stored.
+    Export(ExportRequest<B>),
+    /// Writes data as it is stored, into an empty group.
+    Import(ImportRequest<B>),
+    /// Alarms.
+    Alarm(AlarmRequest),
+}
+
+impl<B> Request<B> {
+    /// Whether the request changes nothing, so that it may be a query.
+    pub fn is_read_only(&self) -> bool {
+        match self {
+            Self::Range(_) | Self::HashKv(_) | Self::Changes(_) | Self::Export(_) => true,
+            Self::Lease(request) => request.is_read_only(),
+            Self::Auth(request) => request.is_read_only(),
+            Self::Alarm(request) => *request == AlarmRequest::List,
+            Self::Txn(txn) => txn.is_read_only(),
+            Self::Put(_)
+            | Self::DeleteRange(_)
+            | Self::Compact(_)
+            | Self::Sweep
+            | Self::Import(_) => false,
+        }
+    }
+
+    /// Whether the request deletes and sets nothing. What it deletes goes with the next compaction,
+    /// which does so, too.
+    pub fn makes_room(&self) -> bool {
+        match self {
+            Self::DeleteRange(_) | Self::Compact(_) | Self::Sweep => true,
+            Self::Txn(txn) => !txn.is_read_only() && !txn.puts(),
+            Self::Lease(request) => request.makes_room(),
+            Self::Alarm(request) => matches!(request, AlarmRequest::Deactivate(_)),
+            Self::Range(_)
+            | Self::Put(_)
+            | Self::HashKv(_)
+            | Self::Changes(_)
+            | Self::Auth(_)
+            | Self::Export(_)
+            | Self::Import(_) => false,
+        }
+    }
+
+    /// Most bytes as a command.
+    pub(super) const fn bytes_max(&self) -> usize {
+        if matches!(self, Self::Import(_)) { IMPORT_BYTES_MAX } else { COMMAND_BYTES_MAX }
+    }
+}
+
+impl Request {
+    /// The bytes of a command or query: the format byte, then the request in postcard.
+    pub fn encode(&self) -> Bytes {
+        codec::encode(self)
+    }
+
+    /// The same, made on behalf of somebody: who that is counts while authentication is on.
+    pub fn encode_for(&self, asker: &Asker) -> Bytes {
+        codec::encode_asked(asker, self)
+    }
+
+    /// The first bytes of every request that is made on behalf of `asker`.
+    #[doc(hidden)]
+    pub fn prefix_for(asker: &Asker) -> Bytes {
+        // A sweep is its number alone, in the last byte.
+        let sweep = Self::Sweep.encode_for(asker);
+        sweep.slice(..sweep.len() - 1)
+    }
+
+    /// Either of the two, with the type of the answer.
+    pub fn call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
+        let bytes = asker.map_or_else(|| self.encode(), |asker| self.encode_for(asker));
+        Call::new(codec::FORMAT, bytes, !self.is_read_only())
+    }
+}
+
+/// Reads the keys of a range at a revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeRequest<B = Bytes> {
+    /// First key. Never empty.
+    pub key: B,
+    /// End of the half-open range. Empty: `key` alone. A single zero byte: every key from `key` on.
+    /// [`prefix_end`] makes a prefix's end.
+    pub range_end: B,
+    /// Most keys to return; 0 or less: all.
+    pub limit: i64,
+    /// Read as of this revision; 0 or less: the newest.
+    pub revision: i64,
+    /// Order of the answer.
+    pub sort_order: SortOrder,
+    /// What the order looks at.
+    pub sort_target: SortTarget,
+    /// Leave values out.
+    pub keys_only: bool,
+    /// Return the number of keys in the range only.
+    pub count_only: bool,
+    /// Leave out keys modified before this revision; 0: no filter.
+    pub min_mod_revision: i64,
+    /// Leave out keys modified after this revision; 0: no filter.
+    pub max_mod_revision: i64,
+    /// Leave out keys created before this revision; 0: no filter.
+    pub min_create_revision: i64,
+    /// Leave out keys created after this revision; 0: no filter.
+    pub max_create_revision: i64,
+}
+
+impl RangeRequest {
+    /// Reads one key at the newest revision.
+    pub fn key(key: impl Into<Bytes>) -> Self {
+        Self { key: key.into(), ..Self::default() }
+    }
+
+    /// Reads all keys with a prefix at the newest revision; an empty prefix means all keys.
+    pub fn prefix(prefix: impl Into<Bytes>) -> Self {
+        let (key, range_end) = prefix_range(prefix.into());
+        Self { key, range_end, ..Self::default() }
+    }
+}
+
+impl<B> RangeRequest<B> {
+    /// Most items that are fetched for the answer. The limit cuts in key order, and one behind it,
+    /// before sorting: only if nothing reorders or filters.
+    pub(super) fn fetched_max(&self) -> usize {
+        let filters = [
+            self.min_mod_revision,
+            self.max_mod_revision,
+            self.min_create_revision,
+            self.max_create_revision,
+        ];
+        let cuts_early = self.sort_order == SortOrder::None && filters == [0; 4];
+        if cuts_early { self.limit_or_all().saturating_add(1) } else { usize::MAX }
+    }
+
+    /// Most items of the answer.
+    pub(super) fn limit_or_all(&self) -> usize {
+        usize::try_from(self.limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX)
+    }
+}
+
+/// Order of a range's answer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SortOrder {
+    /// By key: key order. By another target: of the first `limit + 1` keys in key order, the lowest
+    /// `limit` (an oddity of etcd's).
+    #[default]
+    None,
+    /// Lowest first.
+    Ascend,
+    /// Highest first.
+    Descend,
+}
+
+/// What a range's order looks at.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SortTarget {
+    /// The key, bytewise.
+    #[default]
+    Key,
+    /// Number of puts since the key was created.
+    Version,
+    /// Revision at which the key was created.
+    Create,
+    /// Revision of the last put.
+    Mod,
+    /// The value, bytewise.
+    Value,
+}
+
+/// Sets a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PutRequest<B = Bytes> {
+    /// The key. Never empty.
+    pub key: B,
+    /// Its new value; empty with `ignore_value`.
+    pub value: B,
+    /// The lease to attach; 0: none.
+    pub lease: i64,
+    /// Return what was there before.
+    pub prev_kv: bool,
+    /// Keep the value that is there; the key must exist.
+    pub ignore_value: bool,
+    /// Keep the lease that is there; the key must exist.
+    pub ignore_lease: bool,
+}
+
+impl PutRequest {
+    /// Sets a key to a value.
+    pub fn new(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        Self { key: key.into(), value: value.into(), ..Self::default() }
+    }
+}
+
+impl<B> PutRequest<B> {
+    /// Whether it cannot be done for a key that does not exist.
+    pub(super) fn needs_key(&self) -> bool {
+        self.ignore_value || self.ignore_lease
+    }
+
+    /// Whether what was there before must be read.
+    pub(super) fn reads_previous(&self) -> bool {
+        self.prev_kv || self.needs_key()
+    }
+}
+
+/// Deletes a range of keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeleteRangeRequest<B = Bytes> {
+    /// First key. Never empty.
+    pub key: B,
+    /// As in [`RangeRequest::range_end`].
+    pub range_end: B,
+    /// Return what was deleted.
+    pub prev_kv: bool,
+}
+
+impl DeleteRangeRequest {
+    /// Deletes one key.
+    pub fn key(key: impl Into<Bytes>) -> Self {
+        Self { key: key.into(), ..Self::default() }
+    }
+
+    /// Deletes all keys with a prefix; an empty prefix means all keys.
+    pub fn prefix(prefix: impl Into<Bytes>) -> Self {
+        let (key, range_end) = prefix_range(prefix.into());
+        Self { key, range_end, prev_kv: false }
+    }
+}
+
+/// If all compares hold, does `success`, else `failure`, as one revision.
+///
+/// The compares of the whole tree, nested transactions included, look at the data before the
+/// transaction; the operations see the writes of the operations before them. A key may be put once
+/// only, and not both put and deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TxnRequest<B = Bytes> {
+    /// All must hold; none: holds.
+    pub compare: Vec<Compare<B>>,
+    /// What to do if they hold.
+    pub success: Vec<RequestOp<B>>,
+    /// What to do otherwise.
+    pub failure: Vec<RequestOp<B>>,
+}
+
+impl<B> TxnRequest<B> {
+    /// Whether neither branch writes.
+    pub fn is_read_only(&self) -> bool {
+        self.success.iter().chain(&self.failure).all(|op| match op {
+            RequestOp::Range(_) => true,
+            RequestOp::Put(_) | RequestOp::DeleteRange(_) => false,
+            RequestOp::Txn(txn) => txn.is_read_only(),
+        })
+    }
+
+    /// Whether a branch sets a key.
+    pub(super) fn puts(&self) -> bool {
+        self.success.iter().chain(&self.failure).any(|op| match op {
+            RequestOp::Put(_) => true,
+            RequestOp::Range(_) | RequestOp::DeleteRange(_) => false,
+            RequestOp::Txn(txn) => txn.puts(),
+        })
+    }
+}
+
+impl TxnRequest {
+    /// Every key and range that the transaction touches, nested ones included: its compares count,
+    /// too.
+    pub fn ranges(&self) -> Vec<(&Bytes, &Bytes)> {
+        static ALONE: Bytes = Bytes::new();
+        let mut ranges: Vec<_> =
+            self.compare.iter().map(|compare| (&compare.key, &compare.range_end)).collect();
+        for op in self.success.iter().chain(&self.failure) {
+            match op {
+                RequestOp::Range(request) => ranges.push((&request.key, &request.range_end)),
+                RequestOp::Put(request) => ranges.push((&request.key, &ALONE)),
+                RequestOp::DeleteRange(request) => ranges.push((&request.key, &request.range_end)),
+                RequestOp::Txn(request) => ranges.extend(request.ranges()),
+            }
+        }
+        ranges
+    }
+}
+
+/// One operation of a transaction. The order of the variants is part of the stored format: append
+/// only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RequestOp<B = Bytes> {
+    /// As [`Request::Range`].
+    Range(RangeRequest<B>),
+    /// As [`Request::Put`].
+    Put(PutRequest<B>),
+    /// As [`Request::DeleteRange`].
+    DeleteRange(DeleteRangeRequest<B>),
+    /// As [`Request::Txn`], at most [`TXN_DEPTH_MAX`] deep.
+    Txn(#[serde(deserialize_with = "codec::nested")] TxnRequest<B>),
+}
+
+/// A comparison of a key, or of every key of a range (an empty range compares as one key that does
+/// not exist).
+///
+/// A key that does not exist has version, create revision, mod revision and lease 0; a comparison
+/// of its value never holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Compare<B = Bytes> {
+    /// First key. Never empty.
+    pub key: B,
+    /// As in [`RangeRequest::range_end`].
+    pub range_end: B,
+    /// How what is stored must compare with `target`.
+    pub result: CompareResult,
+    /// What is compared, with what.
+    pub target: CompareTarget<B>,
+}
+
+/// How what is stored compares with what is given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CompareResult {
+    /// Stored = given.
+    Equal,
+    /// Stored > given.
+    Greater,
+    /// Stored < given.
+    Less,
+    /// Stored ≠ given.
+    NotEqual,
+}
+
+/// What a comparison looks at, and the value given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CompareTarget<B = Bytes> {
+    /// Number of puts since the key was created.
+    Version(i64),
+    /// Revision at which the key was created.
+    Create(i64),
+    /// Revision of the last put.
+    Mod(i64),
+    /// The value, bytewise.
+    Value(B),
+    /// The attached lease.
+    Lease(i64),
+}
+
+/// Makes all revisions below `revision` unreadable. For each key the newest of them stays if it is
+/// the key's state at `revision`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompactRequest {
+    /// Oldest revision that stays readable.
+    pub revision: i64,
+}
+
+/// Asks for [`Request::HashKv`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HashKvRequest {
+    /// Hash what is visible at this revision; 0 or less: the newest.
+    pub revision: i64,
+}
+
+/// Asks for changes of a range of keys, from a revision on. The answer ends behind some hundred
+/// changes, and says with [`super::ChangesResponse::through`] where to go on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangesRequest<B = Bytes> {
+    /// First key. Never empty.
+    pub key: B,
+    /// As in [`RangeRequest::range_end`].
+    pub range_end: B,
+    /// The first revision whose changes are wanted.
+    pub from: i64,
+    /// Return what was there before each change, unless it is compacted.
+    pub prev_kv: bool,
+}
+
+/// The `range_end` under which a range from `prefix` holds exactly the keys with that prefix: the
+/// prefix with its last byte that is not 0xff raised and the rest cut off, or a single zero byte
+/// ("to the last key") if there is none.
+pub fn prefix_end(prefix: &[u8]) -> Bytes {
+    let mut end = prefix.to_vec();
+    while let Some(last) = end.pop() {
+        if last < u8::MAX {
+            end.push(last + 1);
+            return end.into();
+        }
+    }
+    Bytes::from_static(&[0])
+}
+
+fn prefix_range(prefix: Bytes) -> (Bytes, Bytes) {
+    if prefix.is_empty() {
+        (Bytes::from_static(&[0]), Bytes::from_static(&[0]))
+    } else {
+        (prefix.clone(), prefix_end(&prefix))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_prefix_ends_behind_its_last_byte_that_can_be_raised() {
+        assert_eq!([&b"ab"[..], b"a\xff", b"\xff\xff"].map(super::prefix_end), ["ac", "b", "\0"]);
+    }
+}

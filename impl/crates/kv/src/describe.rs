@@ -1,0 +1,48 @@
+//! Commands in words, for an operator who reads the log. Values and passwords are left out.
+
+use super::{Asker, Request, codec};
+
+/// Bytes of a key that are shown.
+const SHOWN: usize = 48;
+
+pub(super) fn describe(command: &[u8]) -> Option<String> {
+    Some(match codec::decode_request(command).ok()?.1 {
+        Request::Put(put) => format!("put {}, {} bytes", shown(put.key), put.value.len()),
+        Request::DeleteRange(it) if it.range_end.is_empty() => format!("delete {}", shown(it.key)),
+        Request::DeleteRange(it) => {
+            format!("delete from {} to {}", shown(it.key), shown(it.range_end))
+        }
+        Request::Txn(txn) => {
+            let (compares, then, otherwise) =
+                (txn.compare.len(), txn.success.len(), txn.failure.len());
+            format!("txn: {compares} compares, then {then} operations, else {otherwise}")
+        }
+        Request::Compact(compact) => format!("compact at revision {}", compact.revision),
+        Request::Sweep => "sweep".to_owned(),
+        Request::Lease(_) => "leases".to_owned(),
+        Request::Auth(_) => "users and roles".to_owned(),
+        Request::Import(_) => "import".to_owned(),
+        Request::Alarm(_) => "alarms".to_owned(),
+        Request::Range(_) | Request::HashKv(_) | Request::Changes(_) | Request::Export(_) => {
+            "read".to_owned()
+        }
+    })
+}
+
+/// Whether a command may hold a token, the hash of a password, or the key that signs tokens. Its
+/// bytes are shown to nobody: users may be off today, and the secret may count again tomorrow.
+#[doc(hidden)]
+pub fn holds_secrets(command: &[u8]) -> bool {
+    match codec::decode_request(command) {
+        Ok((Some(Asker::Token(_)), _) | (_, Request::Auth(_))) => true,
+        Ok((_, Request::Import(import))) => import.users.is_some(),
+        Ok(_) => false,
+        // A later release may have written it.
+        Err(_) => codec::required_features(command) != 0,
+    }
+}
+
+fn shown(key: &[u8]) -> String {
+    let (head, rest) = key.split_at(key.len().min(SHOWN));
+    format!("{}{}", head.escape_ascii(), if rest.is_empty() { "" } else { "…" })
+}

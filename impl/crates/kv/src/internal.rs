@@ -1,0 +1,77 @@
+//! What nodes ask of a group so that several groups share users and leases. No client may ask it.
+//!
+//! These requests have a format byte of their own. Earlier releases do not know it, so a command
+//! enters a log only when all members have announced that they do.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    auth::{Provenance, Users, UsersVersion},
+    codec::{self, Malformed},
+    command::ChangesRequest,
+};
+
+/// The answer is a `Result` of the type that the variant names, or of a [`super::KvError`].
+///
+/// The order of the variants is part of the stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub enum NodeRequest<B = Bytes> {
+    /// Command: replaces the users, if they are still those that were `seen`. Answers whether they
+    /// were.
+    ReplaceUsers { seen: UsersVersion, provenance: Provenance, users: Box<Users> },
+    /// Command: takes in a lease of another group, for keys here. It does not expire here: a node
+    /// ends it when the lender has it no more. Answers `()`.
+    BorrowLease { id: i64, ttl: i64, lender: i32 },
+    /// Query: the [`UsersVersion`].
+    UsersVersion,
+    /// Query: the [`UsersVersion`] and the [`Users`].
+    Users,
+    /// Query: the [stamp](UsersVersion::stamp) of the users and the [`super::ChangesResponse`],
+    /// both of one moment.
+    Changes(ChangesRequest<B>),
+    /// Query: a [`HeldLease`] for each of these leases that is here.
+    Leases(Vec<i64>),
+    /// Query: a [`HeldLease`] for each borrowed lease.
+    BorrowedLeases,
+}
+
+/// A lease in one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct HeldLease {
+    #[doc(hidden)]
+    pub id: i64,
+    /// Index of the command that granted, borrowed or renewed it last.
+    #[doc(hidden)]
+    pub renewed: u64,
+    /// How many keys it has here.
+    #[doc(hidden)]
+    pub keys: usize,
+    /// The group that it is borrowed from.
+    #[doc(hidden)]
+    pub lender: Option<i32>,
+}
+
+impl NodeRequest {
+    #[doc(hidden)]
+    pub fn encode(&self) -> Bytes {
+        codec::encode_as(codec::FORMAT_NODE, &mut Vec::new(), self)
+    }
+}
+
+impl<'a> NodeRequest<&'a [u8]> {
+    /// `None` if the bytes are of another format.
+    pub(super) fn decode(bytes: &'a [u8]) -> Option<Result<Self, Malformed>> {
+        bytes.strip_prefix(&[codec::FORMAT_NODE]).map(codec::whole)
+    }
+}
+
+/// A command in words, for an operator who reads the log; `None` if it is of another format.
+pub(super) fn describe(command: &[u8]) -> Option<String> {
+    Some(match NodeRequest::decode(command)? {
+        Ok(NodeRequest::BorrowLease { .. }) => "leases".to_owned(),
+        _ => "users and roles".to_owned(),
+    })
+}

@@ -1,0 +1,25 @@
+//! A build without the feature `etcd` has no JWT.
+
+use super::JwtError;
+use crate::Asker;
+use std::time::Duration;
+
+/// Keys of tokens. There are none in this build.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Jwt {}
+
+impl Jwt {
+    /// # Errors
+    /// Always [`JwtError::NotBuilt`].
+    pub const fn new(_: &str, _: &[u8], _: Option<&[u8]>, _: Duration) -> Result<Self, JwtError> {
+        Err(JwtError::NotBuilt)
+    }
+
+    pub(crate) fn sign(&self, _: String, _: u64) -> Option<String> {
+        match *self {}
+    }
+
+    pub(super) const fn check(&self, _: &str) -> Option<Asker> {
+        match *self {}
+    }
+}

@@ -1,0 +1,153 @@
+//! Signs and checks tokens. Source: etcd's `server/auth/jwt.go`.
+
+use super::JwtError;
+use crate::Asker;
+use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
+use serde::{Deserialize, Serialize};
+use std::{fmt, sync::Arc, time::Duration};
+
+/// Longer tokens are refused before they are parsed.
+const TOKEN_BYTES_MAX: usize = 8 << 10;
+
+/// Keys of tokens. Cheap to clone; equal to its clones only.
+#[derive(Clone)]
+pub struct Jwt(Arc<Keys>);
+
+struct Keys {
+    algorithm: Algorithm,
+    public: DecodingKey,
+    private: Option<EncodingKey>,
+    validation: Validation,
+    ttl: Duration,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Claims {
+    username: String,
+    /// Of users and roles, when the password was checked.
+    revision: u64,
+    /// Seconds since 1970.
+    exp: u64,
+}
+
+impl Jwt {
+    /// Keys as PEM, for one of [`super::ALGORITHMS`]. A token that is signed here holds for `ttl`.
+    /// Without a private key nobody logs in here, and somebody else signs tokens.
+    ///
+    /// # Errors
+    /// When algorithm and keys do not go together.
+    pub fn new(
+        algorithm: &str,
+        public: &[u8],
+        private: Option<&[u8]>,
+        ttl: Duration,
+    ) -> Result<Self, JwtError> {
+        use Algorithm::{ES256, ES384, EdDSA, HS256, HS384, HS512};
+        let algorithm = algorithm.parse().map_err(|_| JwtError::Algorithm)?;
+        let (public, private) = match algorithm {
+            HS256 | HS384 | HS512 => return Err(JwtError::Algorithm),
+            ES256 | ES384 => {
+                (DecodingKey::from_ec_pem(public), private.map(EncodingKey::from_ec_pem))
+            }
+            EdDSA => (DecodingKey::from_ed_pem(public), private.map(EncodingKey::from_ed_pem)),
+            _ => (DecodingKey::from_rsa_pem(public), private.map(EncodingKey::from_rsa_pem)),
+        };
+        let public = public.map_err(|_| JwtError::PublicKey)?;
+        let private = private.transpose().map_err(|_| JwtError::PrivateKey)?;
+        let mut validation = Validation::new(algorithm);
+        // As etcd: a token ends at its time, and may be meant for any audience.
+        (validation.leeway, validation.validate_nbf, validation.validate_aud) = (0, true, false);
+        let jwt = Self(Arc::new(Keys { algorithm, public, private, validation, ttl }));
+        if jwt.0.private.is_some() {
+            let trial = jwt.sign_until(String::new(), 0, u32::MAX.into());
+            jwt.check(&trial.ok_or(JwtError::PrivateKey)?).ok_or(JwtError::NoPair)?;
+        }
+        Ok(jwt)
+    }
+
+    /// A token for a user who has shown the password of this revision of users and roles. `None`
+    /// without a private key.
+    pub fn sign(&self, user: String, revision: u64) -> Option<String> {
+        let now = jsonwebtoken::get_current_timestamp();
+        self.sign_until(user, revision, now.saturating_add(self.0.ttl.as_secs()))
+    }
+
+    fn sign_until(&self, username: String, revision: u64, exp: u64) -> Option<String> {
+        let (header, claims) = (Header::new(self.0.algorithm), Claims { username, revision, exp });
+        jsonwebtoken::encode(&header, &claims, self.0.private.as_ref()?).ok()
+    }
+
+    /// Whose token it is, if it was signed with the key and has not expired.
+    pub(super) fn check(&self, token: &str) -> Option<Asker> {
+        let token = Some(token).filter(|token| token.len() <= TOKEN_BYTES_MAX)?;
+        let read = jsonwebtoken::decode(token, &self.0.public, &self.0.validation).ok()?;
+        let Claims { username: user, revision, .. } = read.claims;
+        Some(Asker::Jwt { user, revision })
+    }
+}
+
+impl fmt::Debug for Jwt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Jwt").field(&self.0.algorithm).finish_non_exhaustive()
+    }
+}
+
+impl PartialEq for Jwt {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Jwt {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519};
+
+    fn keys(algorithm: &str, public: &KeyPair, private: &KeyPair) -> Result<Jwt, JwtError> {
+        let (public, private) = (public.public_key_pem(), private.serialize_pem());
+        Jwt::new(algorithm, public.as_bytes(), Some(private.as_bytes()), Duration::from_secs(300))
+    }
+
+    #[test]
+    fn only_what_was_signed_and_has_not_expired_is_a_token() {
+        let kinds = [
+            ("ES256", &PKCS_ECDSA_P256_SHA256),
+            ("ES384", &PKCS_ECDSA_P384_SHA384),
+            ("EdDSA", &PKCS_ED25519),
+        ];
+        for (algorithm, kind) in kinds {
+            let pairs = [(); 2].map(|()| KeyPair::generate_for(kind).unwrap());
+            let [jwt, other] = pairs.each_ref().map(|it| keys(algorithm, it, it).unwrap());
+            let token = jwt.sign("ann".to_owned(), 7).unwrap();
+            assert_eq!(jwt.check(&token), Some(Asker::Jwt { user: "ann".to_owned(), revision: 7 }));
+
+            let past = jsonwebtoken::get_current_timestamp() - 1;
+            let claims = Claims { username: "root".to_owned(), revision: 7, exp: u32::MAX.into() };
+            let public_as_secret = EncodingKey::from_secret(pairs[0].public_key_raw());
+            // `{"alg":"none"}`
+            let unsigned = format!("eyJhbGciOiJub25lIn0.{}.", token.split('.').nth(1).unwrap());
+            for refused in [
+                other.sign("ann".to_owned(), 7).unwrap(),
+                jwt.sign_until("ann".to_owned(), 7, past).unwrap(),
+                jwt.sign("a".repeat(TOKEN_BYTES_MAX), 7).unwrap(),
+                jsonwebtoken::encode(&Header::default(), &claims, &public_as_secret).unwrap(),
+                unsigned,
+            ] {
+                assert_eq!(jwt.check(&refused), None, "{refused}");
+            }
+        }
+    }
+
+    #[test]
+    fn keys_that_cannot_work_are_refused() {
+        let [one, two] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap());
+        let edwards = KeyPair::generate_for(&PKCS_ED25519).unwrap();
+        assert_eq!(keys("HS256", &one, &one), Err(JwtError::Algorithm));
+        assert_eq!(keys("RS256", &one, &one), Err(JwtError::PublicKey));
+        assert_eq!(keys("ES256", &one, &edwards), Err(JwtError::PrivateKey));
+        assert_eq!(keys("ES384", &one, &one), Err(JwtError::PrivateKey));
+        assert_eq!(keys("ES256", &one, &two), Err(JwtError::NoPair));
+    }
+}

@@ -1,0 +1,66 @@
+//! A key-value store with the semantics of etcd v3, as a [state
+//! machine](roadstead_base::state_machine::StateMachine).
+//!
+//! Every change has a revision; a command's changes share the main one. The store holds one item
+//! per change, by revision; memory holds, by key, which revisions there are. A read finds its
+//! revisions in memory and fetches the items. What etcd does is the specification (3.5,
+//! `server/etcdserver/txn` and `server/storage/mvcc`); where we differ, the type or function
+//! concerned says so.
+//!
+//! Watches are made of [`ChangesRequest`]s, by whoever serves them.
+
+mod alarms;
+mod auth;
+mod backup;
+mod changes;
+mod check;
+mod codec;
+mod command;
+mod compaction;
+mod copy;
+mod cost;
+mod describe;
+mod index;
+mod internal;
+mod item;
+pub mod jwt;
+mod key;
+mod leases;
+mod machine;
+mod response;
+mod txn;
+mod versions;
+mod view;
+mod write;
+
+pub use alarms::{Alarm, AlarmRequest, AlarmResponse};
+pub use auth::{
+    Access, Asker, AuthError, AuthRequest, AuthResponse, Login, Permission, ROOT, USERS_BYTES_MAX,
+    Users,
+};
+#[doc(hidden)]
+pub use auth::{Decider, LoginAnswer, Origin, Provenance, UsersVersion};
+pub use backup::{BackupError, BackupReader, BackupWriter};
+#[doc(hidden)]
+pub use codec::required_features;
+pub use codec::{Malformed, decode};
+pub use command::{
+    COMMAND_BYTES_MAX, ChangesRequest, CompactRequest, Compare, CompareResult, CompareTarget,
+    DeleteRangeRequest, HashKvRequest, PutRequest, RangeRequest, Request, RequestOp, SortOrder,
+    SortTarget, TXN_DEPTH_MAX, TXN_OPS_MAX, TxnRequest, prefix_end,
+};
+pub use compaction::SWEEP_COMMAND_MAX;
+pub use copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse};
+pub use cost::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX};
+#[doc(hidden)]
+pub use describe::holds_secrets;
+#[doc(hidden)]
+pub use internal::{HeldLease, NodeRequest};
+pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
+pub use machine::Kv;
+pub use response::{
+    Answer, ChangesResponse, CompactResponse, DeleteRangeResponse, HashKvResponse, KeyChange,
+    KeyValue, KvError, PutResponse, RangeResponse, Response, ResponseOp, SweepResponse,
+    TxnResponse,
+};
+pub use versions::{Conflict, history};

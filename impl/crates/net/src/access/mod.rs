@@ -1,0 +1,30 @@
+//! Who may do what: one table for every HTTP route, gRPC method and frame. What has no row is
+//! refused.
+//!
+//! `api::access` holds requests against it, and [`crate::port::session`] frames. Permissions for
+//! keys are checked by the state machine, when it carries a request out.
+
+mod page;
+mod table;
+
+pub use page::page;
+pub use table::{METHODS, ROUTES, Rule};
+pub(crate) use table::{Senders, senders};
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// What a user logs in with. It is the query of a frame `login`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Credentials {
+    /// The name.
+    pub user: String,
+    /// In plain text.
+    pub password: String,
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials").field("user", &self.user).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,169 @@
+//! The rows.
+
+use roadstead_spec::wire::MessageType;
+
+/// Who may make a request over HTTP or gRPC. [`super::page`] has the words for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "`page` says what each means")]
+pub enum Rule {
+    Probe,
+    Status,
+    Log,
+    Operator,
+    Members,
+    Client,
+    /// This one and the next two are checked by the service, in the state that answers.
+    User,
+    Keys,
+    Root,
+}
+
+/// Method, path and rule. `{id}` stands for a group.
+pub const ROUTES: &[(&str, &str, Rule)] = &[
+    ("GET", "/livez", Rule::Probe),
+    ("GET", "/readyz", Rule::Probe),
+    ("GET", "/health", Rule::Probe),
+    ("GET", "/metrics", Rule::Status),
+    ("GET", "/v1/status", Rule::Status),
+    ("GET", "/v1/groups", Rule::Status),
+    ("GET", "/v1/groups/{id}", Rule::Status),
+    ("GET", "/v1/groups/{id}/log", Rule::Log),
+    ("POST", "/v1/groups", Rule::Operator),
+    ("DELETE", "/v1/groups/{id}", Rule::Operator),
+    ("POST", "/v1/groups/{id}/snapshot", Rule::Operator),
+    ("POST", "/v1/groups/{id}/digest", Rule::Operator),
+    ("POST", "/v1/groups/{id}/lead", Rule::Operator),
+    ("POST", "/v1/groups/{id}/members", Rule::Operator),
+    ("POST", "/v1/groups/{id}/recover", Rule::Operator),
+    ("POST", "/v1/nodes", Rule::Operator),
+    ("GET", "/version", Rule::Client),
+    ("GET", "/v1/route", Rule::Client),
+    ("GET", "/v1/routes", Rule::Client),
+    ("POST", "/v1/groups/{id}/eth", Rule::Client),
+    ("GET", "/v1/groups/{id}/graphql", Rule::Client),
+    ("POST", "/v1/groups/{id}/graphql", Rule::Keys),
+];
+
+/// Methods of gRPC; a path below `/v3/` has the rule of the method that it stands for. The most
+/// frequent ones come first.
+pub const METHODS: &[(&str, Rule)] = &[
+    ("/etcdserverpb.KV/Range", Rule::Keys),
+    ("/etcdserverpb.KV/Put", Rule::Keys),
+    ("/etcdserverpb.KV/Txn", Rule::Keys),
+    ("/etcdserverpb.KV/DeleteRange", Rule::Keys),
+    ("/etcdserverpb.KV/Compact", Rule::Root),
+    ("/etcdserverpb.Watch/Watch", Rule::Keys),
+    ("/etcdserverpb.Lease/LeaseGrant", Rule::User),
+    ("/etcdserverpb.Lease/LeaseRevoke", Rule::Keys),
+    ("/etcdserverpb.Lease/LeaseKeepAlive", Rule::Keys),
+    ("/etcdserverpb.Lease/LeaseTimeToLive", Rule::Keys),
+    ("/etcdserverpb.Lease/LeaseLeases", Rule::Keys),
+    ("/v3lockpb.Lock/Lock", Rule::Keys),
+    ("/v3lockpb.Lock/Unlock", Rule::Keys),
+    ("/v3electionpb.Election/Campaign", Rule::Keys),
+    ("/v3electionpb.Election/Proclaim", Rule::Keys),
+    ("/v3electionpb.Election/Leader", Rule::Keys),
+    ("/v3electionpb.Election/Observe", Rule::Keys),
+    ("/v3electionpb.Election/Resign", Rule::Keys),
+    ("/etcdserverpb.Maintenance/Status", Rule::User),
+    ("/etcdserverpb.Maintenance/Alarm", Rule::User),
+    ("/etcdserverpb.Maintenance/HashKV", Rule::Root),
+    ("/etcdserverpb.Maintenance/Hash", Rule::Root),
+    ("/etcdserverpb.Maintenance/Defragment", Rule::Root),
+    ("/etcdserverpb.Maintenance/Snapshot", Rule::Root),
+    ("/etcdserverpb.Maintenance/MoveLeader", Rule::Root),
+    ("/etcdserverpb.Cluster/MemberList", Rule::User),
+    ("/etcdserverpb.Cluster/MemberAdd", Rule::Members),
+    ("/etcdserverpb.Cluster/MemberRemove", Rule::Members),
+    ("/etcdserverpb.Cluster/MemberUpdate", Rule::Members),
+    ("/etcdserverpb.Cluster/MemberPromote", Rule::Members),
+    ("/etcdserverpb.Auth/Authenticate", Rule::Client),
+    ("/etcdserverpb.Auth/AuthStatus", Rule::Root),
+    ("/etcdserverpb.Auth/AuthEnable", Rule::Root),
+    ("/etcdserverpb.Auth/AuthDisable", Rule::Root),
+    ("/etcdserverpb.Auth/UserAdd", Rule::Root),
+    ("/etcdserverpb.Auth/UserGet", Rule::Root),
+    ("/etcdserverpb.Auth/UserList", Rule::Root),
+    ("/etcdserverpb.Auth/UserDelete", Rule::Root),
+    ("/etcdserverpb.Auth/UserChangePassword", Rule::Root),
+    ("/etcdserverpb.Auth/UserGrantRole", Rule::Root),
+    ("/etcdserverpb.Auth/UserRevokeRole", Rule::Root),
+    ("/etcdserverpb.Auth/RoleAdd", Rule::Root),
+    ("/etcdserverpb.Auth/RoleGet", Rule::Root),
+    ("/etcdserverpb.Auth/RoleList", Rule::Root),
+    ("/etcdserverpb.Auth/RoleDelete", Rule::Root),
+    ("/etcdserverpb.Auth/RoleGrantPermission", Rule::Root),
+    ("/etcdserverpb.Auth/RoleRevokePermission", Rule::Root),
+    ("/grpc.health.v1.Health/Check", Rule::Client),
+];
+
+/// Who may send a frame, beside peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Senders {
+    /// Clients of both versions.
+    Clients,
+    /// Clients of version 1.
+    NativeClients,
+    /// Clients of version 0.
+    LegacyClients,
+    /// Servers of version 0 that are no peers.
+    LegacyStrangers,
+    /// Everybody who speaks version 0.
+    Legacy,
+    /// Nobody else.
+    Peers,
+}
+
+/// The row of a frame. There is no wildcard, so that a new type does not compile without one.
+pub(crate) const fn senders(frame: MessageType) -> Senders {
+    use MessageType::*;
+    match frame {
+        ClientRequest => Senders::Clients,
+        Login => Senders::NativeClients,
+        AddServer | RemoveServer => Senders::LegacyClients,
+        PreVote => Senders::LegacyStrangers,
+        Ping => Senders::Legacy,
+        RequestVote
+        | RequestVoteResponse
+        | AppendEntries
+        | AppendEntriesResponse
+        | AddServerResponse
+        | RemoveServerResponse
+        | SyncLog
+        | SyncLogResponse
+        | JoinCluster
+        | JoinClusterResponse
+        | LeaveCluster
+        | LeaveClusterResponse
+        | InstallSnapshot
+        | InstallSnapshotResponse
+        | PingResponse
+        | PreVoteResponse
+        | Other
+        | OtherResponse
+        | PriorityChange
+        | PriorityChangeResponse
+        | Reconnect
+        | ReconnectResponse
+        | CustomNotification
+        | CustomNotificationResponse
+        | Pbft
+        | Alive
+        | NoSuchGroup
+        | Busy
+        | ClientResponse
+        | Forward
+        | ForwardResponse
+        | ReadIndex
+        | ReadIndexResponse
+        | NoSpace
+        | Recovery
+        | RecoveryResponse
+        | AnswerPiece
+        | TimeoutNow
+        | Members
+        | Diverged
+        | Comparison
+        | Relay => Senders::Peers,
+    }
+}

@@ -1,0 +1,37 @@
+//! Errors of the port: it cannot listen, or bytes were not sent.
+
+use std::{io, net::SocketAddr};
+use thiserror::Error;
+
+/// Bytes that were not taken: nothing of the buffer was or will be sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum NotSent {
+    /// No such peer is configured, or the connection is gone.
+    #[error("nobody is known under that id")]
+    Unknown,
+    /// The link is down; the port is dialling.
+    #[error("the link is down")]
+    Down,
+    /// The queue is full.
+    #[error("the queue is full")]
+    QueueFull,
+}
+
+/// Why the port cannot be opened.
+#[derive(Debug, Error)]
+pub enum BindError {
+    /// Another process listens there.
+    #[error("{address} is in use by another process; stop it, or set another `[listen] addr`")]
+    InUse {
+        /// The address asked for.
+        address: SocketAddr,
+    },
+    /// Any other reason.
+    #[error("cannot listen on {address}: {source}; check `[listen] addr`")]
+    Io {
+        /// The address asked for.
+        address: SocketAddr,
+        /// The system's reason.
+        source: io::Error,
+    },
+}

@@ -1,0 +1,218 @@
+//! The one listener: accepts, looks at the first byte without taking it, and hands the connection
+//! to whom it belongs.
+
+use super::BindError;
+use super::{
+    HttpConnection,
+    inner::Inner,
+    link::{Origin, TLS_ALERT, Task, tune},
+    session::{Session, Turn},
+    slots::{Class, ConnectionSlot},
+    strangers::Strangers,
+    stream::Stream,
+};
+use crate::tls::{Proof, Protection};
+use roadstead_base::close::CloseReason;
+use roadstead_spec::wire::{TLS_HANDSHAKE, Traffic, sniff};
+use std::{io, net::SocketAddr, rc::Rc, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpSocket, TcpStream},
+    time::{sleep, timeout},
+};
+
+/// Connections that the system holds for us while we are busy.
+const BACKLOG: u32 = 1024;
+/// Wait after a failed accept: when file descriptors have run out, trying again at once would only
+/// burn the core.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+/// Read at once of what nobody wants.
+const UNREAD_BYTES: usize = 16 << 10;
+/// The answer to HTTP in plain text where nobody may speak it, in the form of the admin API.
+const TLS_WANTED: &str = "{\"error\":\"this port accepts TLS connections only\",\
+    \"code\":\"bad_request\",\"hint\":\"use https:// (docs/tls.md)\"}\n";
+
+/// Opens the port.
+pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
+    let open = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        // A restarted node must not wait until its old connections have left TIME_WAIT.
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG)
+    };
+    open().map_err(|source: io::Error| match source.kind() {
+        io::ErrorKind::AddrInUse => BindError::InUse { address },
+        _ => BindError::Io { address, source },
+    })
+}
+
+/// Accepts until the port lets nobody in any more.
+pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
+    let (mut stopping, mut leaving) = (inner.stopping.subscribe(), inner.leaving.subscribe());
+    let mut strangers = Strangers::default();
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            _ = stopping.wait_for(|stopping| *stopping) => return,
+            _ = leaving.wait_for(|leaving| *leaving) => return,
+        };
+        match accepted {
+            Ok((stream, remote)) => {
+                match place_for_stranger(&inner, &mut strangers, remote).await {
+                    Some(slot) => strangers.admit(slot, |slot| {
+                        inner.spawn(serve(Rc::clone(&inner), stream, remote, slot))
+                    }),
+                    None => refuse(&inner, remote, &CloseReason::TooManyConnections),
+                }
+            }
+            Err(error) => {
+                if inner.throttle.borrow_mut().admits(inner.now(), inner.local_addr.ip()) {
+                    tracing::error!(
+                        %error,
+                        "cannot accept connections; trying on, and silent about it for a minute: \
+                         raise the limit of open files"
+                    );
+                }
+                sleep(ACCEPT_RETRY).await;
+            }
+        }
+    }
+}
+
+async fn place_for_stranger(
+    inner: &Inner,
+    strangers: &mut Strangers,
+    remote: SocketAddr,
+) -> Option<ConnectionSlot> {
+    loop {
+        if let Some(slot) = inner.slots.stranger(remote.ip()) {
+            return Some(slot);
+        }
+        strangers.close_oldest().await.then_some(())?;
+        inner.count_closed(&CloseReason::TooManyConnections);
+    }
+}
+
+/// A connection that has said what it carries, or whose TLS handshake has failed.
+struct Visitor {
+    traffic: Result<Traffic, CloseReason>,
+    stream: Stream,
+    proof: Proof,
+}
+
+async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: ConnectionSlot) {
+    // Whatever it carries: an answer over HTTP/2 is often two small writes, too, and the second
+    // must not wait for the first one's acknowledgement.
+    if let Err(error) = tune(&tcp) {
+        return refuse(&inner, remote, &error.into());
+    }
+    let accepted_at = inner.now();
+    let mut stopping = inner.stopping.subscribe();
+    let introduced = tokio::select! {
+        introduced = timeout(inner.timers.handshake, introduce(&inner, tcp)) =>
+            introduced.unwrap_or(Err(CloseReason::HandshakeTimeout)),
+        _ = stopping.wait_for(|stopping| *stopping) => Err(CloseReason::Shutdown),
+    };
+    let Visitor { traffic, mut stream, proof } = match introduced {
+        Ok(visitor) => visitor,
+        Err(reason) => return refuse(&inner, remote, &reason),
+    };
+    let patience = inner.timers.handshake;
+    let reason = match traffic {
+        // Whoever is too many costs no more than this.
+        Err(CloseReason::TooManyHandshakes) => CloseReason::TooManyHandshakes,
+        Err(reason) => {
+            say(&mut stream, b"", patience).await; // the handshake has sent an alert
+            reason
+        }
+        Ok(Traffic::Http) if proof.protection < inner.demands().http().min(Protection::Tls) => {
+            say(&mut stream, tls_wanted().as_bytes(), patience).await;
+            CloseReason::PlainText("clients and admin")
+        }
+        Ok(Traffic::Http) => match (&inner.http, place_for_http(slot, &mut stream).await) {
+            (Some(http), Some(slot)) => {
+                let leaving = inner.leaving.subscribe();
+                return http(HttpConnection { stream, remote, proof, slot, leaving });
+            }
+            (None, _) => CloseReason::NoHttp,
+            (Some(_), None) => CloseReason::TooManyConnections,
+        },
+        Ok(Traffic::Frames) => {
+            let session = Session::accept(accepted_at, inner.local.get(), inner.session_limits());
+            let origin =
+                Origin::Accepted { conn: inner.next_conn(), slot, proof, remote: remote.ip() };
+            let reason =
+                Task::run(Rc::clone(&inner), stream, session, Turn::default(), origin).await;
+            return inner.log_accepted(remote, &reason);
+        }
+        Ok(Traffic::Tls) => {
+            say(&mut stream, &TLS_ALERT, patience).await;
+            CloseReason::Tls
+        }
+        Ok(Traffic::ExtendedBeforeHello) => CloseReason::ExtendedBeforeHello,
+        Ok(Traffic::PortSharingDraft) => CloseReason::PortSharingDraft,
+        Ok(Traffic::Unknown(byte)) => CloseReason::UnknownFirstByte(byte),
+    };
+    refuse(&inner, remote, &reason);
+}
+
+/// Waits for the first byte; where that begins a TLS handshake, for the first one behind it.
+async fn introduce(inner: &Inner, tcp: TcpStream) -> Result<Visitor, CloseReason> {
+    let mut stream = Stream::from(tcp);
+    let traffic = first_byte(&mut stream).await?;
+    let (Traffic::Tls, Some(tls)) = (traffic, &inner.tls) else {
+        return Ok(Visitor { traffic: Ok(traffic), stream, proof: Proof::default() });
+    };
+    let (cipher, proof) = match tls.accept(stream.tcp()).await {
+        Ok(accepted) => accepted,
+        Err(reason) => {
+            return Ok(Visitor { traffic: Err(reason), stream, proof: Proof::default() });
+        }
+    };
+    let mut stream = stream.encrypted(cipher);
+    let traffic = match first_byte(&mut stream).await? {
+        Traffic::Tls => Traffic::Unknown(TLS_HANDSHAKE), // once is enough
+        traffic => traffic,
+    };
+    Ok(Visitor { traffic: Ok(traffic), stream, proof })
+}
+
+async fn first_byte(stream: &mut Stream) -> Result<Traffic, CloseReason> {
+    stream.peek().await?.map(sniff).ok_or(CloseReason::Ended)
+}
+
+/// The first byte is there already. Of HTTP's methods only `GET` begins so, and HTTP/2 does not.
+async fn place_for_http(slot: ConnectionSlot, stream: &mut Stream) -> Option<ConnectionSlot> {
+    match stream.peek().await {
+        Ok(Some(b'G')) => slot.promote_get(),
+        _ => slot.promote(Class::Http),
+    }
+}
+
+fn refuse(inner: &Inner, remote: SocketAddr, reason: &CloseReason) {
+    inner.count_closed(reason);
+    inner.log_accepted(remote, reason);
+}
+
+fn tls_wanted() -> String {
+    let length = TLS_WANTED.len();
+    format!(
+        "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\
+         connection: close\r\n\r\n{TLS_WANTED}"
+    )
+}
+
+/// Last words, so that the other end's error says what is wrong. What it sends is read until it has
+/// heard them: closing over unread bytes resets the connection, and they would be lost.
+async fn say(stream: &mut Stream, words: &[u8], patience: Duration) {
+    let talk = async {
+        stream.write_all(words).await?;
+        stream.shutdown().await?;
+        let mut nowhere = vec![0; UNREAD_BYTES];
+        while stream.read(&mut nowhere).await? > 0 {}
+        io::Result::Ok(())
+    };
+    // It is refused either way; whether it hears why is its own affair.
+    let _ = timeout(patience, talk).await;
+}

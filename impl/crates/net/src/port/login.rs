@@ -1,0 +1,77 @@
+//! Who a native client is: the user of its certificate, or one whose password it shows.
+//!
+//! A frame `login` is answered here, and never reaches the shard: passwords stay out of its queues
+//! and records.
+
+use super::{Port, connection::Connection, inner::Inner};
+use crate::{access::Credentials, tls::ClientName};
+use bytes::Bytes;
+use roadstead_base::{
+    close::CloseReason,
+    frame::{ConnId, Frame},
+    response::{Rejection, Response},
+};
+use roadstead_spec::{
+    GroupId, Index, Term,
+    wire::{
+        ExtendedHeader, Header, MessageType,
+        body::{ClientRequest, Consistency, Operation},
+    },
+};
+use std::{collections::BTreeMap, pin::Pin};
+
+/// Checks a password with the users of a group, and gives the bytes of the answer.
+pub type LoginHandler = Box<dyn Fn(GroupId, Consistency, Credentials) -> Checking>;
+type Checking = Pin<Box<dyn Future<Output = Result<Bytes, Rejection>>>>;
+
+/// Why a login is refused where nobody can check a password.
+pub const NO_PASSWORDS: &str =
+    "this node was built without the cargo feature `etcd`, and checks no passwords";
+
+impl Port {
+    /// Has `handler` answer logins from now on; a second call does nothing.
+    pub fn serve_logins(&self, handler: LoginHandler) {
+        let _ = self.inner.login.set(handler);
+    }
+
+    /// The user that a client's certificate names.
+    pub fn client_name(&self, conn: ConnId) -> Option<ClientName> {
+        self.inner.clients.borrow().get(&conn)?.client.get().cloned()
+    }
+}
+
+/// Takes the logins out of a client's frames, and answers them. Nothing is read from the connection
+/// meanwhile, so it has one password checked at a time.
+pub(super) async fn answer(
+    inner: &Inner,
+    connection: &Connection,
+    frames: &mut Vec<Frame>,
+) -> Result<(), CloseReason> {
+    let is_login = |frame: &mut Frame| matches!(frame.header, Header::Extended(it) if it.message_type == MessageType::Login);
+    for frame in Vec::from_iter(frames.extract_if(.., is_login)) {
+        let Header::Extended(header) = frame.header else { continue };
+        let response = match check(inner, &header, &frame.body).await {
+            Ok(answer) => Response::Answered { applied: Index(0), term: Term(0), answer },
+            Err(rejection) => Response::Rejected(rejection),
+        };
+        let (node, mut out) = (inner.local.get().node, Vec::new());
+        response.as_wire(&BTreeMap::new()).encode(node, header.group, header.index, &mut out)?;
+        let queued = connection.queued_bytes();
+        connection.send(out.into()).map_err(|_| CloseReason::SlowReader { queued })?;
+    }
+    Ok(())
+}
+
+async fn check(inner: &Inner, header: &ExtendedHeader, body: &[u8]) -> Result<Bytes, Rejection> {
+    let malformed = |why: &str| Rejection::Malformed(why.to_owned());
+    let asked = ClientRequest::decode_login(header, body).ok().and_then(|it| match it.operation {
+        Operation::Query { bytes, consistency } => {
+            Some((consistency, postcard::from_bytes(bytes).ok()?))
+        }
+        _ => None,
+    });
+    let (consistency, credentials) =
+        asked.ok_or_else(|| malformed("a login is a query of a name and a password"))?;
+    let handler = inner.login.get().ok_or_else(|| malformed(NO_PASSWORDS))?;
+    handler(header.group, consistency, credentials).await
+}

@@ -1,0 +1,178 @@
+//! How many accepted connections there may be, by what they turned out to be.
+
+use roadstead_base::sync::{Arc, AtomicUsize, Relaxed};
+// Not `roadstead_base::sync`'s: loom has no weak references, and nothing is shared through this one.
+use std::{
+    net::IpAddr,
+    sync::{Arc as Token, Weak},
+};
+
+/// What an accepted connection is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// Has not introduced itself yet.
+    Stranger,
+    /// A native client.
+    Client,
+    /// HTTP: API, metrics, dashboard.
+    Http,
+    /// One `GET` for which there was no other place.
+    Probe,
+    /// A peer; bounded by the configuration, one connection of each lane.
+    Peer,
+}
+
+/// Places beside all others, for strangers and for HTTP, that only connections from this machine
+/// get: its operator sees the node's status however many clients there are.
+const LOCAL_PLACES: usize = 8;
+
+/// Places beside all others for one `GET` each, from anywhere: an orchestrator whose health check
+/// is refused would restart a node that is only busy.
+const PROBE_PLACES: usize = 8;
+
+/// Counts connections. Strangers have a quarter of the room to themselves: however many clients
+/// there are, a peer can introduce itself.
+///
+/// Only the port's thread takes places, so that nobody takes one between its look and its taking.
+/// Any thread gives them back.
+#[derive(Debug)]
+pub(crate) struct Slots {
+    taken: [AtomicUsize; 5],
+    max: usize,
+}
+
+/// A connection's place; it is free again when this is dropped. `Send`, since the API may serve its
+/// connections elsewhere.
+#[derive(Debug)]
+pub struct ConnectionSlot {
+    slots: Arc<Slots>,
+    class: Class,
+    /// Whether the other end is on this machine.
+    local: bool,
+    /// Lives as long as this place is held.
+    held: Token<()>,
+}
+
+impl Slots {
+    pub(crate) fn new(max: usize) -> Arc<Self> {
+        Arc::new(Self { taken: Default::default(), max })
+    }
+
+    /// A place for a stranger, if there is one.
+    pub(crate) fn stranger(self: &Arc<Self>, remote: IpAddr) -> Option<ConnectionSlot> {
+        let local = remote.to_canonical().is_loopback();
+        let max = self.strangers_max() + if local { LOCAL_PLACES } else { 0 };
+        (self.count(Class::Stranger) < max).then(|| self.take(Class::Stranger, local))
+    }
+
+    pub(crate) fn count(&self, class: Class) -> usize {
+        self.of(class).load(Relaxed)
+    }
+
+    fn take(self: &Arc<Self>, class: Class, local: bool) -> ConnectionSlot {
+        self.of(class).fetch_add(1, Relaxed);
+        ConnectionSlot { slots: Arc::clone(self), class, local, held: Default::default() }
+    }
+
+    fn strangers_max(&self) -> usize {
+        (self.max / 4).max(1)
+    }
+
+    const fn of(&self, class: Class) -> &AtomicUsize {
+        let [strangers, clients, http, probes, peers] = &self.taken;
+        match class {
+            Class::Stranger => strangers,
+            Class::Client => clients,
+            Class::Http => http,
+            Class::Probe => probes,
+            Class::Peer => peers,
+        }
+    }
+}
+
+impl ConnectionSlot {
+    /// The connection introduced itself; `None` if there is no room for one more of its class.
+    pub(crate) fn promote(self, class: Class) -> Option<Self> {
+        self.fits(class).then(|| self.slots.take(class, self.local))
+    }
+
+    /// The connection has begun a `GET`.
+    pub(crate) fn promote_get(self) -> Option<Self> {
+        let class = if self.fits(Class::Http) { Class::Http } else { Class::Probe };
+        self.promote(class)
+    }
+
+    /// Can be upgraded until this place is given back, or exchanged for one of another class.
+    pub(crate) fn watch(&self) -> Weak<()> {
+        Token::downgrade(&self.held)
+    }
+
+    /// Whether the connection may make one request only, and must be closed soon.
+    pub fn is_probe(&self) -> bool {
+        self.class == Class::Probe
+    }
+
+    fn fits(&self, class: Class) -> bool {
+        let others = self.slots.count(Class::Client) + self.slots.count(Class::Http);
+        let shared = self.slots.max - self.slots.strangers_max().min(self.slots.max);
+        match class {
+            Class::Peer => true,
+            Class::Probe => self.slots.count(class) < PROBE_PLACES,
+            Class::Http if self.local => others < shared + LOCAL_PLACES,
+            Class::Http | Class::Client | Class::Stranger => others < shared,
+        }
+    }
+}
+
+impl Drop for ConnectionSlot {
+    fn drop(&mut self) {
+        self.slots.of(self.class).fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::Ipv4Addr;
+
+    const FAR: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
+    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+    /// As many as get in.
+    fn crowd(slots: &Arc<Slots>, from: IpAddr, class: Class) -> Vec<ConnectionSlot> {
+        std::iter::from_fn(|| slots.stranger(from)?.promote(class)).collect()
+    }
+
+    #[test]
+    fn clients_leave_room_for_strangers_and_strangers_for_clients() {
+        let slots = Slots::new(8);
+        let clients = crowd(&slots, FAR, Class::Client);
+        assert_eq!((clients.len(), slots.count(Class::Stranger)), (6, 0));
+        let strangers = [slots.stranger(FAR), slots.stranger(FAR), slots.stranger(FAR)];
+        assert_eq!(strangers.iter().flatten().count(), 2);
+        let [first, ..] = strangers;
+        let peer = first.and_then(|slot| slot.promote(Class::Peer));
+        assert!(peer.is_some(), "peers always get in");
+        drop(clients);
+        assert_eq!(slots.count(Class::Client), 0);
+    }
+
+    /// Goal: the operator on the machine sees the status, whoever else fills the node. Method:
+    /// strangers and clients take all they get, from near and far.
+    #[test]
+    fn http_from_this_machine_has_places_of_its_own() {
+        let slots = Slots::new(8);
+        let _clients = [crowd(&slots, FAR, Class::Http), crowd(&slots, HERE, Class::Client)];
+        let _strangers: Vec<_> = std::iter::from_fn(|| slots.stranger(FAR)).collect();
+        assert!(slots.stranger(FAR).is_none());
+        assert_eq!(crowd(&slots, HERE, Class::Http).len(), LOCAL_PLACES);
+    }
+
+    #[test]
+    fn a_get_from_afar_has_a_place_when_clients_have_all_others() {
+        let slots = Slots::new(8);
+        let gets: Vec<_> = std::iter::from_fn(|| slots.stranger(FAR)?.promote_get()).collect();
+        let probes = gets.iter().filter(|slot| slot.is_probe()).count();
+        assert_eq!((gets.len() - probes, probes), (6, PROBE_PLACES));
+    }
+}

@@ -1,0 +1,69 @@
+//! What stands in for TLS in a build without the cargo feature `tls`: types without values, so that
+//! nobody else needs to know about the feature.
+
+use super::{Demands, Proof, TlsError, TlsOptions};
+use crate::port::Cipher;
+use roadstead_base::close::CloseReason;
+use roadstead_spec::NodeId;
+use std::{convert::Infallible, path::Path};
+use tokio::net::TcpStream;
+
+/// A node's TLS: there is none in this build.
+#[derive(Clone, Debug)]
+pub struct NodeTls(Infallible);
+
+impl NodeTls {
+    /// Refuses.
+    ///
+    /// # Errors
+    /// Always [`TlsError::NotBuilt`].
+    pub const fn open(_: &TlsOptions, _: NodeId) -> Result<Self, TlsError> {
+        Err(TlsError::NotBuilt)
+    }
+
+    pub(crate) const fn demands(&self) -> Demands {
+        match self.0 {}
+    }
+
+    pub(crate) async fn accept(
+        &self,
+        _: &TcpStream,
+    ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
+        match self.0 {}
+    }
+
+    pub(crate) async fn connect(
+        &self,
+        _: NodeId,
+        _: &TcpStream,
+    ) -> Result<Box<dyn Cipher>, CloseReason> {
+        match self.0 {}
+    }
+}
+
+/// A client's TLS: there is none in this build.
+#[derive(Clone, Debug)]
+pub struct ClientTls(Infallible);
+
+impl ClientTls {
+    /// Refuses.
+    ///
+    /// # Errors
+    /// Always [`TlsError::NotBuilt`].
+    pub const fn load(_: &Path, _: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        Err(TlsError::NotBuilt)
+    }
+
+    pub(crate) const fn user(&self) -> Option<&str> {
+        match self.0 {}
+    }
+
+    pub(crate) async fn connect(
+        &self,
+        _: &str,
+        _: Option<&[u8]>,
+        _: &TcpStream,
+    ) -> Result<Box<dyn Cipher>, CloseReason> {
+        match self.0 {}
+    }
+}

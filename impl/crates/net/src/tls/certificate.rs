@@ -1,0 +1,120 @@
+//! Certificates: read from PEM files, and asked whom they name.
+
+use super::{
+    error::TlsError,
+    options::{Protection, node_of},
+    proof::{ClientName, Proof},
+};
+use roadstead_base::close::CloseReason;
+use roadstead_spec::NodeId;
+use rustls::{
+    RootCertStore,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+};
+use std::{fs, path::Path, time::Duration};
+use x509_cert::{
+    Certificate,
+    der::{Decode, Tag, Tagged, asn1::ObjectIdentifier},
+    ext::pkix::{SubjectAltName, name::GeneralName},
+};
+
+/// `id-at-commonName`, RFC 5280 appendix A.1.
+const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
+
+fn read(key: &'static str, file: &Path) -> Result<Vec<u8>, TlsError> {
+    fs::read(file).map_err(|source| TlsError::Unreadable { key, file: file.to_owned(), source })
+}
+
+pub(super) fn malformed(key: &'static str, file: &Path, why: impl Into<String>) -> TlsError {
+    TlsError::Malformed { key, file: file.to_owned(), why: why.into() }
+}
+
+/// All certificates of a file, at least one.
+pub(super) fn read_chain(
+    key: &'static str,
+    file: &Path,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(key, file)?).collect();
+    let chain = chain.map_err(|error| malformed(key, file, format!("not valid PEM: {error}")))?;
+    if chain.is_empty() {
+        return Err(malformed(key, file, "no certificate is in it; it must be in PEM form"));
+    }
+    Ok(chain)
+}
+
+/// The first private key of a file.
+pub(super) fn read_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    PrivateKeyDer::from_pem_slice(&read("key", file)?).map_err(|error| {
+        malformed("key", file, format!("no private key in PEM form is in it: {error}"))
+    })
+}
+
+/// The authorities of a file.
+pub(super) fn read_authorities(file: &Path) -> Result<RootCertStore, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for authority in read_chain("ca", file)? {
+        roots.add(authority).map_err(|error| malformed("ca", file, error.to_string()))?;
+    }
+    Ok(roots)
+}
+
+/// Whom a certificate names, and until when.
+#[derive(Debug)]
+pub(super) struct Named {
+    /// Its DNS names.
+    pub(super) names: Vec<String>,
+    /// Its last Common Name.
+    pub(super) common_name: Option<String>,
+    /// End of its validity, since 1970.
+    pub(super) not_after: Duration,
+    /// The same for a person.
+    pub(super) valid_until: String,
+}
+
+impl Named {
+    pub(super) fn by(certificate: &CertificateDer<'_>) -> Result<Self, String> {
+        let read = Certificate::from_der(certificate).map_err(|error| error.to_string())?;
+        let read = read.tbs_certificate;
+        let alternative = read.get::<SubjectAltName>().map_err(|error| error.to_string())?;
+        let names = alternative.map(|(_, names)| names.0).unwrap_or_default();
+        let dns = |name| match name {
+            GeneralName::DnsName(name) => Some(name.to_string()),
+            _ => None,
+        };
+        let attributes = read.subject.0.iter().flat_map(|set| set.0.iter());
+        let mut common = attributes.filter(|attribute| attribute.oid == COMMON_NAME);
+        // Encodings that agree with UTF-8; nobody writes others any more.
+        let text = |value: &x509_cert::attr::AttributeValue| match value.tag() {
+            Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => {
+                String::from_utf8(value.value().to_vec()).ok()
+            }
+            _ => None,
+        };
+        Ok(Self {
+            names: names.into_iter().filter_map(dns).collect(),
+            common_name: common.next_back().and_then(|attribute| text(&attribute.value)),
+            not_after: read.validity.not_after.to_unix_duration(),
+            valid_until: read.validity.not_after.to_string(),
+        })
+    }
+
+    pub(super) fn nodes(&self, domain: &str) -> Vec<NodeId> {
+        self.names.iter().filter_map(|name| node_of(name, domain)).collect()
+    }
+}
+
+/// What the other end has proven with this chain, which was verified.
+pub(super) fn proof_of(
+    chain: Option<&[CertificateDer<'_>]>,
+    domain: &str,
+) -> Result<Proof, CloseReason> {
+    let Some(certificate) = chain.and_then(<[_]>::first) else {
+        return Ok(Proof { protection: Protection::Tls, ..Proof::default() });
+    };
+    let named = Named::by(certificate).map_err(CloseReason::InvalidCertificate)?;
+    Ok(Proof {
+        protection: Protection::Certificate,
+        nodes: named.nodes(domain),
+        client: named.common_name.filter(|name| !name.is_empty()).map(|n| ClientName(n.into())),
+    })
+}

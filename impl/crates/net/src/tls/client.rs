@@ -1,0 +1,65 @@
+//! A client's TLS.
+
+use super::{
+    certificate::{Named, read_authorities, read_chain, read_key},
+    credentials,
+    error::TlsError,
+    handshake::shake,
+    session::reason_of,
+};
+use crate::port::Cipher;
+use roadstead_base::{close::CloseReason, settings::HostPort};
+use rustls::{ClientConfig, ClientConnection, pki_types::ServerName};
+use std::{path::Path, sync::Arc};
+use tokio::net::TcpStream;
+
+/// A client's TLS: whose nodes it trusts, and who it is. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct ClientTls {
+    config: Arc<ClientConfig>,
+    user: Option<Arc<str>>,
+}
+
+impl ClientTls {
+    /// Trusts nodes whose certificate comes from an authority in the file `ca` and names the
+    /// address that is dialled. `identity` is the client's own certificate and its private key. All
+    /// are PEM files, read once.
+    ///
+    /// # Errors
+    /// See [`TlsError`]: what is wrong with which file.
+    pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        let authorities = read_authorities(ca)?;
+        let shown = identity
+            .map(|(cert, key)| Ok::<_, TlsError>((read_chain("cert", cert)?, read_key(key)?)))
+            .transpose()?;
+        let key_file = identity.map_or(ca, |(_, key)| key);
+        let user =
+            shown.as_ref().and_then(|(chain, _)| Named::by(chain.first()?).ok()?.common_name);
+        let config = Arc::new(credentials::client(authorities, shown, key_file)?);
+        Ok(Self { config, user: user.filter(|name| !name.is_empty()).map(Arc::from) })
+    }
+
+    /// The user that the client's own certificate names.
+    #[doc(hidden)]
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// The handshake of a connection to `HOST:PORT` that will carry this application protocol
+    /// (ALPN); `None`: frames of ours. The caller sets the deadline.
+    #[doc(hidden)]
+    pub async fn connect(
+        &self,
+        address: &str,
+        protocol: Option<&[u8]>,
+        tcp: &TcpStream,
+    ) -> Result<Box<dyn Cipher>, CloseReason> {
+        let host = address.parse::<HostPort>().map_or_else(|_| address.to_owned(), |it| it.host);
+        let name = ServerName::try_from(host)
+            .map_err(|error| CloseReason::TlsFailed(format!("{address}: {error}")))?;
+        let protocols = protocol.map(<[u8]>::to_vec).into_iter().collect();
+        let session = ClientConnection::new_with_alpn(Arc::clone(&self.config), name, protocols)
+            .map_err(|error| reason_of(&error))?;
+        Ok(shake(session, tcp, None).await?)
+    }
+}

@@ -1,0 +1,119 @@
+//! Handshakes: the socket is served where it lives, and what is computed runs on a thread of its
+//! own.
+//!
+//! A handshake takes tenths of a millisecond, and some milliseconds with RSA keys or P-384. On the
+//! node's thread many new clients would hold up heartbeats; here they wait for each other.
+
+use super::session::reason_of;
+use crate::port::{Cipher, Leaving};
+use roadstead_base::close::CloseReason;
+use rustls::{Connection, Error};
+use std::{
+    io::{self, ErrorKind, Read},
+    sync::mpsc::{Receiver, SyncSender, sync_channel},
+    thread,
+};
+use tokio::{net::TcpStream, sync::oneshot};
+
+/// Handshakes of dialled connections that have room to wait for the thread: more than any node has
+/// peers that it dials at once.
+const DIALLED_MAX: usize = 1024;
+
+/// A session between two steps. Boxed, since it travels.
+type Session = Box<Connection>;
+
+/// Messages have come: what do they mean, and what is the answer?
+struct Step {
+    session: Session,
+    done: oneshot::Sender<(Session, Result<(), Error>)>,
+}
+
+/// The thread. It ends when this is dropped, and holds nothing that anybody waits for.
+#[derive(Debug)]
+pub(super) struct Steps(SyncSender<Step>);
+
+impl Steps {
+    /// `accepted_max`: handshakes of accepted connections. Each has one step at a time.
+    pub(super) fn start(accepted_max: usize) -> io::Result<Self> {
+        let (inbox, steps) = sync_channel(accepted_max.saturating_add(DIALLED_MAX));
+        thread::Builder::new().name("handshakes".to_owned()).spawn(move || work(&steps))?;
+        Ok(Self(inbox))
+    }
+
+    async fn compute(&self, session: Session) -> Result<(Session, Result<(), Error>), CloseReason> {
+        let (done, outcome) = oneshot::channel();
+        self.0.try_send(Step { session, done }).map_err(|_| CloseReason::TooManyHandshakes)?;
+        outcome.await.map_err(|_| CloseReason::Shutdown)
+    }
+}
+
+fn work(steps: &Receiver<Step>) {
+    while let Ok(Step { session, done }) = steps.recv() {
+        // Whoever has given up by now, or in the queue, is not worked for.
+        if !done.is_closed() {
+            let _ = done.send(process(session));
+        }
+    }
+}
+
+fn process(mut session: Session) -> (Session, Result<(), Error>) {
+    let outcome = session.process_new_packets().map(drop);
+    (session, outcome)
+}
+
+/// Carries a handshake through. Without `steps` it is computed here, as is right for a client. If
+/// it fails the other end has been told, as far as that goes without waiting.
+pub(super) async fn shake(
+    session: impl Into<Connection>,
+    tcp: &TcpStream,
+    steps: Option<&Steps>,
+) -> Result<Session, CloseReason> {
+    let mut session = Box::new(session.into());
+    loop {
+        send(&mut session, tcp).await?;
+        if !session.is_handshaking() {
+            return Ok(session);
+        }
+        receive(&mut session, tcp).await?;
+        let outcome;
+        (session, outcome) = match steps {
+            Some(steps) => steps.compute(session).await?,
+            None => process(session),
+        };
+        if let Err(error) = outcome {
+            let _ = session.send(&mut Leaving(tcp));
+            return Err(reason_of(&error));
+        }
+    }
+}
+
+async fn send(session: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
+    while session.wants_write() {
+        match session.write_tls(&mut Leaving(tcp)) {
+            Ok(_) => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.writable().await?,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+async fn receive(session: &mut Connection, tcp: &TcpStream) -> Result<(), CloseReason> {
+    loop {
+        match session.read_tls(&mut There(tcp)) {
+            Ok(0) => return Err(CloseReason::Ended),
+            Ok(_) => return Ok(()),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.readable().await?,
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+/// A socket as a session reads it: what is there already.
+struct There<'a>(&'a TcpStream);
+
+impl Read for There<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.try_read(buffer)
+    }
+}

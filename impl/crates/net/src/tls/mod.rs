@@ -1,0 +1,42 @@
+//! TLS on the shared port: what is asked of which connection, certificates that are read anew, and
+//! sessions of rustls over our sockets.
+//!
+//! A node's certificate names the node ([`TlsOptions::node_name`]), a client's certificate its user
+//! ([`ClientName`]). docs/tls.md says how to turn it on and what it protects; decision 26 says why
+//! it is built this way.
+//!
+//! Without the cargo feature `tls` the options are there and cannot be used:
+//! [`TlsError::NotBuilt`].
+
+mod error;
+mod options;
+mod proof;
+
+#[cfg(not(feature = "tls"))]
+mod absent;
+#[cfg(feature = "authority")]
+pub mod authority;
+#[cfg(feature = "tls")]
+mod certificate;
+#[cfg(feature = "tls")]
+mod client;
+#[cfg(feature = "tls")]
+mod credentials;
+#[cfg(feature = "tls")]
+mod handshake;
+#[cfg(feature = "tls")]
+mod node;
+#[cfg(feature = "tls")]
+mod reload;
+#[cfg(feature = "tls")]
+mod session;
+
+#[cfg(not(feature = "tls"))]
+pub use absent::{ClientTls, NodeTls};
+#[cfg(feature = "tls")]
+pub use client::ClientTls;
+pub use error::TlsError;
+#[cfg(feature = "tls")]
+pub use node::NodeTls;
+pub use options::{DOMAIN, Demands, Protection, TlsOptions};
+pub use proof::{ClientName, Proof};

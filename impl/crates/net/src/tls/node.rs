@@ -1,0 +1,115 @@
+//! A node's TLS: its credentials of the moment, and both kinds of handshake.
+
+use super::{
+    certificate::proof_of,
+    credentials::Credentials,
+    error::TlsError,
+    handshake::{Steps, shake},
+    options::{Demands, Protection, TlsOptions, node_name},
+    proof::Proof,
+    reload,
+    session::reason_of,
+};
+use crate::port::Cipher;
+use roadstead_base::close::CloseReason;
+use roadstead_spec::NodeId;
+use rustls::{ClientConnection, ServerConnection, pki_types::ServerName};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use tokio::{net::TcpStream, sync::Semaphore};
+
+/// A node's TLS. Clones are the same one. Two threads belong to it and end with the last clone: one
+/// computes handshakes, one looks at the files.
+#[derive(Clone, Debug)]
+pub struct NodeTls(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    current: Arc<Current>,
+    demands: Demands,
+    domain: String,
+    steps: Steps,
+    /// Of accepted connections.
+    handshakes: Semaphore,
+    /// Nobody sends: that it is dropped ends the thread that looks at the files.
+    _watched: mpsc::Sender<()>,
+}
+
+/// The credentials that new connections get.
+#[derive(Debug)]
+pub(super) struct Current(Mutex<Arc<Credentials>>);
+
+impl Current {
+    pub(super) fn new(credentials: Credentials) -> Self {
+        Self(Mutex::new(Arc::new(credentials)))
+    }
+
+    pub(super) fn get(&self) -> Arc<Credentials> {
+        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn set(&self, credentials: Credentials) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(credentials);
+    }
+}
+
+impl NodeTls {
+    /// Reads the files, and looks at them again and again from now on.
+    ///
+    /// # Errors
+    /// See [`TlsError`]: what is wrong with which file.
+    pub fn open(options: &TlsOptions, node: NodeId) -> Result<Self, TlsError> {
+        // Before the files are read: a change in between is then noticed later.
+        let seen = reload::Seen::of(options);
+        let credentials = Credentials::load(options, node)?;
+        let current = Arc::new(Current::new(credentials));
+        let watched = reload::watch(options.clone(), node, Arc::clone(&current), seen)
+            .map_err(TlsError::Thread)?;
+        let handshakes_max = options.handshakes_max.clamp(1, Semaphore::MAX_PERMITS / 2);
+        Ok(Self(Arc::new(Shared {
+            current,
+            demands: options.demands,
+            domain: options.domain.clone(),
+            steps: Steps::start(handshakes_max).map_err(TlsError::Thread)?,
+            handshakes: Semaphore::new(handshakes_max),
+            _watched: watched,
+        })))
+    }
+
+    /// What is asked of whom.
+    pub(crate) fn demands(&self) -> Demands {
+        self.0.demands
+    }
+
+    /// The handshake of an accepted connection, and what the other end has proven by it. The caller
+    /// sets the deadline.
+    pub(crate) async fn accept(
+        &self,
+        tcp: &TcpStream,
+    ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
+        let shared = &*self.0;
+        let _place = shared.handshakes.try_acquire().map_err(|_| CloseReason::TooManyHandshakes)?;
+        let session = ServerConnection::new(Arc::clone(&shared.current.get().server))
+            .map_err(|error| reason_of(&error))?;
+        let session = shake(session, tcp, Some(&shared.steps)).await?;
+        let proof = proof_of(session.peer_certificates(), &shared.domain)?;
+        Ok((session, proof))
+    }
+
+    /// The handshake of a connection to a peer, whose certificate must name it.
+    pub(crate) async fn connect(
+        &self,
+        peer: NodeId,
+        tcp: &TcpStream,
+    ) -> Result<Box<dyn Cipher>, CloseReason> {
+        let shared = &*self.0;
+        let name = ServerName::try_from(node_name(peer, &shared.domain))
+            .map_err(|error| CloseReason::TlsFailed(error.to_string()))?;
+        let session = ClientConnection::new(Arc::clone(&shared.current.get().client), name)
+            .map_err(|error| reason_of(&error))?;
+        let session = shake(session, tcp, Some(&shared.steps)).await?;
+        // The handshake accepts a wildcard, too, which would be the certificate of all nodes.
+        proof_of(session.peer_certificates(), &shared.domain)?
+            .may_be(peer, Protection::Certificate)?;
+        Ok(session)
+    }
+}

@@ -1,0 +1,96 @@
+//! The alarms that [`NodeStatus`](roadstead_base::api_types::NodeStatus) has no kind for, and the thread
+//! that watches the flushes of the databases.
+
+use super::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+};
+use roadstead_base::{api_types::NamedAlarm, engine::Engine};
+use roadstead_spec::NodeId;
+use std::{
+    io,
+    sync::{
+        Arc, Mutex, PoisonError,
+        mpsc::{RecvTimeoutError, Sender, channel},
+    },
+    thread::{Builder, JoinHandle},
+    time::Duration,
+};
+
+/// A flush takes less than a second, but may have to wait for a compaction.
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+impl Handle {
+    /// The alarms that [`NodeStatus::alarms`](roadstead_base::api_types::NodeStatus::alarms) has no kind
+    /// for; empty when all is well, and once the node has ended.
+    pub async fn named_alarms(&self) -> Vec<NamedAlarm> {
+        self.ask(|reply| Command::NamedAlarms { reply }).await.unwrap_or_default()
+    }
+}
+
+impl EventLoop {
+    pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
+        let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
+        flushes.into_iter().chain(self.parts.shard.corruptions()).collect()
+    }
+}
+
+/// Asks the databases how long data waits for its flush, which the event loop must not do. Dropping
+/// it ends the thread, and frees the databases.
+pub(crate) struct FlushWatch {
+    alarm: Arc<Mutex<Option<NamedAlarm>>>,
+    running: Option<(Sender<()>, JoinHandle<()>)>,
+}
+
+impl FlushWatch {
+    /// `databases`: that of the log, and that of the states.
+    pub(crate) fn spawn(node: NodeId, databases: [Arc<dyn Engine>; 2]) -> io::Result<Self> {
+        let (alarm, (stop, stopped)) = (Arc::new(Mutex::new(None)), channel());
+        let shown = Arc::clone(&alarm);
+        let thread = Builder::new().name("flushes".to_owned()).spawn(move || {
+            let mut was_raised = false;
+            while stopped.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                let alarm = look(node, &databases);
+                match &alarm {
+                    Some(NamedAlarm { kind, reason, .. }) if !was_raised => {
+                        tracing::error!(%node, "alarm {kind}: {reason}");
+                    }
+                    None if was_raised => tracing::info!(%node, "the databases flush again"),
+                    _ => {}
+                }
+                was_raised = alarm.is_some();
+                *shown.lock().unwrap_or_else(PoisonError::into_inner) = alarm;
+            }
+        })?;
+        Ok(Self { alarm, running: Some((stop, thread)) })
+    }
+
+    fn alarm(&self) -> Option<NamedAlarm> {
+        self.alarm.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+fn look(node: NodeId, databases: &[Arc<dyn Engine>; 2]) -> Option<NamedAlarm> {
+    let waits = databases.iter().map(|database| database.flush_wait());
+    let (waited, name) = waits.zip(["log", "state"]).max()?;
+    let reason = format!(
+        "the {name} database has not flushed for {} s; writes on this node wait once its memory \
+         for them is full; check the disk and the log, and restart the node if the disk works \
+         (nothing acknowledged is lost)",
+        waited.as_secs()
+    );
+    let seconds = waited.checked_sub(FLUSH_WAIT_MAX)?.as_secs_f64();
+    let mut alarm = NamedAlarm::new(NamedAlarm::FLUSH_STALLED, node.0);
+    (alarm.seconds, alarm.reason) = (seconds, reason);
+    Some(alarm)
+}
+
+impl Drop for FlushWatch {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.running.take() {
+            drop(stop);
+            let _ = thread.join(); // a panic was printed by the thread
+        }
+    }
+}

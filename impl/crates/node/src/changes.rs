@@ -1,0 +1,101 @@
+//! Changes of members and addresses, as a caller asks for them.
+
+use super::{
+    handle::{Command, Handle},
+    options::GroupError,
+};
+use roadstead_base::settings::HostPort;
+use roadstead_shard::NotChanged;
+use roadstead_spec::{
+    GroupId, Incarnation, Index, NodeId,
+    raft::{Goal, Unchanged},
+};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Longer than an election with the default timers, shorter than a client's default deadline.
+const PATIENCE: Duration = Duration::from_secs(4);
+const ASK_AGAIN: Duration = Duration::from_millis(20);
+
+impl Handle {
+    /// Asks for other members of a Raft group; any member can be asked. `on` is the
+    /// [index](roadstead_base::api_types::Configuration::index) of the configuration that the caller has
+    /// seen. Returns when the goal is committed. The group then goes there by itself.
+    ///
+    /// # Errors
+    /// [`GroupError::NotChanged`]; or the group is not here.
+    pub async fn change_members(
+        &self,
+        group: GroupId,
+        on: Index,
+        goal: &Goal,
+    ) -> Result<(), GroupError> {
+        let refused = |why| Err(GroupError::NotChanged { group, why });
+        let (begun, mut is_asked, mut last) = (Instant::now(), false, NotChanged::Unknown);
+        while begun.elapsed() < PATIENCE {
+            let Some(status) = self.group(group).await else {
+                let own = NodeId(self.status().await.ok_or(GroupError::ShuttingDown)?.node);
+                let is_done =
+                    is_asked && !goal.voters.contains(own) && !goal.learners.contains(own);
+                return if is_done { Ok(()) } else { Err(GroupError::NoSuchGroup(group)) };
+            };
+            match status.configuration.filter(|it| it.index >= on.0 && it.goal() == *goal) {
+                Some(wanted) if wanted.index <= status.commit => return Ok(()),
+                Some(_) => last = NotChanged::Unknown,
+                None => match self.ask_for_members(group, on, goal.clone()).await {
+                    Ok(()) => (is_asked, last) = (true, NotChanged::Unknown),
+                    Err(why) if may_pass(why, on) => last = why,
+                    // Perhaps by this very request, since the last look.
+                    Err(why @ NotChanged::Core(Unchanged::Outdated(_)))
+                        if is_asked && last != why =>
+                    {
+                        last = why;
+                    }
+                    Err(why) => return refused(why),
+                },
+            }
+            sleep(ASK_AGAIN).await;
+        }
+        refused(if is_asked { NotChanged::Unknown } else { last })
+    }
+
+    async fn ask_for_members(
+        &self,
+        group: GroupId,
+        on: Index,
+        goal: Goal,
+    ) -> Result<(), NotChanged> {
+        let answer = self.ask(|reply| Command::Change { group, on, goal, reply }).await;
+        answer.unwrap_or(Err(NotChanged::NotHere))
+    }
+
+    /// Makes this node the only member of a group whose quorum is lost. **Writes that only the lost
+    /// members held are lost**, and those members must not run.
+    ///
+    /// # Errors
+    /// When a quorum of the group is connected, or it is no Raft group that runs here.
+    pub async fn recover(&self, group: GroupId) -> Result<Incarnation, GroupError> {
+        let answer = self.ask(|reply| Command::Recover { group, reply }).await;
+        answer.unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// The highest id of a node that this one remembers. A new node should get a higher one.
+    pub async fn highest_node(&self) -> Option<NodeId> {
+        self.ask(|reply| Command::HighestNode { reply }).await.flatten()
+    }
+
+    /// Says where a node is dialled, or that it is no peer any more. That is durable here when this
+    /// returns, and goes to all other nodes. False if the node ends, or has no room for one more.
+    pub async fn set_address(&self, node: NodeId, address: Option<HostPort>) -> bool {
+        let address = address.map(|address| address.to_string());
+        self.ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)
+    }
+}
+
+/// Whether the same request may be taken soon.
+fn may_pass(why: NotChanged, on: Index) -> bool {
+    match why {
+        NotChanged::Core(Unchanged::Outdated(here)) => here < on,
+        why => matches!(why, NotChanged::Core(Unchanged::NotNow) | NotChanged::NoLeader),
+    }
+}

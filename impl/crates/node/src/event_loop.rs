@@ -1,0 +1,399 @@
+//! The one loop of a node: gather [inputs](super::inputs), turn, carry out the
+//! [outputs](super::outputs).
+
+use super::{
+    control::Waiting,
+    fence::Told,
+    handle::Command,
+    open::{self, millis},
+    options::{NodeOptions, StartError},
+    threads::{Errands, LogReads},
+    workers::{Applying, Durability},
+};
+use crate::Fatal;
+use roadstead_applier::{Done, GroupKey, Job};
+use roadstead_base::{budget::Budget, response::Response, state_machine::StateMachine};
+use roadstead_net::port::{Port, PortEvent};
+use roadstead_shard::{
+    Input, LogRead, Millis, Shard,
+    trace::{Dumps, TraceFile},
+};
+use roadstead_spec::{GroupId, Index, NodeId};
+use roadstead_store::{
+    Backlog, Completion, Entry, LogReader, OpenedGroup, Reclaimer, Registry,
+    format::FolderLock,
+    space::{Room, SpaceWatch},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Instant, sleep_until, timeout_at},
+};
+
+/// What the node's own threads say. The channel is unbounded, but what is in it is not: each
+/// message answers something that was counted when it was asked (submissions, jobs, log reads), or
+/// comes at most some times a second.
+#[derive(Debug)]
+pub(crate) enum Internal {
+    Durable(Result<Vec<Completion>, String>),
+    Done(Vec<Done>),
+    LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
+    Room(Room),
+    SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
+    Fatal(String),
+}
+
+/// Inputs that one turn takes from one channel at most, so that no source starves the others.
+const BATCH_MAX: usize = 256;
+/// Bytes of bulk data that one turn takes at most, and one event more: heartbeats, votes and small
+/// requests of the other groups wait for no longer than that.
+const TURN_BULK_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes of answers that may wait for native clients, over all of them.
+const CLIENT_ANSWERS_BYTES_MAX: usize = 512 << 20;
+
+/// Everything that a loop is made of.
+pub(crate) struct Parts {
+    pub(crate) started: Instant,
+    pub(crate) shard: Shard,
+    pub(crate) registry: Registry,
+    pub(crate) durability: Durability,
+    pub(crate) applying: Applying,
+    pub(crate) log_reads: LogReads,
+    pub(crate) errands: Errands,
+    /// Each reads a whole state, so other errands do not wait for them.
+    pub(crate) digests: Errands,
+    /// For what they answer to the loop itself.
+    pub(crate) internal: mpsc::UnboundedSender<Internal>,
+    pub(crate) state: Arc<dyn roadstead_base::engine::Engine>,
+    /// For errands.
+    pub(crate) reader: LogReader,
+    pub(crate) port: Port,
+    pub(crate) options: NodeOptions,
+    pub(crate) lock: Option<FolderLock>,
+    /// `None` in memory.
+    pub(crate) space: Option<SpaceWatch>,
+    /// `None` in memory.
+    pub(crate) reclaimer: Option<Reclaimer>,
+    /// `None` in memory.
+    pub(crate) flushes: Option<super::alarms::FlushWatch>,
+    /// Where the run is recorded.
+    pub(crate) trace: Option<TraceFile>,
+    /// Where the last records go when something is wrong; `None`: nowhere.
+    pub(crate) dumps: Option<Dumps>,
+}
+
+/// Where the loop gets its inputs, once it is started.
+struct Inboxes {
+    internal: mpsc::UnboundedReceiver<Internal>,
+    port: PortInboxes,
+    commands: mpsc::Receiver<Command>,
+}
+
+/// What the port says, see [`roadstead_net::port::Outlets`].
+pub(crate) struct PortInboxes {
+    pub(crate) control: mpsc::Receiver<PortEvent>,
+    pub(crate) clients: mpsc::Receiver<PortEvent>,
+    pub(crate) bulk: mpsc::Receiver<PortEvent>,
+}
+
+/// A node.
+#[doc(hidden)]
+pub struct EventLoop {
+    pub(super) parts: Parts,
+    inboxes: Option<Inboxes>,
+    pub(super) inbox: Vec<Input>,
+    /// What was done at once, without another thread; it belongs to the same turn.
+    pub(super) at_once: Vec<Internal>,
+    /// Jobs for the applier. What it has no room for stays, and goes before any other.
+    pub(super) jobs: Vec<Job>,
+    pub(super) waiting: Waiting,
+    /// Peers whose folder, or whose start, is not durable yet: nothing of theirs counts.
+    pub(super) unsettled: BTreeSet<NodeId>,
+    /// Peers that came with another folder last. What they have sent may still be in the inboxes.
+    pub(super) refused: BTreeSet<NodeId>,
+    /// Peers that wait in `unsettled` with a connection that can be sent to.
+    pub(super) held_up: BTreeSet<NodeId>,
+    /// Groups of the data folder whose service this node does not know: `add_group` brings their
+    /// state machine.
+    pub(super) unclaimed: BTreeMap<GroupId, OpenedGroup>,
+    /// Requests of callers in this process.
+    pub(super) local: BTreeMap<u64, oneshot::Sender<Response>>,
+    /// Bytes of answers that native clients have not taken yet.
+    pub(super) client_answers: Budget,
+    /// Who wants to know what groups have applied.
+    pub(super) followed: BTreeMap<GroupId, watch::Sender<Index>>,
+    pub(super) next_number: u64,
+    pub(super) ending: Option<Ending>,
+    pub(super) fatal: Option<String>,
+    /// Whether `fatal` is what a failed thread has said itself.
+    pub(super) has_cause: bool,
+    /// Since when the disk runs full.
+    pub(super) short_since: Option<Instant>,
+    /// What other nodes have said of this node's folder.
+    pub(super) told: Told,
+}
+
+/// The node ends.
+pub(super) struct Ending {
+    pub(super) deadline: Millis,
+    pub(super) replies: Vec<oneshot::Sender<()>>,
+}
+
+impl EventLoop {
+    pub(crate) fn new(parts: Parts) -> Self {
+        Self {
+            parts,
+            inboxes: None,
+            inbox: Vec::new(),
+            at_once: Vec::new(),
+            jobs: Vec::new(),
+            waiting: Waiting::default(),
+            unsettled: BTreeSet::new(),
+            refused: BTreeSet::new(),
+            held_up: BTreeSet::new(),
+            unclaimed: BTreeMap::new(),
+            local: BTreeMap::new(),
+            client_answers: Budget::new(CLIENT_ANSWERS_BYTES_MAX),
+            followed: BTreeMap::new(),
+            next_number: 0,
+            ending: None,
+            fatal: None,
+            has_cause: false,
+            short_since: None,
+            told: Told::default(),
+        }
+    }
+
+    pub(super) fn now(&self) -> Millis {
+        millis(self.parts.started)
+    }
+
+    /// Opens a group that the data folder holds.
+    pub(crate) fn open_recovered(&mut self, group: OpenedGroup) {
+        if self.parts.options.services.has(&group.record.service) {
+            self.open_group(group, None);
+        } else {
+            let (id, service) = (group.record.group, &group.record.service);
+            tracing::info!(
+                group = %id,
+                %service,
+                "the group waits for its state machine; add_group brings it"
+            );
+            self.unclaimed.insert(id, group);
+        }
+    }
+
+    pub(super) fn open_group(
+        &mut self,
+        group: OpenedGroup,
+        machine: Option<Box<dyn StateMachine>>,
+    ) {
+        let id = group.record.group;
+        let first = open::first_life(&self.parts.options, &group.record);
+        if first != group.record.incarnation {
+            self.parts.shard.supersede(id, first);
+        }
+        let opening = open::opening(&self.parts.options, group, machine);
+        self.waiting.opening.insert(id);
+        let now = self.now();
+        if let Err(error) = self.parts.shard.open(now, opening) {
+            // The registry of the store and that of the shard hold the same groups.
+            tracing::error!(
+                group = %id,
+                %error,
+                "the group could not be registered; this is a defect of Roadstead, please report it"
+            );
+            self.waiting.opening.remove(&id);
+        }
+    }
+
+    /// Runs until every group is recorded, and is open or has failed. The port does not accept yet.
+    pub(crate) async fn wait_until_open(
+        &mut self,
+        internal: &mut mpsc::UnboundedReceiver<Internal>,
+    ) -> Result<(), StartError> {
+        self.guarded(Self::turn);
+        while !(self.waiting.changes.is_empty() && self.waiting.opening.is_empty())
+            && self.fatal.is_none()
+        {
+            let Some(message) = internal.recv().await else { break };
+            self.guarded(|node| {
+                node.take_internal(message);
+                node.turn();
+            });
+        }
+        match self.fatal.take() {
+            Some(reason) => Err(StartError::Stopped(reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// The port accepts from now on.
+    pub(crate) fn start(
+        &mut self,
+        internal: mpsc::UnboundedReceiver<Internal>,
+        port: PortInboxes,
+        commands: mpsc::Receiver<Command>,
+    ) {
+        self.inboxes = Some(Inboxes { internal, port, commands });
+        self.parts.port.start();
+    }
+
+    /// Where the port listens.
+    #[doc(hidden)]
+    pub fn local_addr(&self) -> std::net::SocketAddr {
+        self.parts.port.local_addr()
+    }
+
+    /// Runs until it is told to end, or must.
+    ///
+    /// # Errors
+    /// When storage or state machines failed.
+    #[doc(hidden)]
+    pub async fn run(mut self) -> Result<(), Fatal> {
+        let Some(mut inboxes) = self.inboxes.take() else { return Ok(()) };
+        let (mut internal, mut port) =
+            (Vec::with_capacity(BATCH_MAX), Vec::with_capacity(BATCH_MAX));
+        while !self.is_over() {
+            let wake = self.parts.started
+                + Duration::from_millis(self.next_deadline().0.min(FAR_AHEAD_MS));
+            let wake = self.parts.applying.due().map_or(wake, |due| due.min(wake));
+            let mut command = None;
+            tokio::select! {
+                _ = inboxes.internal.recv_many(&mut internal, BATCH_MAX) => {}
+                _ = inboxes.port.control.recv_many(&mut port, BATCH_MAX) => {}
+                Some(event) = inboxes.port.clients.recv(),
+                    if self.parts.durability.backlog() < Backlog::Full => port.push(event),
+                Some(event) = inboxes.port.bulk.recv(),
+                    if self.parts.durability.backlog() == Backlog::Light => port.push(event),
+                Some(asked) = inboxes.commands.recv() => command = Some(asked),
+                () = sleep_until(wake) => {}
+            }
+            self.guarded(|node| node.react(&mut inboxes, command, &mut internal, &mut port));
+        }
+        if self.fatal.is_some() && !self.has_cause {
+            self.hear_cause(&mut inboxes.internal).await;
+        }
+        self.end().await
+    }
+
+    /// The loop may find a thread gone before it has read why. The operator needs the why.
+    async fn hear_cause(&mut self, internal: &mut mpsc::UnboundedReceiver<Internal>) {
+        let deadline = Instant::now() + CAUSE_MAX;
+        while let Ok(Some(message)) = timeout_at(deadline, internal.recv()).await {
+            if matches!(message, Internal::Durable(Err(_)) | Internal::Fatal(_)) {
+                return self.take_internal(message);
+            }
+        }
+    }
+
+    /// Takes what arrived, and whatever else is there into the same turn: one batch for the disk,
+    /// one buffer per peer.
+    fn react(
+        &mut self,
+        inboxes: &mut Inboxes,
+        command: Option<Command>,
+        internal: &mut Vec<Internal>,
+        port: &mut Vec<PortEvent>,
+    ) {
+        gather(internal, || inboxes.internal.try_recv().ok());
+        self.gather_port(&mut inboxes.port, port);
+        command.into_iter().for_each(|command| self.command(command));
+        while let Ok(command) = inboxes.commands.try_recv() {
+            self.command(command);
+        }
+        internal.drain(..).for_each(|message| self.take_internal(message));
+        port.drain(..).for_each(|event| self.take_port(event));
+        for (key, group) in std::mem::take(&mut self.waiting.set_aside) {
+            self.set_aside(key, group);
+        }
+        self.turn();
+    }
+
+    /// What keeps the cluster alive is taken always; the rest only while the disk keeps up. What is
+    /// left makes TCP push back.
+    fn gather_port(&self, inboxes: &mut PortInboxes, port: &mut Vec<PortEvent>) {
+        let mut bulk: usize = port.iter().map(PortEvent::body_bytes).sum();
+        gather(port, || inboxes.control.try_recv().ok());
+        let backlog = self.parts.durability.backlog();
+        if backlog < Backlog::Full {
+            gather(port, || inboxes.clients.try_recv().ok());
+        }
+        while backlog == Backlog::Light
+            && bulk < TURN_BULK_BYTES_MAX
+            && let Ok(event) = inboxes.bulk.try_recv()
+        {
+            bulk += event.body_bytes();
+            port.push(event);
+        }
+    }
+
+    fn next_deadline(&self) -> Millis {
+        let ending = self.ending.as_ref().map_or(Millis::NEVER, |ending| ending.deadline);
+        self.parts.shard.next_deadline().min(ending)
+    }
+
+    fn is_over(&self) -> bool {
+        let drained = || self.parts.shard.has_ended();
+        self.fatal.is_some()
+            || self.ending.as_ref().is_some_and(|ending| ending.deadline <= self.now() || drained())
+    }
+
+    fn turn(&mut self) {
+        loop {
+            let (now, backlog) = (self.now(), self.parts.durability.backlog());
+            let Parts { port, shard, .. } = &mut self.parts;
+            port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
+            let outputs = shard.turn(now, backlog, &mut self.inbox);
+            port.set_busy(shard.busy_groups());
+            self.carry_out(outputs);
+            if self.at_once.is_empty() || self.fatal.is_some() {
+                return;
+            }
+            std::mem::take(&mut self.at_once)
+                .into_iter()
+                .for_each(|message| self.take_internal(message));
+        }
+    }
+
+    /// Stops the threads: storage finishes what it has, and the state database is synced so that
+    /// the next start is short.
+    async fn end(mut self) -> Result<(), Fatal> {
+        if let Some(ending) = &self.ending {
+            let left = Duration::from_millis(ending.deadline.since(self.now()));
+            self.parts.port.shutdown(left.max(MIN_CLOSING)).await;
+        }
+        if self.fatal.is_none() {
+            let last = self.parts.shard.end_trace();
+            self.write_trace(&last);
+        }
+        let ended = self.fatal.take().map_or(Ok(()), |reason| Err(Fatal::new(reason)));
+        let Parts { durability, applying, reclaimer, lock, .. } = self.parts;
+        if ended.is_ok() {
+            applying.stop();
+            durability.stop();
+            reclaimer.into_iter().for_each(Reclaimer::stop);
+        }
+        for reply in self.ending.into_iter().flat_map(|ending| ending.replies) {
+            let _ = reply.send(());
+        }
+        drop(lock);
+        ended
+    }
+}
+
+/// The runtime's clock cannot be asked for moments that lie too far ahead.
+const FAR_AHEAD_MS: u64 = 1 << 40;
+/// How long a node that must end waits for a thread to say why.
+const CAUSE_MAX: Duration = Duration::from_millis(500);
+/// Queued answers get at least this long to leave.
+const MIN_CLOSING: Duration = Duration::from_millis(100);
+
+fn gather<T>(into: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
+    into.extend(std::iter::from_fn(next).take(BATCH_MAX));
+}

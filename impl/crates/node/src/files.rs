@@ -1,0 +1,73 @@
+//! Open files: what the node keeps for itself, and how many connections of clients that leaves room
+//! for. A database that cannot open a file fails, and the node with it; a client without a
+//! connection tries again.
+
+use roadstead_store::fjall_engine::FILES_MAX;
+use rustix::process::{Resource, getrlimit};
+
+/// The event loop, the port, standard streams, look-ups of names, records, the witness; and the
+/// places that the port keeps for this machine and for health checks.
+const OWN: u64 = 104;
+/// Connections of two lanes, both ways, each with the one that replaces it.
+const PER_PEER: u64 = 8;
+/// With fewer connections than this a node is of no use.
+const CONNECTIONS_MIN: u64 = 16;
+
+/// The limit leaves no room for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this process may open {limit} files, and the node needs {needed}: raise the limit \
+     (`LimitNOFILE=` of its systemd unit, `ulimit -n` before its start, or setrlimit in a program \
+     that embeds it)"
+)]
+pub struct TooFewFiles {
+    /// What the system allows.
+    pub limit: u64,
+    /// What must be allowed at least.
+    pub needed: u64,
+}
+
+/// How many connections there may be, of so many that are `asked` for, under this process's limit
+/// of open files. The limit itself is left as it is: it belongs to the program, which may hold
+/// files of its own.
+pub(super) fn connections_max(asked: usize, peers: usize) -> Result<usize, TooFewFiles> {
+    let Some(limit) = getrlimit(Resource::Nofile).current else { return Ok(asked) };
+    let room = room(limit, peers)?;
+    if room < asked {
+        tracing::warn!(
+            "limits.max_connections is {asked}, but the limit of open files ({limit}) leaves room \
+             for {room} connections: that many are accepted; raise the limit for more"
+        );
+    }
+    Ok(room.min(asked))
+}
+
+fn room(limit: u64, peers: usize) -> Result<usize, TooFewFiles> {
+    let kept = OWN + FILES_MAX as u64 + PER_PEER * peers as u64;
+    let room = limit.saturating_sub(kept);
+    if room < CONNECTIONS_MIN {
+        return Err(TooFewFiles { limit, needed: kept + CONNECTIONS_MIN });
+    }
+    Ok(usize::try_from(room).unwrap_or(usize::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_get_what_the_node_does_not_need() {
+        assert!(
+            (512..1024).contains(&room(1024, 2).unwrap()),
+            "the usual limit serves hundreds of clients"
+        );
+        let refused = room(256, 2).unwrap_err();
+        assert_eq!(
+            room(refused.needed, 2),
+            Ok(CONNECTIONS_MIN as usize),
+            "what the error asks for suffices"
+        );
+        assert_eq!(room(refused.needed - 1, 2).unwrap_err().needed, refused.needed);
+        assert!(room(refused.needed, 3).is_err());
+    }
+}

@@ -1,0 +1,94 @@
+//! [`Group`]: the handle through which a program writes to one group and queries it.
+
+use super::{GroupError, Handle};
+use bytes::Bytes;
+use roadstead_base::{
+    api_types::GroupStatus,
+    response::{Rejection, Response},
+};
+use roadstead_shard::Operation;
+use roadstead_spec::{GroupId, Index, wire::body::Consistency};
+use std::time::{Duration, Instant};
+
+/// A group of this process's node. Cheap to clone; works from any thread.
+#[derive(Clone, Debug)]
+pub struct Group {
+    id: GroupId,
+    handle: Handle,
+    timeout: Duration,
+}
+
+impl Group {
+    /// A group of this node, whether it is here or not.
+    #[doc(hidden)]
+    pub fn of(handle: Handle, id: GroupId, timeout: Duration) -> Self {
+        Self { id, handle, timeout }
+    }
+
+    /// The group's number.
+    pub fn id(&self) -> GroupId {
+        self.id
+    }
+
+    /// Requests wait this long for their outcome.
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Replicates a command. [`Response::Committed`] means: durable on a quorum, applied here.
+    /// While the group has no leader it waits for one.
+    pub async fn write(&self, command: impl Into<Bytes>) -> Response {
+        self.request(Operation::Write(command.into())).await
+    }
+
+    /// Asks the state machine; linearizable: sees every write that was acknowledged before.
+    pub async fn query(&self, query: impl Into<Bytes>) -> Response {
+        self.ask(query.into(), Consistency::Linearizable).await
+    }
+
+    /// Asks the state machine of this node as it is.
+    pub async fn query_stale(&self, query: impl Into<Bytes>) -> Response {
+        self.ask(query.into(), Consistency::Stale).await
+    }
+
+    async fn ask(&self, bytes: Bytes, consistency: Consistency) -> Response {
+        self.request(Operation::Query { bytes, consistency }).await
+    }
+
+    /// Repeats what was refused because nobody leads, which has had no effect, until the time is
+    /// over.
+    #[doc(hidden)]
+    pub async fn request(&self, operation: Operation) -> Response {
+        let begun = Instant::now();
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let left = self.timeout.saturating_sub(begun.elapsed());
+            let response = self.handle.request(self.id, operation.clone(), left).await;
+            if !matches!(response, Response::Rejected(Rejection::NotLeader { .. })) || left <= pause
+            {
+                return response;
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(LONGEST_PAUSE);
+        }
+    }
+
+    /// How the group stands on this node; `None` once it was removed.
+    pub async fn status(&self) -> Option<GroupStatus> {
+        self.handle.group(self.id).await
+    }
+
+    /// Makes the state durable now and compacts the log behind it; returns the last index covered.
+    ///
+    /// # Errors
+    /// When the group is not here any more or has stopped.
+    pub async fn snapshot(&self) -> Result<Index, GroupError> {
+        self.handle.snapshot(self.id).await
+    }
+}
+
+/// Waits between two attempts while a group has no leader.
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);

@@ -1,0 +1,321 @@
+//! A way to the node from any thread: commands go in over a bounded channel, answers come back.
+
+use super::options::{GroupError, GroupOptions};
+use roadstead_base::{
+    api_types::{GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
+    response::{Rejection, Response},
+    state_machine::StateMachine,
+};
+use roadstead_net::port::PortStatus;
+use roadstead_shard::{Counters, Latencies, NotChanged, NotPassedOn, Operation};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, raft::Goal};
+use roadstead_store::stats::StorageStats;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Instant, sleep},
+};
+
+/// Commands that wait for the event loop; whoever brings one more waits.
+pub(crate) const COMMANDS_MAX: usize = 4096;
+
+/// Time between two looks at who leads.
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// How long a transfer waits for its leader to be ready for it.
+const TOO_EARLY_MAX: Duration = Duration::from_secs(1);
+
+/// Asks the event loop for something.
+pub(crate) enum Command {
+    Request {
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+        reply: oneshot::Sender<Response>,
+    },
+    Add {
+        options: GroupOptions,
+        machine: Option<Box<dyn StateMachine>>,
+        reply: oneshot::Sender<Result<Incarnation, GroupError>>,
+    },
+    Remove {
+        group: GroupId,
+        reply: oneshot::Sender<Result<Incarnation, GroupError>>,
+    },
+    Group {
+        group: GroupId,
+        reply: oneshot::Sender<Option<GroupStatus>>,
+    },
+    Groups {
+        reply: oneshot::Sender<Vec<GroupStatus>>,
+    },
+    Status {
+        reply: oneshot::Sender<NodeStatus>,
+    },
+    NamedAlarms {
+        reply: oneshot::Sender<Vec<NamedAlarm>>,
+    },
+    Log {
+        group: GroupId,
+        from: Index,
+        to: Index,
+        reply: oneshot::Sender<Result<LogPage, GroupError>>,
+    },
+    Digest {
+        group: GroupId,
+        reply: oneshot::Sender<Result<StateDigest, GroupError>>,
+    },
+    StoredUsers {
+        group: GroupId,
+        query: bytes::Bytes,
+        reply: oneshot::Sender<Result<bytes::Bytes, Rejection>>,
+    },
+    DataBytes {
+        reply: oneshot::Sender<u64>,
+    },
+    Reclaim {
+        reply: oneshot::Sender<Result<(), String>>,
+    },
+    Snapshot {
+        group: GroupId,
+        reply: oneshot::Sender<Result<Index, GroupError>>,
+    },
+    Lead {
+        group: GroupId,
+        to: NodeId,
+        /// How long the new leader may take.
+        reply: oneshot::Sender<Result<Duration, GroupError>>,
+    },
+    Change {
+        group: GroupId,
+        on: Index,
+        goal: Goal,
+        reply: oneshot::Sender<Result<(), NotChanged>>,
+    },
+    Recover {
+        group: GroupId,
+        reply: oneshot::Sender<Result<Incarnation, GroupError>>,
+    },
+    Address {
+        node: NodeId,
+        address: Option<String>,
+        reply: oneshot::Sender<bool>,
+    },
+    HighestNode {
+        reply: oneshot::Sender<Option<NodeId>>,
+    },
+    Follow {
+        group: GroupId,
+        reply: oneshot::Sender<watch::Receiver<Index>>,
+    },
+    Relay(super::relay::RelayCommand),
+    Observe {
+        reply: oneshot::Sender<Observation>,
+    },
+    Shutdown {
+        deadline: Duration,
+        reply: oneshot::Sender<()>,
+    },
+}
+
+/// Everything that metrics are made of.
+pub struct Observation {
+    /// The node.
+    pub status: NodeStatus,
+    /// Its groups.
+    pub groups: Vec<GroupStatus>,
+    /// Its shard.
+    pub counters: Counters,
+    /// How long its requests took.
+    pub latencies: Arc<Latencies>,
+    /// Its port.
+    pub port: PortStatus,
+    /// Its storage thread.
+    pub storage: Arc<StorageStats>,
+}
+
+/// A way to a running node. Cheap to clone; works from any thread and any runtime.
+#[derive(Clone, Debug)]
+pub struct Handle {
+    pub(super) commands: mpsc::Sender<Command>,
+}
+
+impl Handle {
+    pub(crate) fn new(commands: mpsc::Sender<Command>) -> Self {
+        Self { commands }
+    }
+
+    pub(super) async fn ask<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> Command,
+    ) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(command(reply)).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Hands a request to a group of this node. A write on a node that does not lead the group is
+    /// passed on to the leader.
+    pub async fn request(
+        &self,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+    ) -> Response {
+        let write = !matches!(operation, Operation::Query { .. });
+        let (reply, answer) = oneshot::channel();
+        if self.commands.send(Command::Request { group, operation, timeout, reply }).await.is_err()
+        {
+            return Response::Rejected(Rejection::ShuttingDown);
+        }
+        match answer.await {
+            Ok(response) => response,
+            Err(_) if write => {
+                Response::Unknown { why: "the node ended before the outcome was known".into() }
+            }
+            Err(_) => Response::Rejected(Rejection::ShuttingDown),
+        }
+    }
+
+    /// Adds a group, durably, and opens it. Without a `machine` its service makes one.
+    ///
+    /// # Errors
+    /// See [`GroupError`]; nothing has changed then.
+    pub async fn add_group(
+        &self,
+        options: GroupOptions,
+        machine: Option<Box<dyn StateMachine>>,
+    ) -> Result<Incarnation, GroupError> {
+        self.ask(|reply| Command::Add { options, machine, reply })
+            .await
+            .unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// Removes a group forever: its tombstone is durable when this returns, and no message reaches
+    /// it any more.
+    ///
+    /// # Errors
+    /// When it is not here.
+    pub async fn remove_group(&self, group: GroupId) -> Result<Incarnation, GroupError> {
+        self.ask(|reply| Command::Remove { group, reply })
+            .await
+            .unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// One group, or `None` if it is not here.
+    pub async fn group(&self, group: GroupId) -> Option<GroupStatus> {
+        self.ask(|reply| Command::Group { group, reply }).await.flatten()
+    }
+
+    /// Every group, ascending.
+    pub async fn groups(&self) -> Vec<GroupStatus> {
+        self.ask(|reply| Command::Groups { reply }).await.unwrap_or_default()
+    }
+
+    /// The node; `None` once it has ended.
+    pub async fn status(&self) -> Option<NodeStatus> {
+        self.ask(|reply| Command::Status { reply }).await
+    }
+
+    /// Entries `from..=to` of a group's log, as far as they are there.
+    ///
+    /// # Errors
+    /// When the group is not here, or its log cannot be read.
+    pub async fn log(&self, group: GroupId, from: Index, to: Index) -> Result<LogPage, GroupError> {
+        self.ask(|reply| Command::Log { group, from, to, reply })
+            .await
+            .unwrap_or(Err(GroupError::Busy))
+    }
+
+    /// The digest of a group's state on this member. It reads all of that state.
+    ///
+    /// # Errors
+    /// When the group is not here, or its state cannot be read.
+    pub async fn digest(&self, group: GroupId) -> Result<StateDigest, GroupError> {
+        self.ask(|reply| Command::Digest { group, reply }).await.unwrap_or(Err(GroupError::Busy))
+    }
+
+    /// Bytes of the data folder's files; 0 for a node in memory, `None` if too much else waits for
+    /// its disk.
+    pub async fn data_bytes(&self) -> Option<u64> {
+        self.ask(|reply| Command::DataBytes { reply }).await
+    }
+
+    /// Gives back disk space that deleted data still takes. The node does so itself while its disk
+    /// runs full; this is for those who do not want to wait for that. Takes long.
+    ///
+    /// # Errors
+    /// The text of the disk's error, or that the node ends.
+    pub async fn reclaim(&self) -> Result<(), String> {
+        let ended = || Err("the node has too much to do, or ends".to_owned());
+        self.ask(|reply| Command::Reclaim { reply }).await.unwrap_or_else(ended)
+    }
+
+    /// Makes the group's state durable now and compacts its log behind it. Returns the last index
+    /// that the snapshot covers.
+    ///
+    /// # Errors
+    /// When the group is not here or has stopped.
+    pub async fn snapshot(&self, group: GroupId) -> Result<Index, GroupError> {
+        self.ask(|reply| Command::Snapshot { group, reply })
+            .await
+            .unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// Has another member lead a group that this node leads, and returns when it does. Clients wait
+    /// for some milliseconds meanwhile.
+    ///
+    /// # Errors
+    /// When this node does not lead the group, or the other one does not take over.
+    pub async fn lead(&self, group: GroupId, to: NodeId) -> Result<(), GroupError> {
+        let patience = self.begin_transfer(group, to).await?;
+        let begun = Instant::now();
+        loop {
+            let status = self.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
+            if status.leader == Some(to.0) {
+                return Ok(());
+            }
+            if begun.elapsed() >= patience {
+                return Err(GroupError::NotPassedOn { group, why: NotPassedOn::GivenUp(to) });
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+
+    /// A new leader first commits an entry. `node drain` right after `group balance` meets that.
+    async fn begin_transfer(&self, group: GroupId, to: NodeId) -> Result<Duration, GroupError> {
+        let begun = Instant::now();
+        loop {
+            let answer = self.ask(|reply| Command::Lead { group, to, reply }).await;
+            match answer.unwrap_or(Err(GroupError::ShuttingDown)) {
+                Err(GroupError::NotPassedOn { why: NotPassedOn::TooEarly, .. })
+                    if begun.elapsed() < TOO_EARLY_MAX => {}
+                answer => return answer,
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+
+    /// The last entry that this member of a group has applied, from now on. It ends when the group
+    /// stops or is removed; `None` once the node has ended.
+    pub async fn follow(&self, group: GroupId) -> Option<watch::Receiver<Index>> {
+        self.ask(|reply| Command::Follow { group, reply }).await
+    }
+
+    /// Everything that metrics are made of; `None` once the node has ended.
+    pub async fn observe(&self) -> Option<Observation> {
+        self.ask(|reply| Command::Observe { reply }).await
+    }
+
+    /// Tells the node to end, without waiting for it.
+    #[doc(hidden)]
+    pub fn shutdown_soon(&self, deadline: Duration) {
+        let (reply, _) = oneshot::channel();
+        let _ = self.commands.try_send(Command::Shutdown { deadline, reply });
+    }
+
+    /// Ends the node: takes nothing in any more, lets what has begun finish until `deadline`, and
+    /// makes everything durable.
+    pub async fn shutdown(&self, deadline: Duration) {
+        let _ = self.ask(|reply| Command::Shutdown { deadline, reply }).await;
+    }
+}

@@ -1,0 +1,126 @@
+//! What an operator sees of a group, whatever its service and protocol: entries, and the digest of
+//! its state.
+
+use super::{event_loop::EventLoop, options::GroupError};
+use roadstead_applier as applier;
+use roadstead_applier::StateEpoch;
+use roadstead_base::{
+    api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
+    hex,
+    state_machine::{Describes, Tells},
+};
+use roadstead_kv as kv;
+use roadstead_services as service;
+use roadstead_shard::Extent;
+use roadstead_spec::{GroupId, Index, raft::Config, wire::body::Numbered};
+use roadstead_store as store;
+use std::panic::catch_unwind;
+use tokio::sync::oneshot;
+
+/// Payload bytes that one page of the log is read from.
+const LOG_PAGE_BYTES_MAX: usize = 16 << 20;
+
+impl EventLoop {
+    pub(super) fn log(
+        &self,
+        group: GroupId,
+        from: Index,
+        to: Index,
+        reply: oneshot::Sender<Result<LogPage, GroupError>>,
+    ) {
+        let Some((key, extent)) = self.parts.shard.log_extent(group) else {
+            return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
+        };
+        let Extent { first, last, commit } = extent;
+        let from = from.max(first);
+        let count = (to.min(last).0 + 1).saturating_sub(from.0).min(LOG_ENTRIES_MAX);
+        let record = self.parts.registry.group(group);
+        let machine = record.and_then(|record| self.parts.options.services.make(&record.service));
+        let describes = machine.map(|machine| machine.describes());
+        let is_secret: Tells = match record {
+            Some(record) if record.service == service::DEFAULT => kv::holds_secrets,
+            _ => |_| false,
+        };
+        let reader = self.parts.reader.clone();
+        // If it is refused its caller hears it from the reply, which is dropped with it.
+        let _ = self.parts.errands.run(move || {
+            let entries = if count == 0 {
+                Ok(Vec::new())
+            } else {
+                reader.read(key.local, from, count as usize, LOG_PAGE_BYTES_MAX)
+            };
+            let page = entries.map(|entries| LogPage {
+                id: group.get(),
+                first: first.0,
+                last: last.0,
+                commit: commit.0,
+                entries: entries
+                    .iter()
+                    .zip(from.0..)
+                    .map(|(entry, index)| log_entry(entry, index, describes, is_secret))
+                    .collect(),
+            });
+            let _ = reply.send(
+                page.map_err(|error| GroupError::Failed { group, reason: error.to_string() }),
+            );
+        });
+    }
+
+    pub(super) fn digest(
+        &self,
+        group: GroupId,
+        reply: oneshot::Sender<Result<StateDigest, GroupError>>,
+    ) {
+        let Some(record) = self.parts.registry.group(group).cloned() else {
+            return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
+        };
+        let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
+        let digest = move || {
+            let failed = |reason| GroupError::Failed { group, reason };
+            let epoch = || reader.state_epoch(&record).map_err(|error| failed(error.to_string()));
+            // The data of an epoch is whole for as long as the log database names it.
+            let (before, view) = (epoch()?, state.snapshot());
+            if epoch()? != before {
+                return Err(GroupError::Busy);
+            }
+            let digest = applier::digest(&*view, record.local, StateEpoch(before));
+            let (applied, hash) = digest.map_err(|error| failed(error.to_string()))?;
+            Ok(StateDigest { applied: applied.0, sha256: hex::encode(&hash) })
+        };
+        let _ = self.parts.digests.run(move || drop(reply.send(digest())));
+    }
+}
+
+fn log_entry(
+    entry: &store::Entry,
+    index: u64,
+    describes: Option<Describes>,
+    is_secret: Tells,
+) -> LogEntry {
+    let numbered = Numbered::from_bytes(&entry.payload)
+        .ok()
+        .filter(|_| entry.kind == store::EntryKind::Numbered);
+    let payload = numbered.map_or(&entry.payload[..], |numbered| numbered.command);
+    let shown = payload.get(..LOG_PREVIEW_BYTES).unwrap_or(payload);
+    let is_command = numbered.is_some() || entry.kind == store::EntryKind::Command;
+    let is_config = entry.kind == store::EntryKind::Config;
+    let members = || Some(Config::from_payload(is_config.then_some(payload)?)?.to_string());
+    LogEntry {
+        index,
+        epoch: entry.term.0,
+        kind: match entry.kind {
+            store::EntryKind::Noop => EntryKind::Noop,
+            store::EntryKind::Command | store::EntryKind::Numbered => EntryKind::Command,
+            store::EntryKind::Config => EntryKind::Members,
+            store::EntryKind::Batch => EntryKind::Batch,
+            store::EntryKind::Bundle => EntryKind::Bundle,
+            store::EntryKind::Checkpoint => EntryKind::Checkpoint,
+        },
+        size: payload.len() as u64,
+        preview: if is_command && is_secret(payload) { String::new() } else { hex::encode(shown) },
+        command: describes
+            .filter(|_| is_command)
+            .and_then(|it| catch_unwind(|| it(payload)).ok()?)
+            .or_else(members),
+    }
+}

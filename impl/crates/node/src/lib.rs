@@ -1,0 +1,35 @@
+//! A running node: port, shard, storage and applier, wired together by one event loop.
+//!
+//! The loop owns no decision: it carries what arrives into [`roadstead_shard::Shard::turn`], and
+//! carries out what the turn wants. One thread runs it, together with the port and the HTTP API, on
+//! a current-thread runtime; it never calls a database on disk and never waits for one.
+
+mod alarms;
+mod changes;
+mod control;
+mod dumps;
+mod event_loop;
+mod fatal;
+mod fence;
+mod files;
+mod group;
+mod handle;
+mod inputs;
+mod inspect;
+mod members;
+mod open;
+mod options;
+mod outputs;
+mod relay;
+mod set_aside;
+mod stored_users;
+mod threads;
+mod workers;
+
+pub use fatal::Fatal;
+pub use files::TooFewFiles;
+pub use group::Group;
+pub use handle::{Handle, Observation};
+#[doc(hidden)]
+pub use open::open;
+pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};

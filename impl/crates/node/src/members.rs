@@ -1,0 +1,193 @@
+//! What the node does when members change: it joins and leaves groups, recovers them, and keeps the
+//! addresses of nodes.
+
+use super::{
+    control::{Added, Change},
+    event_loop::EventLoop,
+    open,
+    options::GroupError,
+};
+use roadstead_applier::GroupKey;
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    raft::HardState,
+    wire::{
+        StoreId,
+        body::{Address, Invitation},
+    },
+};
+use roadstead_store::{NewGroup, Protocol};
+use tokio::sync::oneshot;
+
+impl EventLoop {
+    /// A leader says that this node is a member. It says so again until the group is here.
+    pub(super) fn invited(
+        &mut self,
+        group: GroupId,
+        incarnation: Incarnation,
+        invitation: Invitation,
+    ) {
+        if let Some(here) = self.parts.registry.group(group) {
+            if here.incarnation != incarnation && self.parts.shard.is_superseded(group) {
+                self.remove(group, oneshot::channel().0);
+            } else if here.incarnation != incarnation {
+                tracing::warn!(
+                    %group,
+                    "this node is invited, and has another group with this id; `roadstead group \
+                     remove ID --only-on NODE` deletes that"
+                );
+            }
+        } else if let Err(error) = self.join(group, incarnation, invitation) {
+            tracing::warn!(%error, "this node is invited, and cannot join");
+        }
+    }
+
+    fn join(
+        &mut self,
+        group: GroupId,
+        incarnation: Incarnation,
+        invitation: Invitation,
+    ) -> Result<(), GroupError> {
+        let Invitation { generation, founders: members, service, genesis, floor, mut stores } =
+            invitation;
+        stores.retain(|(node, _)| *node != self.parts.options.node);
+        self.check_service(group, &service)?;
+        let limit = self.parts.options.limits.max_groups;
+        if self.parts.registry.groups().len() >= limit {
+            return Err(GroupError::TooMany { group, limit });
+        }
+        let protocol = Protocol::Raft;
+        let new = NewGroup { group, generation, incarnation, service, protocol, members, genesis };
+        let planned = self.parts.registry.plan_join(new, floor, &stores);
+        let (record, hard, changes) =
+            planned.map_err(|reason| GroupError::Registry { group, reason })?;
+        tracing::info!(%group, "this node joins the group");
+        self.waiting.opening.insert(group);
+        stores.iter().for_each(|(node, _)| self.use_store(*node));
+        // Changes of the registry are small, so they keep their order: the group is the last.
+        let mut ticket = 0;
+        for change in changes {
+            ticket = self.submit_change(change);
+        }
+        self.waiting.changes.insert(ticket, Change::Open(Box::new(open::empty(record, hard))));
+        Ok(())
+    }
+
+    /// Remembers the data folders of nodes of which none is known yet.
+    pub(super) fn learn_stores(&mut self, stores: &[(NodeId, StoreId)]) {
+        let own = self.parts.options.node;
+        for &(node, store) in stores.iter().filter(|(node, _)| *node != own) {
+            if let Some(change) = self.parts.registry.plan_told(node, store) {
+                self.submit_change(change);
+                self.use_store(node);
+            }
+        }
+    }
+
+    /// The port refuses any other data folder than the one that is remembered of a node, and
+    /// invitations name it.
+    pub(super) fn use_store(&mut self, node: NodeId) {
+        if let Some(met) = self.parts.registry.peer(node) {
+            self.parts.port.remember_store(node, StoreId(met.store));
+            self.parts.shard.set_store(node, StoreId(met.store));
+        }
+    }
+
+    /// The shard has closed a group of which this node is no member any more.
+    pub(super) fn left(&mut self, group: GroupId, hard: HardState) {
+        if let Ok((record, change)) = self.parts.registry.plan_leave(group, hard) {
+            self.snapshot_over(group, &Err(GroupError::NoSuchGroup(group)));
+            let key = GroupKey { local: record.local, incarnation: record.incarnation };
+            let ticket = self.submit_change(change);
+            self.waiting
+                .changes
+                .insert(ticket, Change::Remove { key, reply: oneshot::channel().0 });
+        }
+    }
+
+    /// Begins a new life of a group, with all that this member holds and nobody else.
+    pub(super) fn recover(&mut self, group: GroupId, reply: Added) {
+        match self.begin_alone(group) {
+            Ok(incarnation) => drop(self.waiting.added.insert(group, (incarnation, reply))),
+            Err(error) => drop(reply.send(Err(error))),
+        }
+    }
+
+    /// The new incarnation is written first. After a crash between the two writes the group still
+    /// has no quorum, and is recovered again.
+    fn begin_alone(&mut self, group: GroupId) -> Result<Incarnation, GroupError> {
+        let alone = self.parts.shard.alone(group);
+        let (write, mut opened) = alone.map_err(|why| GroupError::NotChanged { group, why })?;
+        self.check_service(group, &opened.record.service)?;
+        let (now, incarnation) = (self.now(), Incarnation(open::seed()));
+        let planned = self.parts.registry.plan_new_life(group, incarnation);
+        self.submit_change(planned.map_err(|reason| GroupError::Registry { group, reason })?);
+        tracing::warn!(%group, "the group is recovered from this member alone");
+        self.parts.shard.remove(now, group);
+        self.parts.shard.supersede(group, opened.record.incarnation);
+        self.followed.remove(&group);
+        self.waiting.opening.insert(group);
+        opened.record.incarnation = incarnation;
+        let ticket = self.submit(opened.record.local, incarnation, write);
+        self.waiting.changes.insert(ticket, Change::Open(Box::new(opened)));
+        Ok(incarnation)
+    }
+
+    fn check_service(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
+        let services = &self.parts.options.services;
+        let unknown =
+            || GroupError::Service { group, service: service.to_owned(), known: services.names() };
+        services.has(service).then_some(()).ok_or_else(unknown)
+    }
+
+    /// An operator says where a node is. `reply` gets whether that is durable.
+    pub(super) fn set_address(
+        &mut self,
+        node: NodeId,
+        host_port: Option<String>,
+        reply: oneshot::Sender<bool>,
+    ) {
+        let known = self.parts.registry.addresses().get(&node);
+        let version = known.map_or(1, |address| address.version.saturating_add(1));
+        match self.learn_addresses(vec![(node, Address { version, host_port })]) {
+            Some(ticket) => drop(self.waiting.changes.insert(ticket, Change::Address(reply))),
+            None => drop(reply.send(false)),
+        }
+    }
+
+    /// Takes those that are newer than what is known, and passes them on. The ticket of their
+    /// write.
+    pub(super) fn learn_addresses(&mut self, addresses: Vec<(NodeId, Address)>) -> Option<u64> {
+        let change = self.parts.registry.plan_addresses(addresses)?;
+        self.use_addresses();
+        Some(self.submit_change(change))
+    }
+
+    /// Addresses that were set at run time count before those of the configuration.
+    pub(super) fn use_addresses(&mut self) {
+        let parts = &mut self.parts;
+        let addresses = Vec::from_iter(parts.registry.addresses().clone());
+        for (node, address @ Address { host_port, .. }) in &addresses {
+            if *node == parts.options.node {
+                parts.port.set_address(address.clone());
+            }
+            parts.shard.set_address(*node, host_port.clone());
+            if *node == parts.options.node || parts.options.peers.get(node) == host_port.as_ref() {
+                continue;
+            }
+            tracing::info!(
+                peer = %node,
+                address = ?host_port,
+                "the peer's address was set at run time"
+            );
+            if let Some(address) = host_port {
+                parts.options.peers.insert(*node, address.clone());
+                parts.port.add_peer(open::peer_options(&parts.registry, *node, address));
+            } else {
+                parts.options.peers.remove(node);
+                parts.port.remove_peer(*node);
+            }
+        }
+        parts.shard.share_addresses(addresses);
+    }
+}

@@ -1,0 +1,542 @@
+//! Opens a node: data folder, threads, groups. Everything is validated and opened before the port
+//! accepts anything.
+
+use super::{
+    alarms::FlushWatch,
+    event_loop::{EventLoop, Internal, Parts, PortInboxes},
+    files,
+    handle::{COMMANDS_MAX, Handle},
+    options::{Data, GroupError, GroupOptions, NodeOptions, StartError, founding},
+    threads::{Errands, LogReads},
+    workers::{Applying, Durability},
+};
+use rand::{TryRng, rngs::SysRng};
+use roadstead_applier::{Applier, StateEpoch};
+use roadstead_base::state_machine::{Genesis, StateMachine};
+use roadstead_config::{HeaderPolicy, Protocol, genesis_sha256};
+use roadstead_net::{
+    port::{
+        HttpHandler, LoginHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
+    },
+    tls::NodeTls,
+};
+use roadstead_shard::{
+    Millis, OpenGroup, Shard, ShardOptions, trace,
+    trace::{Dumps, TraceFile},
+};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId, pbft,
+    raft::HardState,
+    wire::{
+        self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
+        FEATURE_NUMBERS, FEATURE_TRANSFER, StoreId,
+        negotiation::{Local, Policy},
+    },
+};
+use roadstead_store as store;
+use roadstead_store::{
+    Change, Expected, GroupRecord, Lives, LogSize, NewGroup, OpenedGroup, Reclaimer, Recovered,
+    Registry, Store,
+    space::{Disk, Reserve, SpaceWatch},
+};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use tokio::{sync::mpsc, time::Instant};
+
+/// Reads of sockets that wait for the event loop; a full queue makes the readers wait, so TCP
+/// pushes back.
+const PORT_EVENTS_MAX: usize = 1024;
+/// The same for bulk data, of which each may hold the largest entry.
+const BULK_EVENTS_MAX: usize = 4;
+
+/// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop. `serve`
+/// gives what answers HTTP and logins on the port, if anything does.
+#[doc(hidden)]
+pub async fn open(
+    mut options: NodeOptions,
+    serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
+) -> Result<(EventLoop, Handle), StartError> {
+    options.limits = options.limits.bounded();
+    options.limits.max_connections =
+        files::connections_max(options.limits.max_connections, options.peers.len())?;
+    let tls = options.tls.as_ref().map(|tls| NodeTls::open(tls, options.node)).transpose()?;
+    let room = measure(&options)?;
+    let mut store = open_store(&options)?;
+    let header = trace::Header::new(options.node, store.identity.store, store.boot);
+    let dumps = dumps(&options, &header);
+    let trace = begin_trace(&options, &header)?;
+    let planned = plan_groups(&options, &mut store.registry)?;
+    sweep_removed(&options, &store)?;
+    let (internal_sender, mut internal) = mpsc::unbounded_channel();
+    let (port_events, port_inboxes) = port_channels();
+    let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
+    let handle = Handle::new(commands_sender);
+
+    let reclaimer = room
+        .as_ref()
+        .map(|(folder, reserve, _)| Reclaimer::spawn(folder.clone(), *reserve, store.databases()));
+    let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
+        what: "the thread that gives disk space back",
+        source,
+    })?;
+
+    let flushes = room.as_ref().map(|_| FlushWatch::spawn(options.node, store.databases()));
+    let flushes = flushes
+        .transpose()
+        .map_err(|source| StartError::System { what: "the thread that watches flushes", source })?;
+
+    let applier = Applier::new(Arc::clone(&store.state));
+    let applier = if trace.is_some() { applier.traced() } else { applier };
+    let (durability, applying) = match options.data {
+        Data::Folder(_) => (
+            Durability::on_disk(store.storage, internal_sender.clone())
+                .map_err(|source| StartError::System { what: "the storage thread", source })?,
+            Applying::on_threads(applier, &internal_sender)
+                .map_err(|source| StartError::System { what: "the applier thread", source })?,
+        ),
+        Data::Memory => (Durability::in_memory(store.storage), Applying::inline(applier)),
+    };
+
+    let watch = room.map(|(folder, reserve, disk)| {
+        let changed = internal_sender.clone();
+        SpaceWatch::spawn(folder, reserve, disk, move |room| {
+            drop(changed.send(Internal::Room(room)))
+        })
+    });
+    let space = watch.transpose().map_err(|source| StartError::System {
+        what: "the thread that watches the disk",
+        source,
+    })?;
+
+    let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
+        .map_err(|source| StartError::System { what: "the thread that reads the logs", source })?;
+    let errands = |name| {
+        Errands::start(name)
+            .map_err(|source| StartError::System { what: "a thread for errands", source })
+    };
+    let (errands, digests) = (errands("errands")?, errands("digests")?);
+
+    let seed = seed();
+    let port_options =
+        PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
+    let (http, logins) = serve(&handle, &mut options).unzip();
+    let port = Port::bind(port_options, port_events, http)?;
+    if let Some(logins) = logins {
+        port.serve_logins(logins);
+    }
+    let mut shard = Shard::new(shard_options(&options, store.boot), seed);
+    store.registry.superseded().for_each(|(group, life)| shard.supersede(group, life));
+    store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
+    store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
+    let mut node = EventLoop::new(Parts {
+        started: Instant::now(),
+        shard,
+        registry: store.registry,
+        durability,
+        applying,
+        log_reads,
+        errands,
+        digests,
+        internal: internal_sender,
+        state: store.state,
+        reader: store.reader,
+        port,
+        options,
+        lock: store.lock,
+        space,
+        reclaimer,
+        flushes,
+        trace,
+        dumps,
+    });
+    node.use_addresses();
+    for group in store.groups {
+        node.open_recovered(group);
+    }
+    for (record, change) in planned {
+        node.create(record, change, None, false);
+    }
+    node.wait_until_open(&mut internal).await?;
+    node.start(internal, port_inboxes, commands);
+    Ok((node, handle))
+}
+
+fn port_channels() -> (Outlets, PortInboxes) {
+    let (control, control_inbox) = mpsc::channel(PORT_EVENTS_MAX);
+    let (clients, clients_inbox) = mpsc::channel(PORT_EVENTS_MAX);
+    let (bulk, bulk_inbox) = mpsc::channel(BULK_EVENTS_MAX);
+    (
+        Outlets { control, clients, bulk },
+        PortInboxes { control: control_inbox, clients: clients_inbox, bulk: bulk_inbox },
+    )
+}
+
+/// A database that meets a full disk while it is opened is worse off than one that was not opened.
+fn measure(options: &NodeOptions) -> Result<Option<(PathBuf, Reserve, Disk)>, StartError> {
+    let Data::Folder(folder) = &options.data else { return Ok(None) };
+    let disk = Disk::of(folder).map_err(|source| StartError::System {
+        what: "to measure the disk of the data folder",
+        source,
+    })?;
+    let short = |source| StartError::Space { folder: options.data.to_string(), source };
+    let reserve = Reserve::choose(options.reserve_bytes, disk).map_err(short)?;
+    reserve.check_start(disk).map_err(short)?;
+    Ok(Some((folder.clone(), reserve, disk)))
+}
+
+fn open_store(options: &NodeOptions) -> Result<Store, StartError> {
+    let expected = Expected { cluster: options.cluster, node: options.node };
+    let opened = match &options.data {
+        Data::Folder(folder) => Store::open_through(folder, expected, &options.engines),
+        Data::Memory => Store::in_memory(expected),
+    };
+    opened.map_err(|source| StartError::Store { folder: options.data.to_string(), source })
+}
+
+/// Where the last records go when something is wrong.
+fn dumps(options: &NodeOptions, header: &trace::Header) -> Option<Dumps> {
+    let folder = match (&options.dumps, &options.data) {
+        (Some(folder), _) => folder.clone(),
+        (None, Data::Folder(folder)) => folder.join("dumps"),
+        (None, Data::Memory) => return None,
+    };
+    Some(Dumps::new(folder, header.clone()))
+}
+
+fn begin_trace(
+    options: &NodeOptions,
+    header: &trace::Header,
+) -> Result<Option<TraceFile>, StartError> {
+    let Some(folder) = &options.trace else { return Ok(None) };
+    let begun = TraceFile::create(folder, header);
+    begun
+        .map(Some)
+        .map_err(|source| StartError::Trace { folder: folder.display().to_string(), source })
+}
+
+/// Deletes state of groups whose removal was durable when the process ended, but whose data was not
+/// gone yet.
+fn sweep_removed(options: &NodeOptions, store: &Store) -> Result<(), StartError> {
+    let live = store.groups.iter().map(|group| (group.record.local, group.state_epoch)).collect();
+    let swept = store::sweep::sweep(&*store.state, &live, &BTreeSet::new()).map_err(|error| {
+        StartError::Store { folder: options.data.to_string(), source: error.into() }
+    })?;
+    if swept > 0 {
+        tracing::info!(keys = swept, "deleted what removed groups had left behind");
+    }
+    Ok(())
+}
+
+/// Compares the options with what the data folder records; a difference is an error, never a silent
+/// choice. Returns the groups that are not here yet.
+fn plan_groups(
+    options: &NodeOptions,
+    registry: &mut Registry,
+) -> Result<Vec<(GroupRecord, Change)>, StartError> {
+    let mut planned = Vec::new();
+    for group in &options.groups {
+        // Also after this node has left the group and joined again, or has recovered it.
+        if registry.group(group.group).is_some_and(|record| compare(group, record).is_ok()) {
+            continue;
+        }
+        if registry.has_left(group.group, group.incarnation(options.cluster)) {
+            tracing::info!(
+                group = %group.group,
+                "this node is no member of the group any more; its [[group]] can be deleted"
+            );
+            continue;
+        }
+        if registry.is_removed(group.group, group.incarnation(options.cluster)) {
+            tracing::warn!(
+                group = %group.group, generation = group.generation,
+                "this group was removed from this node for good, but the configuration still names \
+                 it; delete its [[group]] from the files of all members, or raise its `generation` \
+                 there to make a new group"
+            );
+            continue;
+        }
+        if let Some(record) = registry.group(group.group) {
+            compare(group, record)?;
+            continue;
+        }
+        if let Some(mut machine) = options.services.make(&group.service) {
+            group.check_genesis(options.cluster, &mut *machine)?;
+        }
+        planned.push(plan_group(options, registry, group)?);
+    }
+    Ok(planned)
+}
+
+/// Plans a group that is not here yet.
+pub(crate) fn plan_group(
+    options: &NodeOptions,
+    registry: &mut Registry,
+    group: &GroupOptions,
+) -> Result<(GroupRecord, Change), GroupError> {
+    check_members(options, group)?;
+    // Whoever adds a group again sees in its status whether all else is the same.
+    if let Some(other) = registry.group(group.group).filter(|it| it.genesis != group.genesis) {
+        compare(group, other)?;
+    }
+    if may_meet_an_older_life(group) && options.header == HeaderPolicy::Legacy {
+        return Err(GroupError::PeerIsLegacy {
+            group: group.group,
+            who: "set `header = \"auto\"` on this node".into(),
+        });
+    }
+    let limit = options.limits.max_groups;
+    if registry.groups().len() >= limit {
+        return Err(GroupError::TooMany { group: group.group, limit });
+    }
+    let new = NewGroup {
+        group: group.group,
+        generation: group.generation,
+        incarnation: group.incarnation(options.cluster),
+        service: group.service.clone(),
+        protocol: match group.protocol {
+            Protocol::Raft => store::Protocol::Raft,
+            Protocol::Pbft => store::Protocol::Pbft,
+        },
+        members: sorted(&group.members),
+        genesis: group.genesis.clone(),
+    };
+    let planned = registry.plan_create(new);
+    let (record, change) =
+        planned.map_err(|reason| GroupError::Registry { group: group.group, reason })?;
+    Ok((record, if group.is_new { change.of_new_group() } else { change }))
+}
+
+/// Whether a peer that speaks version 0, which carries no incarnation, could take this group for
+/// one of its earlier lives.
+pub(crate) fn may_meet_an_older_life(group: &GroupOptions) -> bool {
+    group.group == GroupId::DEFAULT && group.generation > 1
+}
+
+fn sorted(members: &[NodeId]) -> Vec<NodeId> {
+    let mut members = members.to_vec();
+    members.sort_unstable();
+    members
+}
+
+fn check_members(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
+    let refuse = |reason: String| Err(GroupError::Members { group: group.group, reason });
+    if let Err(bad) =
+        roadstead_spec::raft::Params::new(&group.members, roadstead_spec::raft::Limits::default())
+    {
+        return refuse(bad.to_string());
+    }
+    if group.protocol == Protocol::Pbft {
+        check_signers(options, group)?;
+    }
+    if !group.members.contains(&options.node) {
+        return refuse(format!(
+            "this node ({}) is not among the members; leave the group out here, or add the node",
+            options.node
+        ));
+    }
+    match group
+        .members
+        .iter()
+        .find(|member| **member != options.node && !options.peers.contains_key(member))
+    {
+        Some(member) => {
+            refuse(format!("member {member} has no address; add a [[peer]] with id = {member}"))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Members of a pbft group sign what they say.
+fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
+    let refuse = |reason: String| Err(GroupError::Members { group: group.group, reason });
+    if let Err(bad) = pbft::Params::new(&group.members, pbft::Limits::default()) {
+        return refuse(bad.to_string());
+    }
+    if options.header == HeaderPolicy::Legacy {
+        return refuse(
+            "the legacy header does not carry pbft; set `header = \"auto\"` on this node".into(),
+        );
+    }
+    let has_key = |member: &&NodeId| {
+        options.keys.as_ref().is_some_and(|keys| keys.nodes.contains_key(member))
+    };
+    match group.members.iter().find(|member| !has_key(member)) {
+        Some(member) => refuse(format!(
+            "member {member} has no key here, and members of a pbft group sign what they say; \
+             `roadstead keys --help` says how to give it one"
+        )),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), GroupError> {
+    let members = |members: &[NodeId]| {
+        format!("{:?}", members.iter().map(|member| member.0).collect::<Vec<_>>())
+    };
+    let hash = |genesis: &str| format!("{:?}", genesis_sha256(genesis));
+    let pairs = [
+        ("generation", group.generation.to_string(), record.generation.to_string()),
+        ("service", format!("{:?}", group.service), format!("{:?}", record.service)),
+        (
+            "consensus_protocol",
+            format!("{:?}", group.protocol.name()),
+            format!("{:?}", record.protocol.name()),
+        ),
+        ("members", members(&sorted(&group.members)), members(&record.members)),
+        ("genesis_sha256", hash(&group.genesis), hash(&record.genesis)),
+    ];
+    match pairs.into_iter().find(|(_, found, recorded)| found != recorded) {
+        Some((key, found, recorded)) => {
+            Err(GroupError::Differs { group: group.group, key, found, recorded })
+        }
+        None => Ok(()),
+    }
+}
+
+/// What a group is opened with; a group without a state machine starts as failed and says so.
+pub(crate) fn opening(
+    options: &NodeOptions,
+    group: OpenedGroup,
+    machine: Option<Box<dyn StateMachine>>,
+) -> OpenGroup {
+    let OpenedGroup { record, state_epoch, log, size } = group;
+    let machine = machine.or_else(|| options.services.make(&record.service)).ok_or_else(|| {
+        let error = GroupError::Service {
+            group: record.group,
+            service: record.service.clone(),
+            known: options.services.names(),
+        };
+        error.to_string()
+    });
+    let incarnation = first_life(options, &record);
+    let genesis = Genesis { incarnation, text: &record.genesis };
+    let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
+    OpenGroup {
+        record,
+        recovered: log.map_err(|damage| damage.to_string()),
+        size,
+        epoch: StateEpoch(state_epoch),
+        machine,
+    }
+}
+
+/// The group's incarnation, unless it was recovered.
+pub(super) fn first_life(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
+    founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
+}
+
+/// Where the state of a new group lies.
+const FIRST_EPOCH: u64 = 1;
+
+/// What a group that was just created is opened with. `forgot`: the folder may have held it before.
+pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {
+    let hard = if forgot { HardState::default().forgotten() } else { HardState::default() };
+    empty(record, hard)
+}
+
+/// A group without entries.
+pub(super) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
+    let log = Recovered {
+        configs: Default::default(),
+        history: Default::default(),
+        hard,
+        base: Default::default(),
+        runs: Vec::new(),
+        last: Default::default(),
+        kept: Default::default(),
+    };
+    OpenedGroup { record, state_epoch: FIRST_EPOCH, log: Ok(log), size: LogSize::default() }
+}
+
+/// What this node takes from clients.
+fn client_limits(options: &NodeOptions) -> wire::Limits {
+    let bytes = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
+    let entry = bytes(options.limits.max_entry_bytes);
+    wire::Limits { frame_bytes_max: entry, entry_bytes_max: entry, ..wire::Limits::default() }
+}
+
+fn shard_options(options: &NodeOptions, boot: u64) -> ShardOptions {
+    let mut addresses = options.peers.clone();
+    addresses.insert(options.node, options.listen.to_string());
+    ShardOptions {
+        node: options.node,
+        boot,
+        timers: options.timers,
+        limits: options.limits,
+        addresses,
+        keys: options.keys.clone(),
+        traced: options.trace.is_some(),
+    }
+}
+
+/// A peer that says nothing for less than this may have a busy machine.
+const SILENCE_MIN: Duration = Duration::from_secs(1);
+
+pub(super) fn peer_options(registry: &Registry, node: NodeId, address: &str) -> PeerOptions {
+    let met = registry.peer(node);
+    let (store, start) = (met.map(|met| StoreId(met.store)), met.map(|met| met.start));
+    PeerOptions { node, address: address.to_owned(), store, start }
+}
+
+fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u64) -> PortOptions {
+    let &Lives { boot, starts, .. } = registry.lives();
+    let policy = match options.header {
+        HeaderPolicy::Auto => Policy::Auto,
+        HeaderPolicy::Legacy => Policy::Legacy,
+        HeaderPolicy::Extended => Policy::Extended,
+    };
+    let (timers, limits) = (&options.timers, &options.limits);
+    PortOptions {
+        listen: options.listen,
+        local: Local {
+            node: options.node,
+            cluster: ClusterId(options.cluster),
+            store: StoreId(store),
+            boot,
+            starts,
+            features: FEATURE_LANES
+                | FEATURE_TRANSFER
+                | FEATURE_NUMBERS
+                | FEATURE_MEMBERS
+                | FEATURE_HISTORY
+                | FEATURE_DIGESTS
+                | wire::body::FEATURE_LOGIN
+                | wire::body::FEATURE_USERS,
+            policy,
+        },
+        peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),
+        timers: PortTimers {
+            connect: timers.connect_timeout,
+            handshake: timers.handshake_timeout,
+            read: timers.read_timeout,
+            write: timers.read_timeout,
+            silence: timers.election_timeout.max(SILENCE_MIN),
+            reconnect_min: timers.reconnect_min,
+            reconnect_max: timers.reconnect_max,
+        },
+        limits: PortLimits {
+            client_frames: client_limits(options),
+            peer_queue_bytes: limits.peer_queue_bytes,
+            connections_max: limits.max_connections,
+            requests_per_client_max: limits.connection_requests,
+            ..PortLimits::default()
+        },
+        tls: None, // the caller has read the certificates
+        seed: seed ^ 1,
+    }
+}
+
+/// A seed for jitter and nonces. Where the system has no randomness, the clock serves: a seed need
+/// not be secret.
+#[expect(clippy::disallowed_methods, reason = "a seed decides nothing about time")]
+pub(super) fn seed() -> u64 {
+    SysRng.try_next_u64().unwrap_or_else(|_| {
+        let since =
+            std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        since.as_nanos() as u64 ^ u64::from(std::process::id())
+    })
+}
+
+/// The moment as the shard counts it.
+pub(crate) fn millis(started: Instant) -> Millis {
+    Millis(started.elapsed().as_millis() as u64)
+}

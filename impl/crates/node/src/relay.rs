@@ -1,0 +1,91 @@
+//! The way to [`roadstead_shard`]'s relay and gates, for etcd's interface.
+
+use super::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+};
+use roadstead_base::response::{Rejection, Response};
+use roadstead_shard::{Operation, ReplyTo, Request};
+use roadstead_spec::{GroupId, NodeId};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::sync::oneshot;
+
+/// See the methods of [`Handle`] below.
+pub(crate) enum RelayCommand {
+    Request {
+        via: Option<NodeId>,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+        reply: oneshot::Sender<Response>,
+    },
+    PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
+    Route(Vec<GroupId>),
+    OpenGate(GroupId, u64, oneshot::Sender<()>),
+}
+
+impl Handle {
+    /// Hands a request to a peer's member of a group, or to this node's, whose gate lets it pass.
+    #[doc(hidden)]
+    pub async fn request_as_node(
+        &self,
+        via: Option<NodeId>,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+    ) -> Response {
+        let ended = match operation {
+            Operation::Query { .. } => Response::Rejected(Rejection::ShuttingDown),
+            _ => Response::Unknown { why: "the node has ended".into() },
+        };
+        let request = |reply| RelayCommand::Request { via, group, operation, timeout, reply };
+        self.ask(|reply| Command::Relay(request(reply))).await.unwrap_or(ended)
+    }
+
+    /// The peers that were met since the start, and whether each shares users as this release does.
+    #[doc(hidden)]
+    pub async fn peers_met(&self) -> BTreeMap<NodeId, bool> {
+        self.ask(|reply| Command::Relay(RelayCommand::PeersMet(reply))).await.unwrap_or_default()
+    }
+
+    /// Names the routed groups, the one that decides about users first. If there are several,
+    /// clients are kept out of them. To be called before the event loop runs: then the queue of
+    /// commands has room, and no request is ahead of this one.
+    #[doc(hidden)]
+    pub fn route(&self, groups: Vec<GroupId>) {
+        let _ = self.commands.try_send(Command::Relay(RelayCommand::Route(groups)));
+    }
+
+    /// Lets clients into one generation of a group.
+    #[doc(hidden)]
+    pub async fn open_gate(&self, group: GroupId, generation: u64) {
+        self.ask(|reply| Command::Relay(RelayCommand::OpenGate(group, generation, reply))).await;
+    }
+}
+
+impl EventLoop {
+    pub(super) fn relay(&mut self, command: RelayCommand) {
+        match command {
+            RelayCommand::Request { via, group, operation, timeout, reply } => {
+                self.next_number += 1;
+                self.local.insert(self.next_number, reply);
+                let (now, reply) = (self.now(), ReplyTo::Local(self.next_number));
+                let deadline = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
+                let request = Request { operation, deadline, reply };
+                self.parts.shard.request_as_node(now, via, group, request);
+            }
+            RelayCommand::PeersMet(reply) => drop(reply.send(self.parts.shard.peers_met())),
+            RelayCommand::Route(groups) => {
+                let shard = &mut self.parts.shard;
+                groups.first().into_iter().for_each(|first| shard.set_users_group(*first));
+                if groups.len() > 1 {
+                    groups.into_iter().for_each(|group| shard.set_gate(group, None));
+                }
+            }
+            RelayCommand::OpenGate(group, generation, reply) => {
+                self.parts.shard.set_gate(group, Some(generation));
+                let _ = reply.send(());
+            }
+        }
+    }
+}

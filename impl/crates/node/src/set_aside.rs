@@ -1,0 +1,180 @@
+//! A member whose history is not its group's writes its data to a file, and begins again without.
+//!
+//! The file of a key-value group is a backup, as `roadstead kv restore` reads it. That of another
+//! service is `roadstead state 1\n`, and then each stored key and each value behind its length, a
+//! little-endian u32.
+
+use super::{
+    control::Change,
+    event_loop::{EventLoop, Internal},
+    open,
+    options::Data,
+};
+use roadstead_applier as applier;
+use roadstead_applier::{GroupKey, StateEpoch};
+use roadstead_base::state_machine::{StateMachine, StateRead};
+use roadstead_kv as kv;
+use roadstead_kv::{Answer, Asker, BackupWriter, ExportRequest, Kv, Request, Response};
+use roadstead_spec::GroupId;
+use roadstead_store as store;
+use roadstead_store::{
+    GroupRecord,
+    space::{Disk, SpaceWatch},
+};
+use std::{
+    error::Error,
+    fs::{self, File},
+    io::{self, BufWriter, Write},
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+};
+
+type Written = Result<(), Box<dyn Error>>;
+
+impl EventLoop {
+    /// The group has stopped, and stays so until its data is in the file.
+    pub(super) fn set_aside(&mut self, key: GroupKey, group: GroupId) {
+        let Some(record) = self.parts.registry.group(group).cloned() else { return };
+        let Data::Folder(folder) = self.parts.options.data.clone() else {
+            return self.begin_without_data(key, group, Ok(None));
+        };
+        let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
+        let reserve = self.parts.space.as_ref().map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
+        let path = folder.join("set-aside").join(file_name(&record));
+        let write = move || -> Result<PathBuf, Box<dyn Error>> {
+            let (epoch, view) = (StateEpoch(reader.state_epoch(&record)?), state.snapshot());
+            applier::read_state(&*view, record.local, epoch, |state| {
+                write_file(&path, reserve, |out| match record.service.as_str() {
+                    KV => write_backup(group, state, out),
+                    _ => write_items(state, out),
+                })
+            })?;
+            Ok(path)
+        };
+        let done = self.parts.internal.clone();
+        let is_taken = self.parts.digests.run(move || {
+            let written = write().map_err(|error| error.to_string());
+            drop(done.send(Internal::SetAside { key, group, written }));
+        });
+        if !is_taken {
+            self.waiting.set_aside.push((key, group));
+        }
+    }
+
+    /// The data is in this file; `None` of a node in memory.
+    pub(super) fn begin_without_data(
+        &mut self,
+        key: GroupKey,
+        group: GroupId,
+        written: Result<Option<PathBuf>, String>,
+    ) {
+        let is_same = |it: &GroupRecord| it.local == key.local;
+        if !self.parts.registry.group(group).is_some_and(is_same) {
+            return; // removed meanwhile
+        }
+        let planned = written.and_then(|file| {
+            Ok((file, self.parts.registry.plan_reset(group).map_err(|error| error.to_string())?))
+        });
+        let (file, change) = match planned {
+            Ok(planned) => planned,
+            Err(error) => {
+                return tracing::error!(
+                    %group, %error,
+                    "the data of another history cannot be set aside, and the group stays stopped; \
+                     mend that, and start the node again"
+                );
+            }
+        };
+        let file =
+            file.map_or("no file: this node has no folder".into(), |it| it.display().to_string());
+        tracing::error!(
+            %group,
+            "this member had another history than its group, and may hold writes that the group \
+             lacks; its data is set aside in {file}, and it recovers from the other members"
+        );
+        let Some(record) = self.parts.registry.group(group).cloned() else { return };
+        self.parts.shard.close(self.now(), group);
+        self.waiting.opening.insert(group);
+        let ticket = self.submit_change(change);
+        let group = Box::new(open::fresh(record, true));
+        self.waiting.changes.insert(ticket, Change::Reset { old: key, group });
+    }
+}
+
+const KV: &str = "kv";
+
+/// The local number is never used again, so no file is replaced by another history.
+fn file_name(record: &GroupRecord) -> String {
+    let ending = if record.service == KV { "backup" } else { "state" };
+    format!("group-{}.{}.{ending}", record.group, record.local)
+}
+
+/// The file is durable before it has its name.
+fn write_file(path: &Path, reserve: u64, write: impl FnOnce(&mut dyn Write) -> Written) -> Written {
+    let (folder, part) = (path.parent().unwrap_or(path), path.with_extension("part"));
+    fs::create_dir_all(folder)?;
+    let whole = || -> Written {
+        let file = Bounded { file: File::create(&part)?, folder, reserve };
+        let mut out = BufWriter::with_capacity(1 << 20, file);
+        write(&mut out)?;
+        out.flush()?;
+        Ok(out.get_ref().file.sync_all()?)
+    };
+    whole().inspect_err(|_| drop(fs::remove_file(&part)))?;
+    fs::rename(&part, path)?;
+    folder.ancestors().take(2).try_for_each(store::format::sync_folder)?;
+    Ok(())
+}
+
+/// A file that leaves the disk's reserve to the other groups.
+struct Bounded<'a> {
+    file: File,
+    folder: &'a Path,
+    reserve: u64,
+}
+
+impl Write for Bounded<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if Disk::of(self.folder)?.free < self.reserve + bytes.len() as u64 {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+fn write_backup(group: GroupId, state: &dyn StateRead, out: &mut dyn Write) -> Written {
+    let (mut machine, mut backup) = (Kv::default(), BackupWriter::default());
+    machine.open(state)?;
+    out.write_all(&backup.begin())?;
+    let mut request = ExportRequest::default();
+    loop {
+        let answer = machine.query(&Request::Export(request).encode_for(&Asker::Node), state)?;
+        let Response::Export(page) = kv::decode::<Answer>(&answer)?? else {
+            return Err("an export was answered by something else".into());
+        };
+        out.write_all(&backup.page(group, &answer))?;
+        out.write_all(&answer)?;
+        if page.through.is_empty() {
+            return Ok(out.write_all(&backup.end())?);
+        }
+        request = ExportRequest { after: page.through, revision: page.revision };
+    }
+}
+
+fn write_items(state: &dyn StateRead, out: &mut dyn Write) -> Written {
+    let mut written = out.write_all(b"roadstead state 1\n");
+    state.scan(&[]..&[], &mut |key, value| {
+        let mut write = |part: &[u8]| {
+            out.write_all(&(part.len() as u32).to_le_bytes()).and_then(|()| out.write_all(part))
+        };
+        if written.is_ok() {
+            written = write(key).and_then(|()| write(&value));
+        }
+        Ok(if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    })?;
+    Ok(written?)
+}

@@ -1,0 +1,75 @@
+//! Questions about users, answered from what a `kv` group has stored. So a member knows who may
+//! repair the group also while that has stopped, or does not serve.
+
+use super::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+};
+use bytes::Bytes;
+use roadstead_base::{
+    engine::{Read, Space},
+    response::Rejection,
+    state_machine::{StateMachine, StateMachineError, StateRead, VisitState},
+};
+use roadstead_kv::Kv;
+use roadstead_spec::GroupId;
+use roadstead_store::{prefix, prefix::Prefix};
+use std::ops::Range;
+use tokio::sync::oneshot;
+
+const BUSY: Rejection = Rejection::Busy("too much waits for the node's disk");
+
+impl Handle {
+    /// The answer to a query about users. [`Rejection::GroupFailed`]: the state cannot be read.
+    #[doc(hidden)]
+    pub async fn stored_users(&self, group: GroupId, query: Bytes) -> Answer {
+        self.ask(|reply| Command::StoredUsers { group, query, reply }).await.unwrap_or(Err(BUSY))
+    }
+}
+
+type Answer = Result<Bytes, Rejection>;
+
+impl EventLoop {
+    pub(super) fn stored_users(
+        &self,
+        group: GroupId,
+        query: Bytes,
+        reply: oneshot::Sender<Answer>,
+    ) {
+        let Some(record) = self.parts.registry.group(group).cloned() else {
+            return drop(reply.send(Err(Rejection::NoSuchGroup)));
+        };
+        let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
+        let answer = move || {
+            let failed = |why: &dyn ToString| Rejection::GroupFailed(why.to_string());
+            let epoch = || reader.state_epoch(&record).map_err(|why| failed(&why));
+            // The data of an epoch is whole for as long as the log database names it.
+            let (before, view) = (epoch()?, state.snapshot());
+            if epoch()? != before {
+                return Err(BUSY);
+            }
+            let prefix = prefix::state_data(record.local, before);
+            let (records, mut machine) = (Records { view: &*view, prefix }, Kv::default());
+            let answer = machine.open(&records).and_then(|()| machine.query(&query, &records));
+            answer.map_err(|why| failed(&why))
+        };
+        // If it is refused its caller hears it from the reply, which is dropped with it.
+        let _ = self.parts.errands.run(move || drop(reply.send(answer())));
+    }
+}
+
+/// A group's data without what is scanned, which are its keys and leases.
+struct Records<'a> {
+    view: &'a dyn Read,
+    prefix: Prefix,
+}
+
+impl StateRead for Records<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateMachineError> {
+        Ok(self.view.get(Space::State, &self.prefix.key(key))?)
+    }
+
+    fn scan(&self, _: Range<&[u8]>, _: VisitState<'_>) -> Result<(), StateMachineError> {
+        Ok(())
+    }
+}

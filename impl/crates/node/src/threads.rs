@@ -1,0 +1,178 @@
+//! Threads that may wait for a disk, each for one purpose: what one of them waits for holds up
+//! nothing but its own queue.
+
+use super::{event_loop::Internal, workers::Ended};
+use roadstead_shard::LogRead;
+use roadstead_store::LogReader;
+use std::{
+    collections::VecDeque,
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+        mpsc::{SyncSender, TrySendError, sync_channel},
+    },
+    thread::{Builder, JoinHandle},
+};
+use tokio::sync::mpsc::UnboundedSender;
+
+/// Reads of logs that wait for their thread; further ones wait with the event loop.
+const LOG_READS_MAX: usize = 256;
+/// Errands that wait for their thread; further ones are refused.
+const ERRANDS_MAX: usize = 16;
+
+/// A thread that works off a bounded queue in order. Dropping it waits for what is under way,
+/// and forgets what is queued, except for what `outlasts` the node.
+struct Worker<T> {
+    inbox: Option<SyncSender<T>>,
+    ending: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl<T: Send + 'static> Worker<T> {
+    fn spawn(
+        name: &str,
+        queue_max: usize,
+        outlasts: fn(&T) -> bool,
+        work: impl FnMut(T) + Send + 'static,
+    ) -> io::Result<Self> {
+        let (inbox, tasks) = sync_channel(queue_max);
+        let ending = Arc::new(AtomicBool::new(false));
+        let ends = Arc::clone(&ending);
+        let work_off = move || {
+            tasks.into_iter().filter(|task| outlasts(task) || !ends.load(Relaxed)).for_each(work);
+        };
+        let thread = Builder::new().name(name.to_owned()).spawn(work_off)?;
+        Ok(Self { inbox: Some(inbox), ending, thread: Some(thread) })
+    }
+
+    fn try_send(&self, task: T) -> Result<(), TrySendError<T>> {
+        match &self.inbox {
+            Some(inbox) => inbox.try_send(task),
+            None => Err(TrySendError::Disconnected(task)),
+        }
+    }
+}
+
+impl<T> Drop for Worker<T> {
+    fn drop(&mut self) {
+        self.ending.store(true, Relaxed);
+        self.inbox = None;
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join(); // a panic was printed by the thread
+        }
+    }
+}
+
+/// Reads the logs for the groups: what followers lack, and what is to be applied after a restart. A
+/// group asks for one piece at a time for each of these.
+pub(crate) struct LogReads {
+    worker: Worker<LogRead>,
+    /// What the worker has no room for yet.
+    held: VecDeque<LogRead>,
+}
+
+impl LogReads {
+    /// Starts the thread. Each read is answered by [`Internal::LogRead`].
+    pub(crate) fn start(reader: LogReader, done: UnboundedSender<Internal>) -> io::Result<Self> {
+        let read = move |read: LogRead| {
+            let entries = reader.read(read.key.local, read.from, read.entries_max, read.bytes_max);
+            let _ = done.send(Internal::LogRead {
+                read,
+                entries: entries.map_err(|error| error.to_string()),
+            });
+        };
+        let worker = Worker::spawn("log-reads", LOG_READS_MAX, |_| false, read)?;
+        Ok(Self { worker, held: VecDeque::new() })
+    }
+
+    /// Hands reads over. Those that there is no room for go with the next call: to be made at each
+    /// turn, which the thread's answers bring.
+    pub(crate) fn take(&mut self, reads: Vec<LogRead>) -> Result<(), Ended> {
+        self.held.extend(reads);
+        while let Some(read) = self.held.pop_front() {
+            match self.worker.try_send(read) {
+                Ok(()) => {}
+                Err(TrySendError::Full(read)) => {
+                    self.held.push_front(read);
+                    return Ok(());
+                }
+                Err(TrySendError::Disconnected(_)) => {
+                    return Err(Ended("the thread that reads the logs has ended".into()));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What somebody asks the node's disk now and then, and no group waits for: pages of a log for
+/// people, the size of the data folder, last records.
+pub(crate) struct Errands(Worker<Errand>);
+
+struct Errand {
+    work: Box<dyn FnOnce() + Send>,
+    /// What it leaves is of use when the node has ended.
+    outlasts: bool,
+}
+
+impl Errands {
+    pub(crate) fn start(name: &str) -> io::Result<Self> {
+        Worker::spawn(name, ERRANDS_MAX, |it: &Errand| it.outlasts, |it| (it.work)()).map(Self)
+    }
+
+    /// Does it soon; false if too many wait already: then it is dropped.
+    pub(crate) fn run(&self, work: impl FnOnce() + Send + 'static) -> bool {
+        self.0.try_send(Errand { work: Box::new(work), outlasts: false }).is_ok()
+    }
+
+    /// The same, and a node that ends waits for it.
+    pub(crate) fn run_before_the_end(&self, work: impl FnOnce() + Send + 'static) -> bool {
+        self.0.try_send(Errand { work: Box::new(work), outlasts: true }).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc::channel;
+
+    /// Goal: a disk that hangs costs a bounded queue, and the end waits for no more than what is
+    /// under way. Method: the first errand hangs.
+    #[test]
+    fn errands_are_bounded_and_forgotten_at_the_end() {
+        let errands = Errands::start("errands").unwrap();
+        let (begun, begins) = channel();
+        let (disk, hangs) = channel::<()>();
+        assert!(errands.run(move || {
+            begun.send(()).unwrap();
+            let _ = hangs.recv();
+        }));
+        begins.recv().unwrap();
+        let (done, never) = channel();
+        let taken = (0..ERRANDS_MAX * 2)
+            .take_while(|_| {
+                errands.run({
+                    let done = done.clone();
+                    move || done.send(()).unwrap()
+                })
+            })
+            .count();
+        assert_eq!(taken, ERRANDS_MAX);
+        errands.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
+        drop((disk, errands, done));
+        assert!(never.recv().is_err(), "what was queued is forgotten");
+    }
+
+    /// Goal: the last records of a failed group are written though the node is stopped at once.
+    #[test]
+    fn the_end_waits_for_what_outlasts_the_node() {
+        let errands = Errands::start("errands").unwrap();
+        let ((disk, hangs), (done, written)) = (channel::<()>(), channel());
+        assert!(errands.run(move || hangs.recv().unwrap_or_default()));
+        assert!(errands.run(|| ()) && errands.run_before_the_end(move || done.send(()).unwrap()));
+        errands.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
+        drop((disk, errands));
+        assert_eq!(written.try_recv(), Ok(()));
+    }
+}

@@ -1,0 +1,216 @@
+//! Holds each request over HTTP against [the table](roadstead_net::access), before any handler sees it.
+
+mod browser;
+mod users;
+
+pub(super) use self::{browser::share_with, users::Users};
+
+use self::users::{Identity, Standing};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use roadstead_base::settings::Token;
+use roadstead_config::Browsers;
+use roadstead_http::{refusal::Refusal, routes::group_id};
+use roadstead_net::{
+    access::{Credentials, METHODS, ROUTES, Rule},
+    tls::{Demands, Proof, Protection},
+};
+use roadstead_spec::GroupId;
+use std::{net::SocketAddr, sync::Arc};
+
+/// Where a connection comes from, and what it has proven.
+#[derive(Debug)]
+pub(super) struct Remote {
+    pub(super) address: SocketAddr,
+    pub(super) proof: Proof,
+}
+
+impl Remote {
+    fn is_loopback(&self) -> bool {
+        self.address.ip().to_canonical().is_loopback()
+    }
+}
+
+/// What a node asks of callers.
+pub(super) struct Access {
+    pub(super) token: Option<Token>,
+    pub(super) demands: Demands,
+    pub(super) browsers: Browsers,
+    pub(super) users: Arc<Users>,
+}
+
+/// What a caller shows for a request that takes an operator.
+pub(super) struct Claim {
+    rule: Rule,
+    /// The group that the path names.
+    group: Option<GroupId>,
+    identity: Identity,
+    /// The admin token, or a node's certificate.
+    is_admin: bool,
+    /// From this machine, to a node that asks for no TLS.
+    is_near: bool,
+    has_certificate: bool,
+    /// Over loopback, for a name that is not this node's: a web page can have its own name resolve
+    /// to 127.0.0.1.
+    is_rebound: bool,
+}
+
+impl Access {
+    /// The `Origin` of a page from elsewhere that the configuration allows; `None` if the request
+    /// comes from no page, or from one of this node.
+    pub(super) fn page<B>(
+        &self,
+        remote: &Remote,
+        request: &Request<B>,
+    ) -> Result<Option<HeaderValue>, Refusal> {
+        browser::page(&self.browsers, remote.proof.protection, request)
+    }
+
+    /// Finds the request's row, and checks its connection. If the request takes an operator, the
+    /// result must also pass [`Self::authorize`].
+    pub(super) fn admit<B>(
+        &self,
+        remote: &Remote,
+        request: &Request<B>,
+        is_grpc: bool,
+    ) -> Result<Option<Box<Claim>>, Refusal> {
+        let path = request.uri().path();
+        let (rule, group) =
+            if is_grpc { (method(path)?, None) } else { route(request.method(), path)? };
+        let Demands { admin, clients, .. } = self.demands;
+        let (admin, clients) = (("admin", admin), ("clients", clients));
+        let (key, demanded) = match rule {
+            Rule::Probe => return Ok(None),
+            Rule::Status | Rule::Operator => admin,
+            Rule::Log if admin.1 >= clients.1 => admin,
+            Rule::Log | Rule::Members | Rule::Client | Rule::User | Rule::Keys | Rule::Root => {
+                clients
+            }
+        };
+        let given = remote.proof.protection;
+        if given < demanded {
+            return Err(Refusal::Unprotected { key, given });
+        }
+        if !matches!(rule, Rule::Log | Rule::Operator | Rule::Members) {
+            return Ok(None);
+        }
+        // Also what a handler would decode to a number: both must mean the same group.
+        let group = group.map(group_id).transpose().map_err(Refusal::Malformed)?;
+        Ok(Some(Box::new(self.claim(rule, group, remote, request))))
+    }
+
+    /// A web page is not the operator, though it may use his machine and his certificate: for it
+    /// only headers count.
+    fn claim<B>(
+        &self,
+        rule: Rule,
+        group: Option<GroupId>,
+        remote: &Remote,
+        request: &Request<B>,
+    ) -> Claim {
+        let (headers, nothing) = (request.headers(), Proof::default());
+        let is_page = headers.contains_key(header::ORIGIN);
+        let proof = if is_page { &nothing } else { &remote.proof };
+        let bearer = headers
+            .get(header::AUTHORIZATION)
+            .and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
+        let has_token = self.token.as_ref().zip(bearer).is_some_and(|(own, it)| own.matches(it));
+        let is_rebound = remote.is_loopback()
+            && !browser::is_for_this_node(&self.browsers, remote.proof.protection, request);
+        let certificate = || proof.client.clone().map(Identity::Certificate);
+        Claim {
+            rule,
+            group,
+            identity: identity(headers).or_else(certificate).unwrap_or(Identity::Nobody),
+            is_admin: has_token || !proof.nodes.is_empty(),
+            is_near: remote.is_loopback()
+                && self.demands.admin == Protection::Plain
+                && !is_rebound
+                && !is_page,
+            has_certificate: proof.protection == Protection::Certificate,
+            is_rebound,
+        }
+    }
+
+    /// Whether the caller is an operator; for the log, also whether its data is open to all.
+    pub(super) async fn authorize(&self, claim: &Claim) -> Result<(), Refusal> {
+        if claim.is_admin {
+            return Ok(());
+        }
+        let (deciding, cluster) = self.users.of_cluster(&claim.identity).await;
+        // A group that no key is routed to may have users of its own. They guard that group, and
+        // give no rights on the node.
+        let own = match (&cluster, claim.group.filter(|group| Some(*group) != deciding)) {
+            (Standing::Root, _) => return Ok(()),
+            (Standing::Off | Standing::Unknown, Some(group)) => {
+                self.users.of_group(group, &claim.identity).await.unwrap_or(Standing::Off)
+            }
+            _ => Standing::Off,
+        };
+        let is_known = match (cluster, own) {
+            (Standing::Refused(why), _) | (_, Standing::Refused(why)) => return Err(why),
+            (_, Standing::Root) if claim.rule == Rule::Log => return Ok(()),
+            (Standing::Unknown, _) | (_, Standing::Unknown) => false,
+            _ => true,
+        };
+        match claim {
+            Claim { rule: Rule::Log, is_rebound: true, .. } => Err(Refusal::ForeignHost),
+            Claim { rule: Rule::Log, .. } if is_known => Ok(()),
+            _ if self.token.is_some() => Err(Refusal::NoToken),
+            Claim { is_near: true, .. } => Ok(()),
+            _ if !is_known => Err(Refusal::UsersUnknown),
+            Claim { has_certificate: true, .. } => Ok(()),
+            _ if self.demands.admin > Protection::Plain => Err(Refusal::NoCertificate),
+            Claim { is_rebound: true, .. } => Err(Refusal::ForeignHost),
+            _ => Err(Refusal::NotNear),
+        }
+    }
+}
+
+fn method(path: &str) -> Result<Rule, Refusal> {
+    let row = METHODS.iter().find(|(known, _)| *known == path);
+    row.map(|(_, rule)| *rule).ok_or_else(|| Refusal::NoGrpcMethod(path.to_owned()))
+}
+
+/// The rule of a route, and what its path has in the place of `{id}`.
+fn route<'a>(asked: &Method, path: &'a str) -> Result<(Rule, Option<&'a str>), Refusal> {
+    #[cfg(feature = "etcd")]
+    if let Some(path) = path.strip_prefix(roadstead_etcd::JSON_PREFIX) {
+        if asked != Method::POST {
+            return Err(Refusal::OtherMethod("POST".to_owned()));
+        }
+        return Ok((method(&roadstead_etcd::method_of(path).ok_or(Refusal::NoPath)?)?, None));
+    }
+    let asked = if asked == Method::HEAD { "GET" } else { asked.as_str() };
+    let mut others = Vec::new();
+    for (method, pattern, rule) in ROUTES {
+        let group = match pattern.split_once("{id}") {
+            None => (*pattern == path).then_some(None),
+            Some((before, behind)) => {
+                let id = path.strip_prefix(before).and_then(|it| it.strip_suffix(behind));
+                id.filter(|id| !id.is_empty() && !id.contains('/')).map(Some)
+            }
+        };
+        match group {
+            Some(group) if *method == asked => return Ok((*rule, group)),
+            Some(_) => others.push(if *method == "GET" { "GET,HEAD" } else { *method }),
+            None => {}
+        }
+    }
+    Err(if others.is_empty() { Refusal::NoPath } else { Refusal::OtherMethod(others.join(",")) })
+}
+
+/// The user that the headers name, in the order in which etcd's interface reads them.
+fn identity(headers: &HeaderMap) -> Option<Identity> {
+    let keys = ["token", "grpc-metadata-token", "authorization", "grpc-metadata-authorization"];
+    let text = keys.iter().find_map(|key| headers.get(*key)?.to_str().ok())?;
+    let token = || Identity::Token(text.trim_start_matches("Bearer ").to_owned());
+    Some(basic(text).map_or_else(token, Identity::Password))
+}
+
+/// Source: RFC 7617.
+fn basic(authorization: &str) -> Option<Credentials> {
+    let bytes = BASE64_STANDARD.decode(authorization.strip_prefix("Basic ")?).ok()?;
+    let (user, password) = str::from_utf8(&bytes).ok()?.split_once(':')?;
+    Some(Credentials { user: user.to_owned(), password: password.to_owned() })
+}

@@ -1,0 +1,337 @@
+//! What the users of `kv` groups say of a caller: whether it is root, and whether its password is
+//! right.
+
+use roadstead_base::{
+    api_types::{GroupState, GroupStatus, PeerState},
+    response::{Rejection, Response},
+};
+use roadstead_config::Protocol;
+use roadstead_http::refusal::Refusal;
+use roadstead_kv as kv;
+use roadstead_kv::{
+    Asker, AuthError, AuthRequest, AuthResponse, KvError, LoginAnswer, Request, jwt, jwt::Jwt,
+};
+use roadstead_net::{access::Credentials, tls::ClientName};
+use roadstead_node::{Handle, NodeOptions};
+use roadstead_shard::Operation;
+use roadstead_spec::{
+    GroupId,
+    wire::body::{Consistency, Relay},
+};
+use sha2::{Digest, Sha256};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
+
+/// How long a group may take to answer. An operator who repairs a group without a quorum waits so
+/// long with each request.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// The same for this member's disk.
+const DISK_PATIENCE: Duration = Duration::from_secs(30);
+/// Time between two looks at whether users are on, for the sake of a warning.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Who a caller says it is.
+pub(super) enum Identity {
+    Nobody,
+    Token(String),
+    Password(Credentials),
+    Certificate(ClientName),
+}
+
+/// What a group's users say of a caller.
+pub(super) enum Standing {
+    Off,
+    /// This member has no state that could tell.
+    Unknown,
+    Root,
+    Refused(Refusal),
+}
+
+/// The inner error is the service's.
+type Answer<T> = Result<Result<T, AuthError>, Rejection>;
+
+/// The users of this node's groups.
+pub(crate) struct Users {
+    handle: Handle,
+    /// The groups that keys are routed to; the first decides what happens to users.
+    routed: Vec<GroupId>,
+    jwt: Option<Jwt>,
+    #[cfg(feature = "etcd")]
+    passwords: roadstead_etcd::PasswordCheck,
+    #[cfg(feature = "etcd")]
+    etcd: roadstead_etcd::Etcd,
+    /// SHA-256 over the last right password and its hash. A command sends its password with each of
+    /// its requests, which may be thousands.
+    last_right: Mutex<Option<[u8; 32]>>,
+}
+
+impl Users {
+    pub(crate) fn new(
+        handle: &Handle,
+        options: &NodeOptions,
+        #[cfg(feature = "etcd")] etcd: &roadstead_etcd::Etcd,
+    ) -> Self {
+        Self {
+            handle: handle.clone(),
+            #[cfg(feature = "etcd")]
+            routed: etcd.routed_groups(),
+            #[cfg(not(feature = "etcd"))]
+            routed: Vec::new(),
+            jwt: options.etcd.jwt.clone(),
+            #[cfg(feature = "etcd")]
+            passwords: etcd.password_check(),
+            #[cfg(feature = "etcd")]
+            etcd: etcd.clone(),
+            last_right: Mutex::default(),
+        }
+    }
+
+    /// What the first routed group says that is here and can tell, and which that is.
+    pub(super) async fn of_cluster(&self, identity: &Identity) -> (Option<GroupId>, Standing) {
+        let mut found = (None, Standing::Off);
+        for group in &self.routed {
+            match self.of_group(*group, identity).await {
+                Some(Standing::Unknown) => found = (Some(*group), Standing::Unknown),
+                // It may only lack its copy of what the one before cannot tell.
+                Some(Standing::Off) if found.0.is_some() => {}
+                Some(standing) => return (Some(*group), standing),
+                None => {}
+            }
+        }
+        if found.0.is_none() { (None, self.of_peers(identity).await) } else { found }
+    }
+
+    /// What the peers say, of a node that has no routed group: it is new, or has lost its disk. What
+    /// an operator does here reaches them, as addresses do.
+    async fn of_peers(&self, identity: &Identity) -> Standing {
+        match self.standing(Relay::USERS, Consistency::Linearizable, identity).await {
+            Ok(standing) => standing,
+            Err(Rejection::NoSuchGroup) => {
+                let Some(node) = self.handle.status().await else { return Standing::Unknown };
+                let is_cut_off = node.peers.iter().all(|it| it.state != PeerState::Connected);
+                let waits = node.groups.total == 0 && !node.peers.is_empty() && is_cut_off;
+                if waits { Standing::Unknown } else { Standing::Off }
+            }
+            Err(_) => Standing::Unknown,
+        }
+    }
+
+    /// `None` if no such group of keys is here. Without a quorum this member's last state decides,
+    /// or nobody could repair the group.
+    pub(super) async fn of_group(&self, group: GroupId, identity: &Identity) -> Option<Standing> {
+        let status = self.kv_group(group).await.ok()?;
+        // In a PBFT group a linearizable read is an entry, which would change the very log or
+        // digest that is asked for.
+        let mut may_lack_users = status.state == GroupState::Recovering;
+        if Protocol::parse(&status.consensus_protocol) == Some(Protocol::Raft) {
+            match self.standing(group, Consistency::Linearizable, identity).await {
+                Ok(standing) => return Some(standing),
+                // So answers a routed group that waits for its copy of them.
+                Err(Rejection::NotLeader { .. }) => may_lack_users |= status.leader.is_some(),
+                Err(_) => {}
+            }
+        }
+        Some(match self.standing(group, Consistency::Stale, identity).await {
+            Ok(Standing::Off) if may_lack_users => Standing::Unknown,
+            Ok(standing) => standing,
+            Err(Rejection::NoSuchGroup) => return None,
+            Err(Rejection::GroupFailed(_)) => Standing::Unknown,
+            // Or a flood of requests would open the node to its own machine.
+            Err(_) => Standing::Refused(Refusal::Busy),
+        })
+    }
+
+    /// An error only if it is not known whether users are on, or the group has lost its quorum since.
+    async fn standing(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+        identity: &Identity,
+    ) -> Result<Standing, Rejection> {
+        if !self.are_on(group, consistency).await? {
+            return Ok(Standing::Off);
+        }
+        let asker = match identity {
+            Identity::Nobody => Ok(Err(AuthError::NoUserName)),
+            Identity::Token(token) => Ok(Ok(jwt::asker(self.jwt.as_ref(), token))),
+            Identity::Certificate(name) => Ok(Ok(Asker::Certificate(name.to_string()))),
+            Identity::Password(credentials) => {
+                let login = self.log_in(group, consistency, credentials).await;
+                login.map(|login| login.map(|(token, _)| Asker::Token(token)))
+            }
+        };
+        let answer = match asker {
+            Ok(Ok(asker)) => self.ask(group, consistency, &asker, AuthRequest::ListUsers).await,
+            Ok(Err(why)) => Ok(Err(why)),
+            Err(rejection) => Err(rejection),
+        };
+        match answer {
+            Ok(Ok(answer)) if answer.enabled => Ok(Standing::Root),
+            Ok(Ok(_)) => Ok(Standing::Off),
+            Ok(Err(why)) => Ok(Standing::Refused(Refusal::NotRoot(why))),
+            Err(rejection) if consistency == Consistency::Linearizable => Err(rejection),
+            // Users are on: no failure may make that unknown again.
+            Err(_) => Ok(Standing::Refused(Refusal::Busy)),
+        }
+    }
+
+    async fn are_on(&self, group: GroupId, consistency: Consistency) -> Result<bool, Rejection> {
+        let status = self.ask(group, consistency, &Asker::Node, AuthRequest::Status).await?;
+        Ok(status.map_or(true, |status| status.enabled))
+    }
+
+    /// A token for the commands of a native client. The state machine checks it, so it is no JWT.
+    pub(crate) async fn native_token(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+        credentials: &Credentials,
+    ) -> Result<LoginAnswer, Rejection> {
+        Ok(self.tokens(group, consistency, credentials).await?.map(|(own, _)| own))
+    }
+
+    /// A token for the header `Authorization`.
+    pub(crate) async fn header_token(
+        &self,
+        group: GroupId,
+        credentials: &Credentials,
+    ) -> Result<LoginAnswer, Rejection> {
+        // A JWT holds in every group, so only a password of the first one may earn it.
+        let group = self.routed.first().filter(|_| self.jwt.is_some()).map_or(group, |it| *it);
+        let tokens = self.tokens(group, Consistency::Linearizable, credentials).await?;
+        Ok(tokens.map(|(own, jwt)| jwt.unwrap_or(own)))
+    }
+
+    /// The group's own token, and a JWT where those are configured.
+    async fn tokens(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+        credentials: &Credentials,
+    ) -> Answer<(String, Option<String>)> {
+        self.kv_group(group).await?;
+        // If the group does not answer, the login says so.
+        #[cfg(feature = "etcd")]
+        if consistency == Consistency::Linearizable {
+            let _ = timeout(PATIENCE, self.etcd.replace_due_key(group)).await;
+        }
+        let (token, revision) = match self.log_in(group, consistency, credentials).await? {
+            Ok(login) => login,
+            Err(why) => return Ok(Err(why)),
+        };
+        let sign = |jwt: &Jwt| {
+            jwt.sign(credentials.user.clone(), revision).ok_or_else(|| {
+                let why = "nobody logs in on this node; add private_key to its [jwt]";
+                Rejection::Malformed(why.to_owned())
+            })
+        };
+        Ok(Ok((token, self.jwt.as_ref().map(sign).transpose()?)))
+    }
+
+    /// The group's own token for a password, and the revision of its users.
+    async fn log_in(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+        Credentials { user, password }: &Credentials,
+    ) -> Answer<(String, u64)> {
+        let request = AuthRequest::Login(user.clone());
+        let (login, revision) = match self.ask(group, consistency, &Asker::Node, request).await? {
+            Ok(AuthResponse { login: Some(login), users_revision, .. }) => (login, users_revision),
+            Ok(_) => return Ok(Err(AuthError::Failed)),
+            Err(why) => return Ok(Err(why)),
+        };
+        let pair = Sha256::new().chain_update(Sha256::digest(&login.password));
+        let pair = Some(pair.chain_update(password).finalize().into());
+        let last_right = || self.last_right.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_known = *last_right() == pair;
+        if !is_known && (password.is_empty() || !self.is_right(password, login.password).await?) {
+            return Ok(Err(AuthError::Failed));
+        }
+        *last_right() = pair;
+        Ok(Ok((login.token, revision)))
+    }
+
+    #[cfg(feature = "etcd")]
+    async fn is_right(&self, password: &str, hash: String) -> Result<bool, Rejection> {
+        let checked = self.passwords.is_right(password.to_owned(), hash).await;
+        checked.ok_or(Rejection::Busy("too many passwords wait for their check"))
+    }
+
+    #[cfg(not(feature = "etcd"))]
+    fn is_right(&self, _: &str, _: String) -> std::future::Ready<Result<bool, Rejection>> {
+        std::future::ready(Err(Rejection::Malformed(roadstead_net::port::NO_PASSWORDS.to_owned())))
+    }
+
+    async fn kv_group(&self, group: GroupId) -> Result<GroupStatus, Rejection> {
+        match self.handle.group(group).await {
+            Some(status) if status.service == roadstead_services::DEFAULT => Ok(status),
+            Some(_) => Err(Rejection::Malformed("only kv groups have users".to_owned())),
+            None => Err(Rejection::NoSuchGroup),
+        }
+    }
+
+    /// A stale question goes to what this member has stored, which also a stopped group has.
+    async fn ask(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+        asker: &Asker,
+        request: AuthRequest,
+    ) -> Answer<AuthResponse> {
+        let bytes = Request::Auth(request).encode_for(asker);
+        let unknown = || Rejection::Busy("the users of the group cannot be read");
+        let answer = match consistency {
+            Consistency::Linearizable => {
+                let query = Operation::Query { bytes, consistency };
+                match timeout(PATIENCE, self.query(group, query)).await {
+                    Ok(Response::Answered { answer, .. }) => Some(answer),
+                    Ok(Response::Rejected(Rejection::DeadlineExceeded)) => None,
+                    Ok(Response::Rejected(rejection)) => return Err(rejection),
+                    _ => None,
+                }
+            }
+            Consistency::Stale => timeout(DISK_PATIENCE, self.handle.stored_users(group, bytes))
+                .await
+                .ok()
+                .transpose()?,
+        };
+        match kv::decode::<kv::Answer>(&answer.ok_or_else(unknown)?) {
+            Ok(Ok(kv::Response::Auth(answer))) => Ok(Ok(answer)),
+            Ok(Err(KvError::Auth(why))) => Ok(Err(why)),
+            _ => Err(unknown()),
+        }
+    }
+
+    async fn query(&self, group: GroupId, query: Operation) -> Response {
+        #[cfg(feature = "etcd")]
+        if group == Relay::USERS && self.handle.group(group).await.is_none() {
+            return self.etcd.ask_users_elsewhere(query, PATIENCE).await;
+        }
+        self.handle.request(group, query, PATIENCE).await
+    }
+
+    /// For a node whose peers need no certificate: warns once that this undoes users and the token.
+    pub(crate) async fn warn_of_open_peers(self: Arc<Self>, has_token: bool) {
+        loop {
+            sleep(WARNING_INTERVAL).await;
+            let mut is_guarded = has_token;
+            for group in &self.routed {
+                if !is_guarded && let Ok(are_on) = self.are_on(*group, Consistency::Stale).await {
+                    is_guarded = are_on;
+                    break;
+                }
+            }
+            if is_guarded && self.handle.status().await.is_some_and(|it| !it.peers.is_empty()) {
+                return tracing::warn!(
+                    "users or the admin token guard this node, but its peers need no certificate: \
+                     whoever reaches the port can pose as a peer, and read and change everything; \
+                     turn TLS on between nodes (docs/tls.md, SECURITY.md)"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! HTTP connections of the shared port: HTTP/1.1 and HTTP/2 with prior knowledge, the latter also
+//! with gRPC.
+
+use super::access::{Access, Claim, Remote, Users, share_with};
+use axum::{
+    Router,
+    http::{Method, Request, Response, StatusCode},
+    response::IntoResponse,
+};
+use hyper::{body::Incoming, server::conn::http1, service::Service};
+use hyper_util::{
+    rt::{TokioIo, TokioTimer},
+    server::conn::auto,
+    service::TowerToHyperService,
+};
+use roadstead_base::budget::Budget;
+use roadstead_config::Browsers;
+#[cfg(feature = "etcd")]
+use roadstead_etcd as etcd;
+use roadstead_http::{refusal::Refusal, routes, routes::Admin, services, services::Visitor};
+use roadstead_net::{
+    port::{HttpConnection, HttpHandler, LoginHandler},
+    tls::Protection,
+};
+use roadstead_node::{Handle, NodeOptions};
+use std::{
+    convert::Infallible,
+    pin::{Pin, pin},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
+
+/// Bytes of a request's head at most; a longer one is answered 431.
+const HEAD_BYTES_MAX: usize = 32 << 10;
+/// How long a connection may take for which there was only the place of a probe.
+const PROBE_TIME: Duration = Duration::from_secs(3);
+/// Requests that one HTTP/2 connection has under way at most.
+const STREAMS_MAX: u32 = 1024;
+/// Bytes that a client may have sent and the node not read, per stream and per connection.
+///
+/// h2 counts each unread frame as 256 bytes, and closes a connection on which they make half of its
+/// window. A keep-alive has 7 bytes or more, and clients send thousands at once. With this ratio
+/// the stream's window is full first, and the client waits.
+const STREAM_WINDOW: u32 = 128 << 10;
+const CONNECTION_WINDOW: u32 = 80 * STREAM_WINDOW;
+
+/// Serves HTTP connections of the shared port, and logins of native clients.
+pub(crate) fn serve(
+    handle: &Handle,
+    options: &mut NodeOptions,
+    browsers: Browsers,
+) -> (HttpHandler, LoginHandler) {
+    let front = Front::new(handle, options, browsers);
+    let Access { users, token, demands, .. } = &*front.access;
+    if demands.peers < Protection::Certificate {
+        tokio::task::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
+    }
+    let users = Arc::clone(users);
+    let logins: LoginHandler = Box::new(move |group, consistency, credentials| {
+        let users = Arc::clone(&users);
+        Box::pin(async move {
+            let answer = users.native_token(group, consistency, &credentials).await?;
+            Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
+        })
+    });
+    (http(front, options.timers.read_timeout), logins)
+}
+
+fn http(front: Front, read_timeout: Duration) -> HttpHandler {
+    let mut builder = auto::Builder::new(LocalExecutor);
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(read_timeout)
+        .max_buf_size(HEAD_BYTES_MAX);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEAD_BYTES_MAX as u32);
+    // A client that stalls keeps its answers in memory; one that does not even answer a ping is
+    // gone.
+    builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
+    let builder = Rc::new(builder);
+    Box::new(move |connection| {
+        tokio::task::spawn_local(serve_connection(Rc::clone(&builder), front.clone(), connection));
+    })
+}
+
+async fn serve_connection(
+    builder: Rc<auto::Builder<LocalExecutor>>,
+    front: Front,
+    connection: HttpConnection,
+) {
+    let HttpConnection { stream, remote, proof, slot, mut leaving } = connection;
+    let is_probe = slot.is_probe();
+    #[cfg(feature = "etcd")]
+    let share = front.grpc.share();
+    let visited = Visited {
+        visitor: Visitor::new(front.memory.taker(), slot, leaving.clone()),
+        front,
+        remote: Remote { address: remote, proof },
+        #[cfg(feature = "etcd")]
+        share,
+    };
+    if is_probe {
+        let mut once = http1::Builder::new();
+        once.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
+        let serving = once.serve_connection(TokioIo::new(stream), visited);
+        // However it ends, the place is free for the next one.
+        let _ = tokio::time::timeout(PROBE_TIME, serving).await;
+        return;
+    }
+    let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), visited));
+    let ended = tokio::select! {
+        ended = serving.as_mut() => ended,
+        // The client finds another node before this one refuses its requests.
+        Ok(_) = leaving.wait_for(|leaving| *leaving) => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%remote, %error, "an HTTP connection ended early");
+    }
+}
+
+/// What HTTP requests are given to.
+#[derive(Clone)]
+struct Front {
+    access: Rc<Access>,
+    routes: TowerToHyperService<Router>,
+    /// Of all requests to [`services`].
+    memory: Budget,
+    #[cfg(feature = "etcd")]
+    grpc: etcd::Services,
+}
+
+/// The front as one connection sees it.
+struct Visited {
+    front: Front,
+    remote: Remote,
+    visitor: Visitor,
+    /// What it takes of the memory of all calls.
+    #[cfg(feature = "etcd")]
+    share: etcd::Share,
+}
+
+#[cfg(feature = "etcd")]
+type Body = tonic::body::Body;
+#[cfg(not(feature = "etcd"))]
+type Body = axum::body::Body;
+
+type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>>>;
+
+impl Front {
+    fn new(handle: &Handle, options: &mut NodeOptions, browsers: Browsers) -> Self {
+        #[cfg(feature = "etcd")]
+        let etcd = etcd::Etcd::new(handle.clone(), options);
+        let users = Arc::new(Users::new(
+            handle,
+            options,
+            #[cfg(feature = "etcd")]
+            &etcd,
+        ));
+        let asked = Arc::clone(&users);
+        let logins: services::Logins = Box::new(move |group, credentials| {
+            let users = Arc::clone(&asked);
+            Box::pin(async move { users.header_token(group, &credentials).await })
+        });
+        let routes =
+            routes::router(Admin { handle: handle.clone() }, options.limits.http_body_bytes)
+                .merge(services::router(handle, options, logins));
+        #[cfg(feature = "etcd")]
+        let routes = routes.merge(etcd::router(etcd.clone()));
+        let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
+        Self {
+            access: Rc::new(Access { token: options.admin_token.take(), demands, browsers, users }),
+            routes: TowerToHyperService::new(routes),
+            memory: services::memory(),
+            #[cfg(feature = "etcd")]
+            grpc: etcd::Services::new(&etcd),
+        }
+    }
+}
+
+/// In which form a client expects its answers.
+#[derive(Clone, Copy)]
+enum Interface {
+    #[cfg(feature = "etcd")]
+    Grpc,
+    #[cfg(feature = "etcd")]
+    EtcdJson,
+    Other,
+}
+
+#[cfg(feature = "etcd")]
+impl Interface {
+    fn of(request: &Request<Incoming>) -> Self {
+        if etcd::Services::takes(request) {
+            Self::Grpc
+        } else if request.uri().path().starts_with(etcd::JSON_PREFIX) {
+            Self::EtcdJson
+        } else {
+            Self::Other
+        }
+    }
+
+    const fn is_grpc(self) -> bool {
+        matches!(self, Self::Grpc)
+    }
+
+    fn refuse(self, refusal: Refusal) -> Response<Body> {
+        match self {
+            Self::Grpc => etcd::status(refusal).into_http(),
+            Self::EtcdJson => etcd::json(refusal).map(Body::new),
+            Self::Other => refusal.into_response().map(Body::new),
+        }
+    }
+}
+
+#[cfg(not(feature = "etcd"))]
+impl Interface {
+    const fn of(_: &Request<Incoming>) -> Self {
+        Self::Other
+    }
+
+    const fn is_grpc(self) -> bool {
+        false
+    }
+
+    fn refuse(self, refusal: Refusal) -> Response<Body> {
+        refusal.into_response()
+    }
+}
+
+fn at_once(response: Response<Body>) -> Answering {
+    Box::pin(std::future::ready(Ok(response)))
+}
+
+impl Service<Request<Incoming>> for Visited {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = Answering;
+
+    fn call(&self, request: Request<Incoming>) -> Answering {
+        let interface = Interface::of(&request);
+        let origin = match self.front.access.page(&self.remote, &request) {
+            Ok(None) => return self.guarded(interface, request),
+            Ok(Some(origin)) => origin,
+            Err(refusal) => return at_once(interface.refuse(refusal)),
+        };
+        let answering = if request.method() == Method::OPTIONS {
+            at_once(StatusCode::NO_CONTENT.into_response().map(Body::new))
+        } else {
+            self.guarded(interface, request)
+        };
+        Box::pin(async move {
+            let mut response = answering.await?;
+            share_with(origin, response.headers_mut());
+            Ok(response)
+        })
+    }
+}
+
+impl Visited {
+    /// The one way to the handlers.
+    fn guarded(&self, interface: Interface, request: Request<Incoming>) -> Answering {
+        let claim = match self.front.access.admit(&self.remote, &request, interface.is_grpc()) {
+            Ok(None) => return self.handled(interface, request, None),
+            Ok(Some(claim)) => claim,
+            Err(refusal) => return at_once(interface.refuse(refusal)),
+        };
+        let handled = self.handled(interface, request, Some(&claim));
+        let access = Rc::clone(&self.front.access);
+        Box::pin(async move {
+            match access.authorize(&claim).await {
+                Ok(()) => handled.await,
+                Err(refusal) => Ok(interface.refuse(refusal)),
+            }
+        })
+    }
+
+    /// Nothing happens before the result is awaited. Calls of gRPC go to their service directly: they
+    /// are what the node is busy with.
+    #[cfg_attr(not(feature = "etcd"), expect(unused_variables, reason = "etcd's interface asks"))]
+    fn handled(
+        &self,
+        interface: Interface,
+        mut request: Request<Incoming>,
+        claim: Option<&Claim>,
+    ) -> Answering {
+        if let Some(client) = &self.remote.proof.client {
+            request.extensions_mut().insert(client.clone());
+        }
+        #[cfg(feature = "etcd")]
+        {
+            let mut share = self.share.clone();
+            share.is_admin = claim.is_some();
+            if interface.is_grpc() {
+                let services = self.front.grpc.clone();
+                return Box::pin(async move { Ok(services.call(share, request).await) });
+            }
+            request.extensions_mut().insert(share);
+        }
+        request.extensions_mut().insert(self.visitor.clone());
+        let routes = self.front.routes.clone();
+        Box::pin(async move { Ok(routes.call(request).await?.map(Body::new)) })
+    }
+}
+
+/// Runs HTTP/2 streams on the node's one thread.
+#[derive(Clone, Copy, Debug)]
+struct LocalExecutor;
+
+impl<F: Future + 'static> hyper::rt::Executor<F> for LocalExecutor {
+    fn execute(&self, future: F) {
+        tokio::task::spawn_local(async move {
+            future.await;
+        });
+    }
+}

@@ -1,0 +1,257 @@
+//! The public way to run a node: one port, many groups.
+//!
+//! [`Launcher::bind`] starts a node on a thread of its own; groups are added and removed at run
+//! time, from any thread, and survive a restart. The names follow the plan for port sharing: one
+//! listener, a dispatcher by `group_id`, many consensus groups.
+
+use roadstead_base::{
+    api_types::{GroupStatus, NodeStatus},
+    state_machine::StateMachine,
+};
+use roadstead_config::{Browsers, HostName, Origin};
+use roadstead_node as node;
+use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError};
+use roadstead_spec::{GroupId, Incarnation};
+use std::{net::SocketAddr, thread::JoinHandle, time::Duration};
+use tokio::{runtime, sync::oneshot, task::LocalSet};
+
+pub use roadstead_node::{Fatal, Group};
+
+/// A running node. Dropping it ends the node as [`Launcher::shutdown`] does, but waits at most
+/// [`DROP_DEADLINE`].
+#[derive(Debug)]
+pub struct Launcher {
+    handle: Handle,
+    local_addr: SocketAddr,
+    request_timeout: Duration,
+    ended: Option<oneshot::Receiver<Result<(), Fatal>>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// How long a dropped launcher waits for its node.
+pub const DROP_DEADLINE: Duration = Duration::from_secs(2);
+
+impl Launcher {
+    /// Opens the data folder and all groups that it holds or `options` names, then listens on
+    /// `addr`.
+    ///
+    /// # Errors
+    /// See [`StartError`]; nothing was accepted then, and no thread is left behind.
+    pub async fn bind(addr: SocketAddr, options: NodeOptions) -> Result<Self, StartError> {
+        Self::builder(options).bind(addr).await
+    }
+
+    /// Prepares a node that [`LauncherBuilder::bind`] starts.
+    pub fn builder(options: NodeOptions) -> LauncherBuilder {
+        LauncherBuilder { options, browsers: Browsers::default() }
+    }
+
+    /// Where the node listens.
+    pub fn local_addr(&self) -> SocketAddr {
+        self.local_addr
+    }
+
+    /// A way to the node that can be cloned and kept.
+    pub fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
+    /// Adds a group with the state machine that it replicates, and opens it. A group that the data
+    /// folder holds already is opened with what it holds, if `options` say the same as at its
+    /// birth.
+    ///
+    /// # Errors
+    /// See [`GroupError`]; nothing has changed then.
+    pub async fn add_group(
+        &self,
+        options: GroupOptions,
+        machine: impl StateMachine,
+    ) -> Result<Group, GroupError> {
+        let id = options.group;
+        self.handle.add_group(options, Some(Box::new(machine))).await?;
+        Ok(self.bound(id))
+    }
+
+    /// Adds a group of a service that the node knows by name.
+    ///
+    /// # Errors
+    /// See [`GroupError`]; nothing has changed then.
+    pub async fn add_group_of_service(&self, options: GroupOptions) -> Result<Group, GroupError> {
+        let id = options.group;
+        self.handle.add_group(options, None).await?;
+        Ok(self.bound(id))
+    }
+
+    /// Removes a group forever; see [`Handle::remove_group`].
+    ///
+    /// # Errors
+    /// When it is not here.
+    pub async fn remove_group(&self, group: GroupId) -> Result<Incarnation, GroupError> {
+        self.handle.remove_group(group).await
+    }
+
+    /// A group of this node, or `None` if it is not here.
+    pub async fn group(&self, group: GroupId) -> Option<Group> {
+        self.handle.group(group).await.map(|_| self.bound(group))
+    }
+
+    /// Every group of this node, ascending.
+    pub async fn groups(&self) -> Vec<GroupStatus> {
+        self.handle.groups().await
+    }
+
+    /// The node; `None` once it has ended.
+    pub async fn status(&self) -> Option<NodeStatus> {
+        self.handle.status().await
+    }
+
+    fn bound(&self, id: GroupId) -> Group {
+        Group::of(self.handle.clone(), id, self.request_timeout)
+    }
+
+    /// Waits until the node ends by itself, which it does only when it must.
+    ///
+    /// # Errors
+    /// Why it had to.
+    pub async fn ended(&mut self) -> Result<(), Fatal> {
+        match &mut self.ended {
+            Some(ended) => {
+                let result = ended
+                    .await
+                    .unwrap_or_else(|_| Err(Fatal::new("the node's thread panicked".into())));
+                self.ended = None;
+                result
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the node: takes nothing in any more, lets what has begun finish until `deadline`, makes
+    /// everything durable.
+    ///
+    /// # Errors
+    /// When the node had failed before.
+    pub async fn shutdown(mut self, deadline: Duration) -> Result<(), Fatal> {
+        self.handle.shutdown(deadline).await;
+        let result = self.ended().await;
+        self.join();
+        result
+    }
+
+    fn join(&mut self) {
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join(); // a panic was reported by `ended`
+        }
+    }
+}
+
+impl Drop for Launcher {
+    fn drop(&mut self) {
+        if self.thread.is_some() {
+            self.handle.shutdown_soon(DROP_DEADLINE);
+            self.join();
+        }
+    }
+}
+
+/// A node that has not started yet; made by [`Launcher::builder`].
+///
+/// Programs build [`NodeOptions`], [`Timers`](roadstead_base::settings::Timers) and
+/// [`Limits`](roadstead_base::settings::Limits) with struct literals, which a further field would break. So a
+/// setting that they lack becomes a method of this type.
+///
+/// ```
+/// use roadstead::{Launcher, NodeId, NodeOptions};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let listen = "127.0.0.1:0".parse()?;
+/// let node = Launcher::builder(NodeOptions::in_memory(NodeId(1), listen)).bind(listen).await?;
+/// assert_ne!(node.local_addr().port(), 0);
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+#[must_use = "no node runs until `bind` is awaited"]
+pub struct LauncherBuilder {
+    options: NodeOptions,
+    browsers: Browsers,
+}
+
+impl LauncherBuilder {
+    /// Serves web pages of these origins, and lets them read the answers. Requests of other pages
+    /// are refused on every path, unless the page is the node's own.
+    pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
+        self.browsers.origins.extend(origins);
+        self
+    }
+
+    /// Takes these names as the node's own in the header `Host`, beside IP addresses and
+    /// `localhost`. Without TLS, a request for another name gets no rights from coming over loopback,
+    /// and a page under that name is not served.
+    pub fn allow_hosts(mut self, hosts: impl IntoIterator<Item = HostName>) -> Self {
+        self.browsers.hosts.extend(hosts);
+        self
+    }
+
+    /// Opens the data folder and all groups that it holds or the options name, then listens on
+    /// `addr`, which replaces [`NodeOptions::listen`].
+    ///
+    /// # Errors
+    /// See [`StartError`]; nothing was accepted then, and no thread is left behind.
+    pub async fn bind(self, addr: SocketAddr) -> Result<Launcher, StartError> {
+        let options = NodeOptions { listen: addr, ..self.options };
+        let request_timeout = options.timers.request_timeout;
+        let (opened, opening) = oneshot::channel();
+        let (ended_sender, ended) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
+            let result = run(options, self.browsers, opened);
+            let _ = ended_sender.send(result);
+        });
+        let thread =
+            thread.map_err(|source| StartError::System { what: "the node's thread", source })?;
+        let stopped = || StartError::Stopped("the node's thread ended".into());
+        let (handle, local_addr) = opening.await.map_err(|_| stopped())??;
+        let (ended, thread) = (Some(ended), Some(thread));
+        Ok(Launcher { handle, local_addr, request_timeout, ended, thread })
+    }
+}
+
+type Opened = Result<(Handle, SocketAddr), StartError>;
+
+/// The node's thread.
+fn run(
+    options: NodeOptions,
+    browsers: Browsers,
+    opened: oneshot::Sender<Opened>,
+) -> Result<(), Fatal> {
+    let span = tracing::info_span!("node", node = options.node.0);
+    let _entered = span.enter();
+    let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(source) => {
+            let _ = opened.send(Err(StartError::System { what: "an event loop", source }));
+            return Ok(());
+        }
+    };
+    LocalSet::new().block_on(&runtime, async {
+        #[cfg(feature = "http")]
+        let serve =
+            |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, browsers));
+        #[cfg(not(feature = "http"))]
+        let serve = |_: &_, _: &mut _| {
+            drop(browsers);
+            None
+        };
+        match node::open(options, serve).await {
+            Err(error) => {
+                let _ = opened.send(Err(error));
+                Ok(())
+            }
+            Ok((node, handle)) => {
+                let _ = opened.send(Ok((handle, node.local_addr())));
+                node.run().await
+            }
+        }
+    })
+}

@@ -1,0 +1,8 @@
+//! Puts a node together: [`launcher`] starts it on a thread, `front` serves its HTTP connections, and
+//! `access` checks each request before a handler sees it.
+
+#[cfg(feature = "http")]
+mod access;
+#[cfg(feature = "http")]
+mod front;
+pub mod launcher;

@@ -1,0 +1,66 @@
+//! Why a transaction makes no block, or a call has no result.
+
+use super::{BYTES_MAX, Data};
+use roadstead_base::call::Stop;
+use serde::{Deserialize, Serialize};
+
+/// Nothing has changed. Texts begin as geth's do where clients look for them. The order of the
+/// variants is the format of answers: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    /// The bytes are no request, or a query that writes.
+    #[error("this is no request to a contract group; use the same release on client and node")]
+    Malformed,
+    /// See [`BYTES_MAX`].
+    #[error(
+        "oversized data: a transaction, its events and the result of a call have at most \
+         {BYTES_MAX} bytes each"
+    )]
+    TooLarge,
+    /// The bytes are no transaction, or one with blobs or authorizations.
+    #[error("transaction type not supported: send a signed transaction of type 0, 1 or 2")]
+    Type,
+    /// No key has made the signature, or it is not canonical (EIP-2).
+    #[error("invalid sender: the signature is wrong or not canonical")]
+    Signature,
+    /// It is signed for another chain than this one, or for all (EIP-155).
+    #[error("invalid chain id: sign the transaction for chain {0}")]
+    ChainId(u64),
+    /// The nonce is used; this is the next.
+    #[error("nonce too low: next nonce {0}")]
+    NonceLow(u64),
+    /// An earlier one is not used yet; this is the next.
+    #[error(
+        "nonce too high: next nonce {0}; send the transactions of an account one after the other"
+    )]
+    NonceHigh(u64),
+    /// The sender has too little.
+    #[error("insufficient funds for gas * price + value")]
+    Funds,
+    /// It asks for more gas than the genesis allows.
+    #[error("exceeds block gas limit of {0}")]
+    Gas(u64),
+    /// Another rule of Ethereum, in revm's words.
+    #[error("invalid transaction: {0}")]
+    Invalid(String),
+    /// A call was executed and did not succeed.
+    #[error("{reason}")]
+    Failed {
+        /// For people.
+        reason: String,
+        /// What it has reverted with.
+        data: Option<Data>,
+    },
+    /// The state of another block than the latest is asked for.
+    #[error("only the state of the latest block is kept, which is {0}; ask for \"latest\"")]
+    NotLatest(u64),
+    /// There is too much to read or to answer; through this block there is not.
+    #[error("too many blocks or events; ask through block {0}, and then for the rest")]
+    Range(u64),
+}
+
+impl From<Refusal> for Stop<Refusal> {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}

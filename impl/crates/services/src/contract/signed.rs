@@ -1,0 +1,101 @@
+//! Signatures of transactions: ECDSA on secp256k1. Source: Ethereum's yellow paper, appendix F.
+
+use super::{About, Address, B256, Data, Message, Refusal};
+use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
+use alloy_eips::{Decodable2718, Encodable2718};
+use alloy_primitives::Signature;
+use roadstead_base::{keys, keys::KeyError};
+use secp256k1::{
+    PublicKey, SECP256K1, SecretKey,
+    ecdsa::{RecoverableSignature, RecoveryId},
+};
+use std::path::Path;
+
+/// Decodes a transaction.
+///
+/// # Errors
+/// Unless it has type 0, 1 or 2, and no other bytes say the same: it has one hash only.
+pub fn envelope(bytes: &[u8]) -> Result<TxEnvelope, Refusal> {
+    let decoded = TxEnvelope::decode_2718_exact(bytes).map_err(|_| Refusal::Type)?;
+    let is_known = decoded.is_legacy() || decoded.is_eip2930() || decoded.is_eip1559();
+    if is_known && decoded.encoded_2718() == bytes { Ok(decoded) } else { Err(Refusal::Type) }
+}
+
+/// Who has signed.
+pub(super) fn sender(transaction: &TxEnvelope) -> Option<Address> {
+    let signature = Some(transaction.signature()).filter(|it| it.normalize_s().is_none())?;
+    let parity = if signature.v() { RecoveryId::One } else { RecoveryId::Zero };
+    let signature = RecoverableSignature::from_compact(&signature.as_bytes()[..64], parity).ok()?;
+    let hash = secp256k1::Message::from_digest(transaction.signature_hash().0);
+    SECP256K1.recover_ecdsa(hash, &signature).ok().map(address)
+}
+
+fn address(key: PublicKey) -> Address {
+    Address::from_raw_public_key(&key.serialize_uncompressed()[1..])
+}
+
+/// The secret of an account. Its file holds `0x` and 64 digits, as other wallets import them.
+#[derive(Clone)]
+pub struct Wallet(SecretKey);
+
+impl Wallet {
+    /// A new one.
+    ///
+    /// # Errors
+    /// When the system gives no random numbers.
+    pub fn generate() -> Result<Self, KeyError> {
+        loop {
+            if let Some(wallet) = Self::from_bytes(keys::random()?) {
+                return Ok(wallet);
+            }
+        }
+    }
+
+    /// The one with this secret, unless that is 0 or not below the order of the curve.
+    pub fn from_bytes(secret: [u8; 32]) -> Option<Self> {
+        SecretKey::from_byte_array(secret).ok().map(Self)
+    }
+
+    /// Makes a new one, and a file for it that only its owner may read.
+    ///
+    /// # Errors
+    /// When the file is there already, or cannot be written.
+    pub fn create(file: &Path) -> Result<Self, KeyError> {
+        let wallet = Self::generate()?;
+        keys::write_secret(file, &B256::from(wallet.0.secret_bytes()).to_string()).map(|()| wallet)
+    }
+
+    /// Reads one from its file.
+    ///
+    /// # Errors
+    /// When others than the owner may read the file, or when it is no such key.
+    pub fn load(file: &Path) -> Result<Self, KeyError> {
+        let secret = keys::read_secret(file)?.trim().parse::<B256>().ok();
+        secret
+            .and_then(|it| Self::from_bytes(it.0))
+            .ok_or_else(|| KeyError::NoWallet(file.to_owned()))
+    }
+
+    /// Its account.
+    pub fn address(&self) -> Address {
+        address(self.0.public_key(SECP256K1))
+    }
+
+    /// A transaction of type 2 that pays the least price.
+    pub fn sign(&self, group: &About, nonce: u64, message: Message) -> Data {
+        let transaction = TxEip1559 {
+            chain_id: group.chain_id,
+            nonce,
+            gas_limit: message.gas.unwrap_or(group.gas_limit),
+            max_fee_per_gas: group.base_fee.into(),
+            to: message.to.into(),
+            value: message.value,
+            input: message.data,
+            ..TxEip1559::default()
+        };
+        let hash = secp256k1::Message::from_digest(transaction.signature_hash().0);
+        let (parity, bytes) = SECP256K1.sign_ecdsa_recoverable(hash, &self.0).serialize_compact();
+        let signature = Signature::from_bytes_and_parity(&bytes, parity == RecoveryId::One);
+        TxEnvelope::from(transaction.into_signed(signature)).encoded_2718().into()
+    }
+}

@@ -1,0 +1,88 @@
+//! The services that come with Roadstead, by the names that configuration knows them by.
+//!
+//! [`SERVICES`] is the one list: configuration, `roadstead dev`, the nodes and the tests of all
+//! services read it.
+
+use roadstead_base::state_machine::StateMachine;
+
+#[cfg(feature = "evm")]
+pub mod contract;
+mod initial;
+pub mod ledger;
+
+pub use roadstead_base::call::Call;
+#[doc(inline)]
+pub use roadstead_kv as kv;
+
+/// Makes a service's state machine, empty.
+pub type Make = fn() -> Box<dyn StateMachine>;
+
+/// All services, by name.
+pub const SERVICES: &[(&str, Make)] = &[
+    ("kv", || Box::<kv::Kv>::default()),
+    #[cfg(feature = "evm")]
+    ("contract", || Box::<contract::Contracts>::default()),
+    ("utxo", || Box::new(ledger::Ledger::utxo())),
+    ("ledger", || Box::<ledger::Ledger>::default()),
+];
+
+/// What a build with these services lacks; it stands behind the names of services in errors.
+#[doc(hidden)]
+pub fn lacking(services: &[(&str, Make)]) -> &'static str {
+    if services.iter().any(|(name, _)| *name == "contract") {
+        ""
+    } else {
+        " (\"contract\" needs a build with the cargo feature `evm`)"
+    }
+}
+
+/// The service of a group that names none.
+pub const DEFAULT: &str = "kv";
+
+/// A new state machine of the service with this name; `None` if there is none such (the names are
+/// [`names`]).
+pub fn create(name: &str) -> Option<Box<dyn StateMachine>> {
+    SERVICES.iter().find(|(known, _)| *known == name).map(|(_, make)| make())
+}
+
+/// The names of all services.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SERVICES.iter().map(|(name, _)| *name)
+}
+
+/// The service's name, if there is such a service.
+#[doc(hidden)]
+pub fn known(name: &str) -> Option<&'static str> {
+    names().find(|known| *known == name)
+}
+
+/// What [`known`] knows, for error messages.
+#[doc(hidden)]
+pub fn allowed() -> String {
+    allowed_among(SERVICES)
+}
+
+fn allowed_among(services: &[(&str, Make)]) -> String {
+    let names: Vec<_> = services.iter().map(|(name, _)| format!("{name:?}")).collect();
+    names.join(" or ") + lacking(services)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_that_lacks_a_service_names_the_cargo_feature() {
+        let slim: Vec<_> = SERVICES.iter().copied().filter(|it| it.0 != "contract").collect();
+        let end = r#""ledger" ("contract" needs a build with the cargo feature `evm`)"#;
+        assert!(allowed_among(&slim).ends_with(end));
+        assert_eq!(allowed().ends_with(end), !cfg!(feature = "evm"));
+    }
+
+    #[test]
+    fn services_are_found_by_name() {
+        assert!(names().all(|name| create(name).is_some() && known(name) == Some(name)));
+        assert_eq!(names().next(), Some(DEFAULT));
+        assert!(create("KV").is_none() && create("").is_none());
+    }
+}

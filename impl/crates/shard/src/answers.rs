@@ -1,0 +1,72 @@
+//! A leader's answers to forwarded writes: by which lane.
+//!
+//! A small write may have a large answer, and a follower forwards thousands at once. Nobody
+//! acknowledges an answer, so what a group sends is counted per period.
+
+use super::timers::Millis;
+use roadstead_base::{response::Response, settings::Limits};
+use roadstead_spec::{GroupId, NodeId, wire::Lane};
+use std::collections::BTreeMap;
+
+const PERIOD_MS: u64 = 400;
+/// What a group may send in a period by the control lane, and into the last share of the bulk
+/// lane's queue: a tenth of a link of 100 Mbit/s.
+pub(super) const PERIOD_BYTES: usize = 512 << 10;
+/// An answer of so many bytes is hardly longer than its write was, and is not counted.
+const SHORT_BYTES_MAX: usize = 256;
+
+/// Bytes of answers of one group to one node.
+#[derive(Debug, Default)]
+struct Sent {
+    control: usize,
+    bulk: usize,
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    /// When the period began; `None` before the first answer.
+    since: Option<Millis>,
+    sent: BTreeMap<(NodeId, GroupId), Sent>,
+}
+
+impl Answers {
+    /// The lane for an answer of so many bytes; `None` if there is no room for it. `room`: what the
+    /// bulk lane to that node took when this turn began, in bytes.
+    pub(crate) fn lane_for(
+        &mut self,
+        now: Millis,
+        limits: &Limits,
+        to: (NodeId, GroupId),
+        bytes: usize,
+        room: usize,
+    ) -> Option<Lane> {
+        if bytes <= SHORT_BYTES_MAX {
+            return Some(Lane::Control);
+        }
+        if self.since.is_none_or(|since| now.since(since) >= PERIOD_MS) {
+            self.since = Some(now);
+            self.sent.clear();
+        }
+        let sent = self.sent.entry(to).or_default();
+        if Lane::of_bytes(bytes) == Lane::Control && sent.control + bytes <= PERIOD_BYTES {
+            sent.control += bytes;
+            return Some(Lane::Control);
+        }
+        // The last share of the queue is kept for entries, and for groups that have sent little.
+        let kept = if sent.bulk < PERIOD_BYTES { 0 } else { limits.group_share_of_peer_queue() };
+        (room > kept).then(|| {
+            sent.bulk += bytes;
+            Lane::Bulk
+        })
+    }
+}
+
+/// What is sent in place of an answer for which there is no room.
+pub(crate) fn left_out(bytes: usize) -> Response {
+    let why = format!(
+        "the write is committed, but its answer has {bytes} bytes, and the connection from the \
+         leader is behind"
+    );
+    Response::Unknown { why }
+}

@@ -1,0 +1,33 @@
+//! Native clients with a certificate. Only nodes may say that a command is of a certificate's user;
+//! but a client may say so of the certificate that it has shown to this node. The node cannot add
+//! the name itself: clients of PBFT groups sign their commands.
+
+use super::{Shard, io::ReplyTo};
+use bytes::Bytes;
+use roadstead_base::frame::ConnId;
+use std::collections::BTreeMap;
+
+/// By connection: how the commands of its user begin.
+#[derive(Debug, Default)]
+pub(crate) struct Certified(BTreeMap<ConnId, Bytes>);
+
+impl Certified {
+    /// Whether a command names the user of its own connection.
+    pub(crate) fn covers(&self, from: ReplyTo, command: &[u8]) -> bool {
+        let ReplyTo::Client { conn, .. } = from else { return false };
+        self.0.get(&conn).is_some_and(|start| command.starts_with(start))
+    }
+
+    pub(super) fn gone(&mut self, conn: ConnId) {
+        self.0.remove(&conn);
+    }
+}
+
+impl Shard {
+    /// The client on this connection has shown a certificate. `prefix` gives the first bytes of the
+    /// commands that name its user.
+    #[doc(hidden)]
+    pub fn certify(&mut self, conn: ConnId, prefix: impl FnOnce() -> Bytes) {
+        self.ctx.certified.0.entry(conn).or_insert_with(prefix);
+    }
+}

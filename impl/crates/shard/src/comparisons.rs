@@ -1,0 +1,167 @@
+//! Members compare the digests of their states, as a safety net for all that nothing else notices.
+//!
+//! ```text
+//!   leader ──Ask(entry, first key)──▶ each member: digest of one slice ──Tell──▶ all members
+//! ```
+//!
+//! That is a *round*; rounds over all keys of a state are a *pass*. Nothing enters the log. Each
+//! member judges for itself ([`roadstead_spec::corruption`]), so a corrupt leader is outvoted like
+//! any other. A frame that is lost costs its round.
+//!
+//! PBFT groups compare at their checkpoints; only their alarms are here.
+
+mod alarms;
+mod rounds;
+
+pub(super) use alarms::outvoted;
+
+use super::{
+    Shard,
+    context::Context,
+    replica::Replica,
+    slot::{Phase, Running, Slot},
+    timers::Millis,
+};
+use alarms::Alarms;
+use roadstead_applier::{GroupKey, SliceDigest};
+use roadstead_base::api_types::NamedAlarm;
+use roadstead_spec::{
+    Index, NodeId,
+    wire::{ExtendedHeader, WireError, body::Comparison},
+};
+use roadstead_store::prefix::Local;
+use rounds::Rounds;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Election timeouts between two passes over a state that changes.
+const PASS_EVERY: u64 = 60;
+/// Bytes per millisecond that a node reads for comparisons, on average: about 2 MB per second, a
+/// hundredth of a core.
+const READ_RATE: u64 = 2 << 10;
+
+/// Milliseconds between two comparisons of a whole state of so many bytes.
+pub(super) fn pause(ctx: &Context, state_bytes: u64) -> u64 {
+    (PASS_EVERY * election_timeout(ctx)).max(state_bytes / READ_RATE)
+}
+
+fn election_timeout(ctx: &Context) -> u64 {
+    ctx.options.timers.election_timeout.as_millis() as u64
+}
+
+/// The comparisons of a node's groups.
+#[derive(Default)]
+pub(super) struct Comparisons {
+    groups: BTreeMap<GroupKey, Compared>,
+    /// Groups that this node leads and whose round is due. They take turns, one per tick.
+    due: VecDeque<GroupKey>,
+    /// Until then this node begins no round: it pays for what it has read.
+    rests_until: Millis,
+    next_look: Millis,
+}
+
+#[derive(Default)]
+struct Compared {
+    rounds: Rounds,
+    alarms: Alarms,
+    is_queued: bool,
+}
+
+impl Shard {
+    /// The alarms of states that differ.
+    pub fn corruptions(&self) -> Vec<NamedAlarm> {
+        let groups = self.comparisons.groups.values();
+        groups.flat_map(|compared| compared.alarms.list(self.ctx.now)).collect()
+    }
+
+    /// Once per tick.
+    pub(super) fn compare(&mut self) {
+        if self.ctx.now >= self.comparisons.next_look {
+            self.comparisons.next_look = self.ctx.now.plus(election_timeout(&self.ctx));
+            self.look_at_comparisons();
+        }
+        if self.ctx.now >= self.comparisons.rests_until
+            && let Some(key) = self.comparisons.due.pop_front()
+        {
+            self.comparisons.groups.entry(key).and_modify(|compared| compared.is_queued = false);
+            self.with_rounds(key.local, Rounds::begin);
+        }
+    }
+
+    fn look_at_comparisons(&mut self) {
+        let slots = &self.slots;
+        self.comparisons.groups.retain(|key, _| {
+            let slot = slots.get(key.local.0 as usize).and_then(Option::as_ref);
+            slot.is_some_and(|slot| slot.key == *key && !has_gone(slot))
+        });
+        for place in 0..self.slots.len() {
+            self.with_rounds(Local(place as u32), Rounds::look);
+            if let Some(Some(slot)) = self.slots.get(place)
+                && let Phase::Running(Running::Pbft(replica)) = &slot.phase
+                && let Some((at, others)) = replica.contradicted_by()
+            {
+                let compared = self.comparisons.groups.entry(slot.key).or_default();
+                compared.alarms.set_split(&self.ctx, &slot.record, at, &others);
+            }
+        }
+    }
+
+    pub(super) fn comparison_frame(
+        &mut self,
+        from: NodeId,
+        header: &ExtendedHeader,
+        body: &[u8],
+        local: Local,
+    ) -> Result<(), WireError> {
+        let (_, message) = Comparison::decode(header, body)?;
+        self.with_rounds(local, |rounds, replica, ctx| rounds.hear(replica, ctx, from, message));
+        Ok(())
+    }
+
+    /// The applier has read a slice.
+    pub(super) fn digested(&mut self, key: GroupKey, round: u64, digest: Option<SliceDigest>) {
+        let rest = digest.as_ref().map_or(0, |digest| digest.cost / READ_RATE);
+        self.comparisons.rests_until = self.comparisons.rests_until.max(self.ctx.now).plus(rest);
+        self.with_rounds(key.local, |rounds, replica, ctx| rounds.own(replica, ctx, round, digest));
+    }
+
+    /// The applier says that a group's data is marked as corrupt: just now, or before this start.
+    pub(super) fn marked_corrupt(&mut self, key: GroupKey, at: Index) {
+        let slot = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut);
+        let Some(slot) = slot.filter(|slot| slot.key == key && !has_gone(slot)) else { return };
+        if !matches!(slot.phase, Phase::Failed(_)) {
+            slot.fail(&mut self.ctx, outvoted(slot.record.group, slot.record.protocol, at));
+        }
+        let compared = self.comparisons.groups.entry(key).or_default();
+        compared.alarms.set_stopped(&self.ctx, &slot.record, at);
+    }
+
+    /// Lets a running Raft group act on its rounds, and carries out what follows.
+    fn with_rounds(
+        &mut self,
+        local: Local,
+        act: impl FnOnce(&mut Rounds, &mut Replica, &mut Context),
+    ) {
+        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
+        let Phase::Running(Running::Raft(replica)) = &mut slot.phase else { return };
+        if replica.removed.is_some() {
+            return;
+        }
+        let compared = self.comparisons.groups.entry(slot.key).or_default();
+        act(&mut compared.rounds, replica, &mut self.ctx);
+        compared.alarms.keep_members(replica.config());
+        for finding in compared.rounds.take_findings() {
+            compared.alarms.follow(&self.ctx, &slot.record, &finding);
+        }
+        if !compared.is_queued && compared.rounds.is_due(replica, &self.ctx) {
+            compared.is_queued = true;
+            self.comparisons.due.push_back(slot.key);
+        }
+        if replica.broken.is_some() {
+            self.with(local, |_, _| ()); // stops it
+        }
+    }
+}
+
+fn has_gone(slot: &Slot) -> bool {
+    slot.is_removed() || matches!(slot.phase, Phase::Removing)
+}

@@ -1,0 +1,146 @@
+//! The alarms of one group whose members' states differ: when they come and go, and what they say.
+
+use super::rounds::Finding;
+use crate::{context::Context, timers::Millis};
+use roadstead_base::api_types::NamedAlarm;
+use roadstead_spec::{GroupId, Index, NodeId, corruption::Verdict, raft::Config};
+use roadstead_store::{GroupRecord, Protocol};
+use std::collections::BTreeMap;
+
+const PAGE: &str = "docs/operate/alarms.md";
+
+/// By the member that they are about, each with the time at which it was raised.
+#[derive(Default)]
+pub(super) struct Alarms(BTreeMap<NodeId, (Millis, NamedAlarm)>);
+
+impl Alarms {
+    pub(super) fn list(&self, now: Millis) -> impl Iterator<Item = NamedAlarm> {
+        self.0.values().map(move |(since, alarm)| {
+            let mut alarm = alarm.clone();
+            alarm.seconds = now.since(*since) as f64 / 1000.0;
+            alarm
+        })
+    }
+
+    /// A round of a Raft group has ended.
+    pub(super) fn follow(&mut self, ctx: &Context, record: &GroupRecord, finding: &Finding) {
+        let Finding { at, digests, verdict } = finding;
+        let own = ctx.options.node;
+        match verdict {
+            Verdict::Quorum { .. } => {
+                for &member in digests.keys() {
+                    if !finding.outvotes(member) {
+                        self.clear(member);
+                    } else if member != own {
+                        let reason = format!(
+                            "the state of node {member} in group {} differs from that of a quorum \
+                             after entry {at}, so that member stops; {}",
+                            record.group,
+                            way_back(record.group, record.protocol)
+                        );
+                        self.raise(ctx, record.group, (member, true), reason);
+                    }
+                }
+            }
+            Verdict::Split => {
+                let others = digests.iter().filter(|(_, it)| Some(*it) != digests.get(&own));
+                self.set_split(ctx, record, *at, &Vec::from_iter(others.map(|(id, _)| *id)));
+            }
+            Verdict::TooFew => {}
+        }
+    }
+
+    /// This member's state differs from those of `others`, and no quorum says who is right. Without
+    /// others the alarm goes.
+    pub(super) fn set_split(
+        &mut self,
+        ctx: &Context,
+        record: &GroupRecord,
+        at: Index,
+        others: &[NodeId],
+    ) {
+        if others.is_empty() {
+            return self.clear(ctx.options.node);
+        }
+        let group = record.group;
+        let others = Vec::from_iter(others.iter().map(NodeId::to_string)).join(", ");
+        let advice = match record.protocol {
+            Protocol::Raft => format!(
+                "start members that are down; if all run, choose the one whose data is to stay, \
+                 have it lead (`roadstead group lead {group} --to NODE`), and on the others, one \
+                 at a time, stop the node, {}",
+                repair(group)
+            ),
+            Protocol::Pbft => "choose a member, and copy its data into a new group".to_owned(),
+        };
+        let reason = format!(
+            "the state of this member of group {group} differs from that of node {others} after \
+             entry {at}, and no quorum agrees, so nobody is outvoted and all go on serving; \
+             {advice} ({PAGE})"
+        );
+        self.raise(ctx, group, (ctx.options.node, false), reason);
+    }
+
+    /// This member is outvoted. It hears no more of the others, so alarms about them go.
+    pub(super) fn set_stopped(&mut self, ctx: &Context, record: &GroupRecord, at: Index) {
+        let own = ctx.options.node;
+        self.0.retain(|member, _| *member == own);
+        self.raise(ctx, record.group, (own, true), outvoted(record.group, record.protocol, at));
+    }
+
+    /// Alarms about nodes that are no members any more go, and so does that of the last member.
+    pub(super) fn keep_members(&mut self, config: &Config) {
+        let is_over =
+            |member: &&NodeId| config.part(**member).is_none() || config.members().len() < 2;
+        while let Some(&gone) = self.0.keys().find(is_over) {
+            self.clear(gone);
+        }
+    }
+
+    fn raise(
+        &mut self,
+        ctx: &Context,
+        group: GroupId,
+        (member, outvoted): (NodeId, bool),
+        reason: String,
+    ) {
+        let before = self.0.get(&member).filter(|(_, alarm)| alarm.outvoted == outvoted);
+        if before.is_none() {
+            tracing::error!(%group, %member, "alarm {}: {reason}", NamedAlarm::CORRUPT);
+        }
+        let since = before.map_or(ctx.now, |(since, _)| *since);
+        let mut alarm = NamedAlarm::new(NamedAlarm::CORRUPT, member.0);
+        (alarm.group, alarm.outvoted, alarm.reason) = (Some(group.get()), outvoted, reason);
+        self.0.insert(member, (since, alarm));
+    }
+
+    fn clear(&mut self, member: NodeId) {
+        if let Some((_, NamedAlarm { kind, group, .. })) = self.0.remove(&member) {
+            tracing::info!(group, %member, "the alarm {kind} is over");
+        }
+    }
+}
+
+/// Why a member has stopped, and how it comes back.
+pub(crate) fn outvoted(group: GroupId, protocol: Protocol, at: Index) -> String {
+    format!(
+        "the state of this member of group {group} differs from that of a quorum after entry {at}: \
+         its data is damaged, or its state machine is not deterministic; it neither serves nor \
+         votes, and the others go on; {}",
+        way_back(group, protocol)
+    )
+}
+
+fn way_back(group: GroupId, protocol: Protocol) -> String {
+    match protocol {
+        Protocol::Raft => format!("to bring it back, stop its node, {} ({PAGE})", repair(group)),
+        Protocol::Pbft => format!(
+            "to have all members again, make a new group and copy the data from another member \
+             ({PAGE})"
+        ),
+    }
+}
+
+fn repair(group: GroupId) -> String {
+    format!("run `roadstead repair DATA --group {group} --yes`, and start the node")
+}

@@ -1,0 +1,236 @@
+//! The rounds of one Raft group on one member.
+
+use super::{election_timeout, outvoted, pause};
+use crate::{
+    context::{Context, encoded},
+    replica::Replica,
+    timers::Millis,
+};
+use roadstead_applier::{SliceDigest, StateEpoch, Work};
+use roadstead_spec::{
+    Index, NodeId,
+    corruption::{self, Verdict},
+    wire::{
+        FEATURE_DIGESTS, Lane,
+        body::{Comparison, DigestRequest},
+    },
+};
+use roadstead_store::Protocol;
+use std::collections::BTreeMap;
+
+/// Election timeouts for which a round waits for members that lag, or whose frames were lost.
+const ROUND_MAX: u64 = 10;
+
+/// Every member keeps all of it, so that a new leader goes on where the last one stopped.
+#[derive(Default)]
+pub(super) struct Rounds {
+    round: Option<Round>,
+    /// What each member told last, with its round. It may come before the leader's request.
+    told: BTreeMap<NodeId, (u64, Option<[u8; 32]>)>,
+    /// Where the next slice begins; empty between two passes.
+    from: Vec<u8>,
+    /// Whether the last round found a difference, or nothing. Its slice is the next one again, so
+    /// that an alarm does not go because other keys are equal.
+    is_stuck: bool,
+    /// When the last round ended.
+    ended: Millis,
+    /// All members were equal in every round of the pass that began after this entry.
+    equal_at: Option<Index>,
+    /// The data of this member with which a pass has begun since its start.
+    compared: Option<StateEpoch>,
+    /// A member waits for a pass.
+    is_wanted: bool,
+    findings: Vec<Finding>,
+}
+
+struct Round {
+    request: DigestRequest,
+    /// The data that is compared; a snapshot replaces it.
+    epoch: StateEpoch,
+    deadline: Millis,
+    /// Where the slice behind this one begins, once this member has read it.
+    next: Option<Vec<u8>>,
+}
+
+/// How a round has ended.
+pub(super) struct Finding {
+    pub(super) at: Index,
+    pub(super) digests: BTreeMap<NodeId, [u8; 32]>,
+    pub(super) verdict: Verdict,
+}
+
+impl Rounds {
+    /// Once per election timeout.
+    pub(super) fn look(&mut self, replica: &mut Replica, ctx: &mut Context) {
+        if self.round.as_ref().is_some_and(|round| round.deadline <= ctx.now) {
+            self.end(replica, ctx);
+        }
+        if self.compared != Some(replica.epoch) && replica.apply.applied.index > Index(0) {
+            match replica.state.leader() {
+                Some(_) if replica.leads() => self.is_wanted = true,
+                Some(leader) => send(replica, ctx, leader, &Comparison::Want),
+                None => {}
+            }
+        }
+    }
+
+    /// Whether this member should begin a round. A state that has not changed is not read again.
+    pub(super) fn is_due(&self, replica: &Replica, ctx: &Context) -> bool {
+        let goes_on = !self.from.is_empty() && !self.is_stuck;
+        let is_time = ctx.now.since(self.ended) >= pause(ctx, 0)
+            && self.equal_at != Some(replica.state.log.last());
+        replica.leads()
+            && self.round.is_none()
+            && (goes_on || is_time || self.is_wanted)
+            && able(replica, ctx).count() > 1
+    }
+
+    /// The leader asks all who can answer.
+    pub(super) fn begin(&mut self, replica: &mut Replica, ctx: &mut Context) {
+        if !self.is_due(replica, ctx) {
+            return;
+        }
+        let request = DigestRequest {
+            round: ctx.random(0..=u64::MAX),
+            at: replica.state.log.last(),
+            from: self.from.clone(),
+            members: able(replica, ctx).collect(),
+        };
+        let ask = Comparison::Ask(request.clone());
+        request.members.iter().for_each(|member| send(replica, ctx, *member, &ask));
+        self.take_part(replica, ctx, request);
+    }
+
+    pub(super) fn hear(
+        &mut self,
+        replica: &mut Replica,
+        ctx: &mut Context,
+        from: NodeId,
+        message: Comparison,
+    ) {
+        match message {
+            Comparison::Ask(request) if replica.state.leader() == Some(from) => {
+                self.end(replica, ctx);
+                self.take_part(replica, ctx, request);
+            }
+            _ if replica.config().part(from).is_none() => {}
+            Comparison::Ask(_) => {}
+            Comparison::Want => self.is_wanted = true,
+            Comparison::Tell { round, digest } => self.count(replica, ctx, from, (round, digest)),
+        }
+    }
+
+    fn take_part(&mut self, replica: &mut Replica, ctx: &mut Context, request: DigestRequest) {
+        // Whoever still waits says so again.
+        self.is_wanted &= !request.from.is_empty() && !self.is_stuck;
+        replica.apply.digest(ctx, replica.key, request.clone());
+        let deadline = ctx.now.plus(ROUND_MAX * election_timeout(ctx));
+        self.round = Some(Round { request, epoch: replica.epoch, deadline, next: None });
+    }
+
+    /// This member's digest is there.
+    pub(super) fn own(
+        &mut self,
+        replica: &mut Replica,
+        ctx: &mut Context,
+        number: u64,
+        digest: Option<SliceDigest>,
+    ) {
+        let Some(round) = self.round.as_mut().filter(|it| it.request.round == number) else {
+            return;
+        };
+        let hash = digest.as_ref().map(|digest| digest.hash);
+        round.next = digest.map(|digest| digest.next);
+        let tell = Comparison::Tell { round: number, digest: hash };
+        round.request.members.iter().for_each(|member| send(replica, ctx, *member, &tell));
+        self.count(replica, ctx, replica.state.id, (number, hash));
+    }
+
+    fn count(
+        &mut self,
+        replica: &mut Replica,
+        ctx: &mut Context,
+        by: NodeId,
+        told: (u64, Option<[u8; 32]>),
+    ) {
+        self.told.insert(by, told);
+        let Some(Round { request, .. }) = &self.round else { return };
+        let has_told = |member| self.told.get(member).is_some_and(|it| it.0 == request.round);
+        if request.members.iter().all(has_told)
+            || self.judge(replica, request).outvotes(replica.state.id)
+        {
+            self.end(replica, ctx);
+        }
+    }
+
+    fn judge(&self, replica: &Replica, request: &DigestRequest) -> Finding {
+        let told = self.told.iter().filter(|(_, (round, _))| *round == request.round);
+        let digests =
+            told.filter_map(|(member, (_, digest))| Some((*member, (*digest)?))).collect();
+        let verdict = corruption::judge(&digests, |has| replica.config().is_quorum(has));
+        Finding { at: request.at, digests, verdict }
+    }
+
+    /// Ends the round, if there is one, with the digests that have come.
+    fn end(&mut self, replica: &mut Replica, ctx: &mut Context) {
+        let Some(Round { request, epoch, next, .. }) = self.round.take() else { return };
+        let finding = self.judge(replica, &request);
+        let (is_first, differs) = (request.from.is_empty(), finding.differs());
+        let next = next.filter(|_| finding.digests.len() > 1 && epoch == replica.epoch);
+        if next.is_some() && (is_first || differs) {
+            self.compared = Some(epoch);
+        }
+        if next.is_none() || differs || finding.digests.len() < request.members.len() {
+            self.equal_at = None;
+        } else if is_first {
+            self.equal_at = Some(request.at);
+        }
+        if next.is_some() {
+            if finding.outvotes(replica.state.id) {
+                ctx.out.job(replica.key, Work::MarkCorrupt { at: request.at });
+                replica.broken = Some(outvoted(replica.group, Protocol::Raft, request.at));
+            }
+            ctx.counters.comparisons += 1;
+            self.findings.push(finding);
+        }
+        let next = next.filter(|_| !differs);
+        (self.is_stuck, self.ended) = (next.is_none(), ctx.now);
+        self.from = next.unwrap_or(request.from);
+        self.told.retain(|member, _| replica.config().part(*member).is_some());
+    }
+
+    /// Of the rounds that have ended since the last call, and in which this member was compared.
+    pub(super) fn take_findings(&mut self) -> Vec<Finding> {
+        std::mem::take(&mut self.findings)
+    }
+}
+
+impl Finding {
+    pub(super) fn outvotes(&self, member: NodeId) -> bool {
+        matches!(&self.verdict, Verdict::Quorum { outvoted } if outvoted.contains(&member))
+    }
+
+    fn differs(&self) -> bool {
+        self.verdict == Verdict::Split || self.digests.keys().any(|member| self.outvotes(*member))
+    }
+}
+
+/// To an older release the frame would end the connection.
+fn understands(ctx: &Context, peer: NodeId) -> bool {
+    ctx.links.contains(&peer) && ctx.heirs.has(peer, FEATURE_DIGESTS)
+}
+
+/// The members that a leader can ask, itself included.
+fn able<'a>(replica: &'a Replica, ctx: &'a Context) -> impl Iterator<Item = NodeId> + 'a {
+    let is_able = |id: &NodeId| {
+        *id == replica.state.id || (understands(ctx, *id) && replica.runs_at(ctx, *id))
+    };
+    replica.config().members().filter(is_able)
+}
+
+fn send(replica: &Replica, ctx: &mut Context, to: NodeId, message: &Comparison) {
+    if understands(ctx, to) {
+        let route = replica.route(ctx, to);
+        encoded(message.encode(&route, ctx.out.peer(to, Lane::Control)));
+    }
+}

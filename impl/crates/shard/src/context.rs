@@ -1,0 +1,277 @@
+//! What all groups of a shard share during a turn.
+
+use super::{
+    answers,
+    answers::Answers,
+    campaigns::{Campaigns, Pace},
+    certified::Certified,
+    forwards::Forwards,
+    handover::Heirs,
+    io::{Outputs, ReplyTo},
+    large::LargeWrites,
+    legacy::Links,
+    queries::Queries,
+    space::Space,
+    timers::{Millis, Timers},
+};
+use crate::trace::Keeper;
+use rand::{RngExt, rngs::StdRng};
+use roadstead_base::settings;
+use roadstead_base::{keys::Keyring, response::Response};
+use roadstead_spec::{
+    GroupId, NodeId,
+    outbox::Action,
+    raft::{Effect, ReadId},
+    wire::{
+        Lane, StoreId, WireError,
+        body::{ForwardResponse, Route},
+    },
+};
+use roadstead_store::{Backlog, stats::Histogram};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+    sync::Arc,
+    time::Duration,
+};
+
+/// A shard's options at its start.
+#[derive(Clone, Debug)]
+pub struct ShardOptions {
+    /// This node.
+    pub node: NodeId,
+    /// Boot nonce: makes read ids unique forever.
+    pub boot: u64,
+    /// When things happen.
+    pub timers: settings::Timers,
+    /// How much there may be.
+    pub limits: settings::Limits,
+    /// Where clients reach the nodes, to tell them where a leader lives.
+    pub addresses: BTreeMap<NodeId, String>,
+    /// Signs for this node in groups whose members need not trust each other; `None`: it has none.
+    pub keys: Option<Arc<Keyring>>,
+    /// Whether to record all that happens, for [`super::Outputs::trace`], and not only to keep the
+    /// last of it.
+    pub traced: bool,
+}
+
+/// Counters since the node started, for metrics.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counters {
+    /// Frames of peers that were given to a group.
+    pub frames_received: u64,
+    /// Messages sent to peers.
+    pub messages_sent: u64,
+    /// Frames for groups that are not here.
+    pub no_such_group: u64,
+    /// Frames of another incarnation of a group.
+    pub wrong_incarnation: u64,
+    /// Frames whose body made no sense.
+    pub malformed: u64,
+    /// Messages dropped because a group's queue was full.
+    pub dropped: u64,
+    /// Requests answered "busy".
+    pub busy: u64,
+    /// Writes refused for lack of disk space.
+    pub no_space: u64,
+    /// Writes acknowledged.
+    pub writes: u64,
+    /// Queries answered.
+    pub queries: u64,
+    /// Elections begun (real ones, not pre-votes).
+    pub elections: u64,
+    /// Slices of states that were compared with those of other members.
+    pub comparisons: u64,
+}
+
+/// How long things took since the node started, for metrics. A shard counts whole milliseconds,
+/// rounded up.
+#[derive(Debug, Default)]
+pub struct Latencies {
+    /// Writes, until they were applied and acknowledged here.
+    pub writes: Histogram,
+    /// Reads, until they were answered here.
+    pub reads: Histogram,
+    /// Committed entries, from the moment at which the state machine was given them until it had
+    /// applied them.
+    pub applies: Histogram,
+}
+
+/// Shared by the groups of a shard; lent to the group that is being stepped.
+pub(crate) struct Context {
+    pub(crate) options: ShardOptions,
+    pub(crate) now: Millis,
+    pub(crate) out: Outputs,
+    pub(crate) timers: Timers,
+    pub(crate) campaigns: Campaigns,
+    pub(crate) pace: Pace,
+    pub(crate) heirs: Heirs,
+    pub(crate) large: LargeWrites,
+    /// Whether somebody wants to know what groups have applied.
+    pub(crate) tells_applied: bool,
+    pub(crate) counters: Counters,
+    pub(crate) latencies: Arc<Latencies>,
+    /// Peers with a connection that speaks version 1.
+    pub(crate) links: BTreeSet<NodeId>,
+    /// Members of groups here that tolerate liars.
+    pub(crate) may_lie: BTreeSet<NodeId>,
+    /// The data folders of other nodes, for invitations.
+    pub(crate) stores: BTreeMap<NodeId, StoreId>,
+    /// Peers that have answered an append of this node.
+    pub(crate) counted: BTreeSet<NodeId>,
+    /// Connections that speak version 0.
+    pub(crate) legacy: Links,
+    /// Native clients with a certificate.
+    pub(crate) certified: Certified,
+    /// Requests that wait for another member's answer.
+    pub(crate) forwarded: Forwards,
+    /// Answers to what other members have forwarded.
+    answers: Answers,
+    /// Queries that the applier runs.
+    pub(crate) queries: Queries,
+    /// Bytes of entries that the applier has not finished.
+    pub(crate) applying_bytes: usize,
+    /// Bytes of recent entries that groups hold.
+    pub(crate) tail_bytes: usize,
+    /// How much waits for the storage thread.
+    pub(crate) backlog: Backlog,
+    /// Bytes of bulk data that go to a peer with this turn.
+    pub(crate) bulk_room: BTreeMap<NodeId, usize>,
+    /// Room on the disks.
+    pub(crate) space: Space,
+    /// Reused between steps, so that a step allocates nothing.
+    pub(crate) effects: Vec<Effect>,
+    pub(crate) actions: Vec<Action>,
+    /// Records what happens.
+    pub(crate) records: Keeper,
+    rng: StdRng,
+    numbers: u64,
+}
+
+impl Context {
+    pub(crate) fn new(options: ShardOptions, rng: StdRng) -> Self {
+        Self {
+            records: Keeper::new(options.traced),
+            options,
+            now: Millis(0),
+            out: Outputs::default(),
+            timers: Timers::default(),
+            campaigns: Campaigns::default(),
+            pace: Pace::default(),
+            heirs: Heirs::default(),
+            large: LargeWrites::default(),
+            tells_applied: false,
+            counters: Counters::default(),
+            latencies: Arc::default(),
+            links: BTreeSet::new(),
+            may_lie: BTreeSet::new(),
+            stores: BTreeMap::new(),
+            counted: BTreeSet::new(),
+            legacy: Links::default(),
+            certified: Certified::default(),
+            forwarded: Forwards::default(),
+            answers: Answers::default(),
+            queries: Queries::default(),
+            applying_bytes: 0,
+            tail_bytes: 0,
+            backlog: Backlog::default(),
+            bulk_room: BTreeMap::new(),
+            space: Space::default(),
+            effects: Vec::new(),
+            actions: Vec::new(),
+            rng,
+            numbers: 0,
+        }
+    }
+
+    /// How long something has lasted that began at `since`, for [`Latencies`].
+    pub(crate) fn lasted(&self, since: Millis) -> Duration {
+        Duration::from_millis(self.now.since(since) + 1)
+    }
+
+    /// A number that was not used before in this boot.
+    pub(crate) fn number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
+    }
+
+    /// Something is wrong: the last records are to be kept for good. Of several in one turn the
+    /// first counts.
+    pub(crate) fn dump(&mut self, reason: impl FnOnce() -> String) {
+        if self.out.dump.is_none() {
+            self.out.dump = self.records.dump(reason());
+        }
+    }
+
+    /// Whether a message of this group gets to `peer`: group 0 by either header, another one by
+    /// version 1 alone.
+    pub(crate) fn reaches(&self, group: GroupId, peer: NodeId) -> bool {
+        self.links.contains(&peer) || self.legacy.carries(group, peer)
+    }
+
+    /// Whether bulk data may go to `peer` now, or would only wait in memory.
+    pub(crate) fn has_bulk_room(&self, peer: NodeId) -> bool {
+        self.bulk_room_left(peer) > 0
+    }
+
+    /// Bytes of bulk data that may still go to `peer` with this turn.
+    pub(crate) fn bulk_room_left(&self, peer: NodeId) -> usize {
+        let room = self.bulk_room.get(&peer);
+        room.map_or(usize::MAX, |room| room.saturating_sub(self.out.bulk_bytes(peer)))
+    }
+
+    /// A read id that was never used before.
+    pub(crate) fn read_id(&mut self) -> ReadId {
+        ReadId { node: self.options.node, boot: self.options.boot, number: self.number() }
+    }
+
+    /// A number that the seed decides.
+    pub(crate) fn random(&mut self, range: RangeInclusive<u64>) -> u64 {
+        self.rng.random_range(range)
+    }
+
+    /// Answers a request.
+    pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, response: Response) {
+        let from = self.options.node;
+        let response =
+            if let ReplyTo::Local(_) = reply { response } else { response.that_travels() };
+        match reply {
+            ReplyTo::Local(token) => self.out.local.push((token, response)),
+            ReplyTo::Nobody => {}
+            ReplyTo::Legacy { conn, number } => self.legacy.reply(conn, number, &response),
+            ReplyTo::Client { conn, request } => {
+                let response = response.as_wire(&self.options.addresses);
+                encoded(response.encode(from, group, request, self.out.client(conn)));
+            }
+            ReplyTo::Peer { node, boot, request, incarnation } => {
+                let route = Route { from, to: node, group, incarnation };
+                // Without this turn's frames: many answers at once are no sign of a slow link.
+                let room = self.bulk_room.get(&node).copied().unwrap_or(usize::MAX);
+                let (limits, bytes) = (&self.options.limits, response.answer_bytes());
+                let (response, lane) =
+                    match self.answers.lane_for(self.now, limits, (node, group), bytes, room) {
+                        Some(lane) => (response, lane),
+                        None => (answers::left_out(bytes), Lane::Control),
+                    };
+                let outcome = response.as_wire(&self.options.addresses);
+                encoded(
+                    ForwardResponse { origin_boot: boot, request, outcome }
+                        .encode(&route, self.out.peer(node, lane)),
+                );
+            }
+        }
+    }
+}
+
+/// What we encode ourselves can only fail by being too large, and sizes are checked before: those
+/// of requests where they come in, those of answers by [`Response::that_travels`], snapshots by the
+/// store's own bounds. So this is a defect: the frame is left out, as a network may lose it, and
+/// the log tells.
+pub(crate) fn encoded(result: Result<(), WireError>) {
+    if let Err(error) = result {
+        tracing::error!(
+            %error,
+            "a frame could not be encoded; this is a defect of Roadstead, please report it"
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! Writes that a follower passes on to the leader: how many, and by which lane.
+//!
+//! All groups share the connections to a peer, so everything here is counted per group. The rules
+//! are those of [appends](super::way): many small frames are bulk data, and no group fills a queue.
+
+use super::{io::ReplyTo, timers::Millis};
+use roadstead_base::settings::Limits;
+use roadstead_spec::{GroupId, NodeId, wire::Lane};
+use std::collections::BTreeMap;
+
+/// A write that waits for the leader's answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Forwarded {
+    pub(crate) to: NodeId,
+    pub(crate) lane: Lane,
+    /// Size of its command.
+    pub(crate) bytes: usize,
+    pub(crate) reply: ReplyTo,
+    pub(crate) group: GroupId,
+    pub(crate) deadline: Millis,
+}
+
+/// The forwarded writes of one group.
+#[derive(Clone, Copy, Debug, Default)]
+struct Load {
+    writes: usize,
+    bytes: usize,
+    /// Those of the bytes that went by the control lane.
+    control_bytes: usize,
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Forwards {
+    by_number: BTreeMap<u64, Forwarded>,
+    /// Of groups that have any.
+    loads: BTreeMap<GroupId, Load>,
+}
+
+impl Forwards {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_number.is_empty()
+    }
+
+    /// The lane for one more write of so many bytes, or why the group is busy. `room`: what the
+    /// bulk lane to the leader takes now, in bytes.
+    pub(crate) fn lane_for(
+        &self,
+        limits: &Limits,
+        group: GroupId,
+        bytes: usize,
+        room: usize,
+    ) -> Result<Lane, &'static str> {
+        let load = self.loads.get(&group).copied().unwrap_or_default();
+        if load.writes >= limits.group_writes || load.bytes + bytes > limits.group_write_bytes {
+            return Err("too many forwarded writes of this group wait");
+        }
+        // The last share of the queue is kept for groups that have less than one under way.
+        let share = limits.group_share_of_peer_queue();
+        let kept = if load.bytes < share { 0 } else { share };
+        match Lane::of_bytes(load.control_bytes + bytes) {
+            Lane::Bulk if room <= kept => Err("the connection to the leader is behind"),
+            lane => Ok(lane),
+        }
+    }
+
+    /// A write has left, under a number that is new.
+    pub(crate) fn insert(&mut self, number: u64, write: Forwarded) {
+        let load = self.loads.entry(write.group).or_default();
+        load.writes += 1;
+        load.bytes += write.bytes;
+        load.control_bytes += write.control_bytes();
+        self.by_number.insert(number, write);
+    }
+
+    /// Takes a write out; `None` if it has its outcome already.
+    pub(crate) fn remove(&mut self, number: u64) -> Option<Forwarded> {
+        let write = self.by_number.remove(&number)?;
+        let load = self.loads.get_mut(&write.group)?;
+        load.writes -= 1;
+        load.bytes -= write.bytes;
+        load.control_bytes -= write.control_bytes();
+        if load.writes == 0 {
+            self.loads.remove(&write.group);
+        }
+        Some(write)
+    }
+
+    /// The numbers of such writes.
+    pub(crate) fn find(&self, is_such: impl Fn(&Forwarded) -> bool) -> Vec<u64> {
+        let found = self.by_number.iter().filter(|(_, write)| is_such(write));
+        found.map(|(number, _)| *number).collect()
+    }
+}
+
+impl Forwarded {
+    const fn control_bytes(&self) -> usize {
+        match self.lane {
+            Lane::Control => self.bytes,
+            Lane::Bulk => 0,
+        }
+    }
+}

@@ -1,0 +1,643 @@
+//! The event loop's state: it owns groups, steps the core, and is the only interpreter of its
+//! effects.
+//!
+//! A shard is a plain struct. [`Shard::turn`] takes what arrived and returns what is to be done;
+//! threads, sockets and timers are the caller's. One turn drains everything that is there: per
+//! group one proposal, for all groups together one batch for the disk and one buffer per peer.
+//!
+//! **Architecture Invariant:** a shard reads no clock, no socket and no database, and blocks on
+//! nothing. With the same inputs, moments and seed it gives the same outputs.
+
+mod answers;
+mod campaigns;
+mod certified;
+mod comparisons;
+mod context;
+mod ending;
+mod forwards;
+mod frames;
+mod handover;
+mod histories;
+mod io;
+mod judge;
+mod large;
+mod legacy;
+mod lives;
+mod member;
+mod members;
+mod note;
+pub mod pbft;
+mod pending;
+mod progress;
+mod queries;
+mod relay;
+mod replica;
+mod requests;
+mod send;
+mod slot;
+mod space;
+mod status;
+mod tail;
+#[cfg(test)]
+mod tests;
+mod timers;
+pub mod trace;
+mod transfer;
+mod way;
+
+pub use context::{Counters, Latencies, ShardOptions};
+pub use handover::NotPassedOn;
+pub use io::{
+    Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo, Request,
+};
+pub use member::Extent;
+pub use members::NotChanged;
+pub use roadstead_base::response::{NoAnswer, Rejection, Response};
+pub use slot::OpenGroup;
+pub use timers::Millis;
+
+use crate::trace::Dump;
+use context::Context;
+use ending::{Clients, Ending};
+use forwards::Forwarded;
+use member::Member;
+use queries::Asked;
+use rand::{SeedableRng, rngs::StdRng};
+use roadstead_applier::{Done, GroupKey, Job, JobName, Outcome, QueryId, Work};
+use roadstead_spec::{
+    EntryId, GroupId, Incarnation, NodeId,
+    dispatch::{NotRegistered, Registry},
+    outbox::Ticket,
+    trace::Dispatched,
+    wire::{Lane, body::Address},
+};
+use roadstead_store::{
+    Backlog, Protocol, entry::Entry, prefix::Local, space::Room, submission::Completion,
+};
+use slot::{Phase, Running, Slot};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// An event loop's groups.
+pub struct Shard {
+    ctx: Context,
+    /// Which group a frame belongs to; the mailbox is the place in `slots`.
+    registry: Registry<Local>,
+    /// By local number. Local numbers are never reused, so a completion of a removed group finds an
+    /// empty place.
+    slots: Vec<Option<Box<Slot>>>,
+    /// Groups with requests that arrived in this turn.
+    dirty: Vec<Local>,
+    next_tick: Millis,
+    /// Groups that this node led at the last tick.
+    leading: u64,
+    checkpoint: Checkpoint,
+    comparisons: comparisons::Comparisons,
+    clients: Clients,
+    ending: Ending,
+    /// Lives of groups that this node has recovered.
+    superseded: BTreeSet<(GroupId, Incarnation)>,
+    /// What peers get when they connect.
+    addresses: Vec<(NodeId, Address)>,
+    announcement_due: Millis,
+    /// How many data folders the last announcement named.
+    announced: usize,
+    gates: relay::Gates,
+    users_group: Option<GroupId>,
+}
+
+/// When the state database is synced.
+#[derive(Debug, Default)]
+struct Checkpoint {
+    running: bool,
+    /// Some group's log is long enough, or somebody asked.
+    wanted: bool,
+    /// Entries were applied since the last one began.
+    applied: bool,
+    last: Millis,
+    /// Groups whose log is to be compacted whatever its length: at the next one, and at the one
+    /// that runs.
+    asked: Vec<Local>,
+    forced: Vec<Local>,
+}
+
+impl Shard {
+    /// A shard without groups. `seed` decides all its random choices.
+    pub fn new(options: ShardOptions, seed: u64) -> Self {
+        Self {
+            ctx: Context::new(options, StdRng::seed_from_u64(seed)),
+            registry: Registry::new(),
+            slots: Vec::new(),
+            dirty: Vec::new(),
+            next_tick: Millis(0),
+            leading: 0,
+            checkpoint: Checkpoint::default(),
+            comparisons: Default::default(),
+            clients: Clients::default(),
+            ending: Ending::No,
+            superseded: BTreeSet::new(),
+            addresses: Vec::new(),
+            announcement_due: Millis(0),
+            announced: 0,
+            gates: relay::Gates::new(),
+            users_group: None,
+        }
+    }
+
+    /// Opens a group; what became of it is reported by [`Lifecycle`].
+    ///
+    /// # Errors
+    /// When the group is here already, or this incarnation was removed.
+    pub fn open(&mut self, now: Millis, open: OpenGroup) -> Result<(), NotRegistered> {
+        self.ctx.now = now;
+        let (group, incarnation, local) =
+            (open.record.group, open.record.incarnation, open.record.local);
+        let registered = self.registry.register(group, incarnation, local, now.0);
+        self.ctx.records.dispatched(|| Dispatched::Register {
+            group,
+            incarnation,
+            refused: registered.err(),
+        });
+        registered?;
+        if open.record.group == GroupId::DEFAULT {
+            self.ctx.legacy.later_life = open.record.generation > 1;
+        }
+        if open.record.protocol.liars(open.record.members.len()) > 0 {
+            self.ctx.may_lie.extend(&open.record.members);
+        }
+        let place = local.0 as usize;
+        if self.slots.len() <= place {
+            self.slots.resize_with(place + 1, || None);
+        }
+        let slot = Slot::open(&mut self.ctx, open);
+        if let Some(empty) = self.slots.get_mut(place) {
+            *empty = Some(Box::new(slot));
+        }
+        Ok(())
+    }
+
+    /// Takes a group out forever: whoever waits is answered, and no message reaches it once this
+    /// has returned. Its data stays until [`Shard::destroy`], which the caller asks for when the
+    /// tombstone is durable.
+    pub fn remove(&mut self, now: Millis, group: GroupId) {
+        self.ctx.now = now;
+        let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
+        self.registry.bury(group, incarnation);
+        self.ctx.records.dispatched(|| Dispatched::Remove { group, incarnation });
+        if group == GroupId::DEFAULT {
+            self.ctx.legacy.view = None;
+        }
+        if let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) {
+            slot.remove(&mut self.ctx);
+        }
+    }
+
+    /// The data folder may hold less than the groups of these protocols have acknowledged: each of
+    /// them takes part in nothing until it has asked its other members.
+    pub fn fence(&mut self, now: Millis, is_fenced: impl Fn(Protocol) -> bool) {
+        self.ctx.now = now;
+        for slot in self.slots.iter_mut().flatten().filter(|it| is_fenced(it.record.protocol)) {
+            slot.fence(&mut self.ctx);
+        }
+        // Stops those that cannot recover.
+        self.for_each(|_, _| {});
+    }
+
+    /// Deletes the data of a removed group; [`Lifecycle::Destroyed`] reports when the last of it is
+    /// gone.
+    pub fn destroy(&mut self, key: GroupKey) {
+        self.ctx.out.job(key, Work::Destroy);
+    }
+
+    /// So many bytes of bulk data go to this peer with the next turn; the rest waits in the log.
+    /// Without this call it is not bounded.
+    pub fn set_bulk_room(&mut self, peer: NodeId, bytes: usize) {
+        self.ctx.bulk_room.insert(peer, bytes);
+    }
+
+    /// Steps everything in `inbox`, then what the clock made due.
+    pub fn turn(&mut self, now: Millis, backlog: Backlog, inbox: &mut Vec<Input>) -> Outputs {
+        self.ctx.now = now;
+        self.ctx.backlog = backlog;
+        for input in inbox.drain(..) {
+            self.input(input);
+        }
+        self.flush_dirty();
+        while let Some(local) = self.ctx.large.next(now) {
+            self.with(local, |replica, ctx| replica.let_in_large(ctx));
+        }
+        while let Some(local) = self.ctx.timers.pop_due(now) {
+            self.with(Local(local), |replica, ctx| replica.on_timer(ctx));
+        }
+        while let Some(local) = self.ctx.campaigns.next(now) {
+            self.with(Local(local), |replica, ctx| replica.campaign(ctx));
+        }
+        if now >= self.next_tick {
+            self.tick();
+        }
+        if now >= self.announcement_due || self.ctx.counted.len() > self.announced {
+            self.announce_to_all();
+        }
+        self.go_on_ending();
+        self.maybe_checkpoint();
+        self.legacy_flush();
+        self.ctx.out.trace = self.ctx.records.take();
+        std::mem::take(&mut self.ctx.out)
+    }
+
+    /// The last records of the process, which ends in order.
+    pub fn end_trace(&mut self) -> Vec<u8> {
+        self.ctx.records.end();
+        self.ctx.records.take()
+    }
+
+    /// What the shard still knows after a panic, in whose middle it may be: records for the trace
+    /// file, or the last ones of a node that has none.
+    pub fn last_records(&mut self, reason: String) -> (Vec<u8>, Option<Dump>) {
+        (self.ctx.records.take(), self.ctx.records.dump(reason))
+    }
+
+    /// When [`Shard::turn`] must be called at the latest, even if nothing arrives.
+    pub fn next_deadline(&self) -> Millis {
+        let due = self.ctx.timers.next().min(self.next_tick).min(self.ending_due());
+        due.min(self.ctx.large.due(self.ctx.now))
+    }
+
+    /// The last two groups that had something to do, if that is not long ago.
+    pub fn busy_groups(&self) -> [Option<GroupId>; 2] {
+        let group = |local: Local| Some(self.slots.get(local.0 as usize)?.as_ref()?.record.group);
+        self.ctx.large.busy(self.ctx.now).map(|busy| group(busy?.0))
+    }
+
+    /// From now on outputs report what groups have applied.
+    pub fn tell_applied(&mut self) {
+        self.ctx.tells_applied = true;
+    }
+
+    /// The disk has so much room from now on.
+    pub fn set_room(&mut self, now: Millis, room: Room) {
+        self.ctx.space.set(now, room);
+    }
+
+    /// Whether nobody waits for anything.
+    fn is_quiet(&self) -> bool {
+        let busy = |slot: &Slot| {
+            matches!(
+                &slot.phase,
+                Phase::Running(running) if running.member().is_busy()
+            )
+        };
+        self.ctx.queries.is_empty()
+            && self.ctx.forwarded.is_empty()
+            && !self.slots.iter().flatten().any(|slot| busy(slot))
+    }
+
+    /// Counters since the start.
+    pub fn counters(&self) -> Counters {
+        self.ctx.counters
+    }
+
+    /// How long requests took since the start.
+    pub fn latencies(&self) -> &Arc<Latencies> {
+        &self.ctx.latencies
+    }
+
+    /// Makes the next checkpoint compact this group's log whatever its length.
+    /// [`Lifecycle::SnapshotTaken`] tells when that is done, unless the group fails or is removed
+    /// before.
+    ///
+    /// # Errors
+    /// When the group does not run here.
+    pub fn take_snapshot(&mut self, group: GroupId) -> Result<(), Rejection> {
+        let &local =
+            self.registry.route_any(group, self.ctx.now.0).map_err(|_| Rejection::NoSuchGroup)?;
+        if let Some(slot) = self.slots.get(local.0 as usize).and_then(Option::as_ref)
+            && !matches!(slot.phase, Phase::Running(_))
+        {
+            return Err(slot.rejection());
+        }
+        self.checkpoint.asked.push(local);
+        self.checkpoint.wanted = true;
+        Ok(())
+    }
+
+    fn input(&mut self, input: Input) {
+        match input {
+            Input::PeerFrames { peer, frames } => {
+                frames.into_iter().for_each(|frame| self.peer_frame(peer, frame))
+            }
+            Input::ClientFrames { conn, frames } => {
+                frames.into_iter().for_each(|frame| self.client_frame(conn, frame))
+            }
+            Input::Local { group, request } => self.request(group, request),
+            Input::Linked(linked) => self.ctx.records.linked(linked),
+            Input::Introduced { peer, features } => self.ctx.heirs.introduced(peer, features),
+            Input::PeerUp(peer) => {
+                self.ctx.links.insert(peer);
+                self.announce(peer);
+                let leads = self.counts().leading > 0;
+                self.ctx.heirs.up(self.ctx.now, peer, leads);
+            }
+            Input::PeerDown(peer) => {
+                self.ctx.links.remove(&peer);
+                self.ctx.heirs.down(peer);
+                self.peer_down(peer);
+            }
+            Input::AnswersLost(peer) => self.forwarded_unknown(|write| write.to == peer),
+            Input::BulkDown(peer) => {
+                self.for_each(|replica, ctx| replica.bulk_lost(ctx, peer));
+                self.forwarded_unknown(|write| write.to == peer && write.lane == Lane::Bulk);
+            }
+            Input::LegacyUp { peer, conn } => {
+                self.ctx.legacy.up(self.ctx.now, self.ctx.options.node, peer, conn)
+            }
+            Input::LegacyDown { peer, conn } => {
+                if self.ctx.legacy.down(peer, conn) {
+                    self.peer_down(peer);
+                }
+            }
+            Input::LegacyRequests { peer, conn, frames } => {
+                frames.iter().for_each(|frame| self.legacy_request(conn, Some(peer), frame));
+            }
+            Input::LegacyAnswers { peer, conn, frames } => self.legacy_answers(peer, conn, &frames),
+            Input::Gone(conn) => {
+                self.ctx.certified.gone(conn);
+                self.ctx.legacy.gone(conn)
+            }
+            Input::Durable(completions) => {
+                completions.into_iter().for_each(|completion| self.durable(completion))
+            }
+            Input::Done(done) => done.into_iter().for_each(|done| self.done(done)),
+            Input::LogRead { read, entries } => self.log_read(&read, entries),
+        }
+    }
+
+    /// Runs `act` on a running group, and stops the group if an invariant broke meanwhile.
+    fn with(&mut self, local: Local, act: impl FnOnce(&mut dyn Member, &mut Context)) {
+        self.with_running(local, |running, ctx| act(running.member_mut(), ctx));
+    }
+
+    /// The same for what only Raft can do.
+    fn with_raft(&mut self, local: Local, act: impl FnOnce(&mut replica::Replica, &mut Context)) {
+        self.with_running(local, |running, ctx| {
+            if let Some(replica) = running.raft() {
+                act(replica, ctx);
+            }
+        });
+    }
+
+    fn with_running(&mut self, local: Local, act: impl FnOnce(&mut Running, &mut Context)) {
+        let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) else {
+            return;
+        };
+        let is_default = slot.record.group == GroupId::DEFAULT;
+        let Some(running) = slot.running() else {
+            if is_default {
+                self.ctx.legacy.view = None;
+            }
+            return;
+        };
+        act(running, &mut self.ctx);
+        let broken = running.member_mut().broken();
+        if is_default {
+            let replica = running.raft().filter(|_| broken.is_none());
+            self.ctx.legacy.view = replica.map(|replica| replica.view());
+        }
+        if let Some(reason) = broken {
+            slot.fail(&mut self.ctx, reason);
+        }
+    }
+
+    fn for_each(&mut self, mut act: impl FnMut(&mut dyn Member, &mut Context)) {
+        for number in 0..self.slots.len() {
+            self.with(Local(number as u32), &mut act);
+        }
+    }
+
+    fn for_each_raft(&mut self, mut act: impl FnMut(&mut replica::Replica, &mut Context)) {
+        for number in 0..self.slots.len() {
+            self.with_raft(Local(number as u32), &mut act);
+        }
+    }
+
+    /// A request of a client. Those of one turn are stepped together.
+    fn request(&mut self, group: GroupId, request: Request) {
+        let Ok(&local) = self.registry.route_any(group, self.ctx.now.0) else {
+            return self.ctx.reply(
+                group,
+                request.reply,
+                Response::Rejected(Rejection::NoSuchGroup),
+            );
+        };
+        self.request_at(group, local, request);
+    }
+
+    fn request_at(&mut self, group: GroupId, local: Local, request: Request) {
+        self.clients.asked(self.ctx.now);
+        if self.refuses() {
+            // A member asks the next leader, for its client.
+            let rejection = match request.reply {
+                ReplyTo::Peer { .. } => Rejection::NotLeader { leader: None },
+                _ => Rejection::ShuttingDown,
+            };
+            return self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+        }
+        let is_gated = self.is_gated(group, local, request.reply);
+        let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) else {
+            return;
+        };
+        match slot.running() {
+            // Every client waits for a leader, or tries another member.
+            Some(_) if is_gated => {
+                let rejection = Rejection::NotLeader { leader: None };
+                self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+            }
+            Some(running) => {
+                running.member_mut().request(&mut self.ctx, request);
+                self.dirty.push(local);
+            }
+            None => self.ctx.reply(group, request.reply, Response::Rejected(slot.rejection())),
+        }
+    }
+
+    fn flush_dirty(&mut self) {
+        let mut dirty = std::mem::take(&mut self.dirty);
+        dirty.sort_unstable();
+        dirty.dedup();
+        for local in dirty.drain(..) {
+            self.with(local, |replica, ctx| replica.flush_arrived(ctx));
+        }
+        self.dirty = dirty;
+    }
+
+    /// What was sent to `peer` may be lost.
+    fn peer_down(&mut self, peer: NodeId) {
+        self.for_each(|replica, ctx| replica.unreachable(ctx, peer));
+        self.forwarded_unknown(|write| write.to == peer);
+    }
+
+    /// These forwarded writes, or their answers, may be lost on a connection that broke.
+    fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
+        let lost = self.ctx.forwarded.find(is_lost);
+        self.settle_forwarded(&lost, "the connection to the leader broke");
+    }
+
+    fn settle_forwarded(&mut self, numbers: &[u64], why: &str) {
+        for number in numbers {
+            if let Some(forwarded) = self.ctx.forwarded.remove(*number) {
+                self.ctx.reply(
+                    forwarded.group,
+                    forwarded.reply,
+                    Response::Unknown { why: why.into() },
+                );
+            }
+        }
+    }
+
+    fn durable(&mut self, completion: Completion) {
+        if completion.ticket != Ticket::NONE.0
+            && self.lives(completion.local, completion.incarnation)
+        {
+            self.with(completion.local, |replica, ctx| {
+                replica.durable(ctx, Ticket(completion.ticket))
+            });
+        }
+    }
+
+    /// Completions carry the incarnation, as frames do.
+    fn lives(&self, local: Local, incarnation: Incarnation) -> bool {
+        let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
+        slot.is_some_and(|slot| slot.key.incarnation == incarnation)
+    }
+
+    fn done(&mut self, done: Done) {
+        match done {
+            Done::Checkpoint { durable } => self.checkpointed(durable),
+            Done::Group(key, Outcome::Answered { id, answer, applied }) => self.answered(
+                key,
+                id,
+                Response::Answered { applied: applied.index, term: applied.term, answer },
+            ),
+            Done::Group(key, Outcome::Behind { id, .. }) => {
+                self.answered(key, id, Response::Rejected(Rejection::DeadlineExceeded))
+            }
+            Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) }) => {
+                self.answered(
+                    key,
+                    id,
+                    Response::Rejected(Rejection::GroupFailed(reason.to_string())),
+                );
+            }
+            Done::Group(key, Outcome::Corrupt { at }) => self.marked_corrupt(key, at),
+            Done::Group(key, Outcome::Digested { round, digest }) => {
+                self.digested(key, round, digest)
+            }
+            Done::Group(key, Outcome::Destroyed) => self.destroyed(key),
+            Done::Group(key, outcome) => {
+                if let Outcome::Applied { .. } = &outcome {
+                    self.checkpoint.applied = true;
+                }
+                self.group_done(key, outcome);
+            }
+        }
+    }
+
+    fn group_done(&mut self, key: GroupKey, outcome: Outcome) {
+        if !self.lives(key.local, key.incarnation) {
+            return;
+        }
+        if let Some(slot) = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut) {
+            slot.done(&mut self.ctx, outcome);
+        }
+        self.with(key.local, |replica, ctx| replica.pump_apply(ctx));
+    }
+
+    fn destroyed(&mut self, key: GroupKey) {
+        if let Some(place) = self.slots.get_mut(key.local.0 as usize)
+            && place.as_ref().is_some_and(|slot| matches!(slot.phase, Phase::Removing))
+        {
+            *place = None;
+        }
+        self.ctx.out.lifecycle.push(Lifecycle::Destroyed(key));
+    }
+
+    fn log_read(&mut self, read: &LogRead, entries: Result<Vec<Entry>, String>) {
+        if !self.lives(read.key.local, read.key.incarnation) {
+            return;
+        }
+        let local = read.key.local;
+        match entries {
+            Ok(entries) => self.with(local, |replica, ctx| replica.log_read(ctx, read, entries)),
+            Err(error) => {
+                if let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) {
+                    slot.fail(&mut self.ctx, error);
+                }
+            }
+        }
+    }
+
+    fn tick(&mut self) {
+        let heartbeat = self.ctx.options.timers.heartbeat.as_millis() as u64;
+        let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
+        self.ctx.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
+        let (mut long_log, mut leaderless, mut leading) = (false, 0, 0);
+        self.for_each(|replica, ctx| {
+            replica.on_tick(ctx);
+            leaderless += u64::from(replica.leader().is_none());
+            leading += u64::from(replica.leads());
+            long_log |= replica.wants_checkpoint(ctx);
+        });
+        self.compare();
+        self.give_back();
+        self.close_removed();
+        self.checkpoint.wanted |= long_log;
+        self.ctx.campaigns.leaderless = leaderless;
+        self.leading = leading;
+        let now = self.ctx.now;
+        let late = self.ctx.forwarded.find(|write| write.deadline <= now);
+        self.settle_forwarded(&late, "the leader did not answer before the deadline");
+        self.legacy_tick();
+    }
+
+    fn maybe_checkpoint(&mut self) {
+        let interval = self.ctx.options.timers.state_sync.as_millis() as u64;
+        let due = self.checkpoint.applied && self.ctx.now.since(self.checkpoint.last) >= interval;
+        if !self.checkpoint.running && (self.checkpoint.wanted || due) {
+            self.checkpoint = Checkpoint {
+                running: true,
+                last: self.ctx.now,
+                forced: std::mem::take(&mut self.checkpoint.asked),
+                ..Checkpoint::default()
+            };
+            self.ctx.out.jobs.push(Job::Checkpoint);
+        }
+    }
+
+    fn checkpointed(&mut self, durable: Vec<(GroupKey, EntryId)>) {
+        self.checkpoint.running = false;
+        for (key, at) in durable {
+            if self.lives(key.local, key.incarnation) {
+                self.with(key.local, |replica, _| replica.state_durable(at));
+            }
+        }
+        // The applier tells of groups that moved; of the others everything was durable before, and
+        // may be too long for a disk that runs full now.
+        self.for_each(|replica, ctx| replica.compact_if_long(ctx));
+        for local in std::mem::take(&mut self.checkpoint.forced) {
+            let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
+            let Some(group) = slot.map(|slot| slot.record.group) else { continue };
+            self.with(local, |replica, ctx| {
+                let through = replica.take_snapshot(ctx);
+                ctx.out.lifecycle.push(Lifecycle::SnapshotTaken(group, through));
+            });
+        }
+    }
+
+    fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
+        let Some(Asked { reply, since, .. }) = self.ctx.queries.remove(id) else { return };
+        let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
+        let group = slot.map_or(GroupId::DEFAULT, |slot| slot.record.group);
+        self.ctx.counters.queries += 1;
+        self.ctx.latencies.reads.record(self.ctx.lasted(since));
+        self.ctx.reply(group, reply, response);
+    }
+}

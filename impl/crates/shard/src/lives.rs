@@ -1,0 +1,230 @@
+//! Groups begin and end on this node because their members change, or their quorum was lost.
+
+use super::{
+    Lifecycle, Millis, NotChanged, Shard,
+    members::SUPERSEDED,
+    slot::{Phase, Running, Slot},
+};
+use roadstead_spec::{
+    GroupId, Incarnation, Index, NodeId,
+    raft::{Goal, Unchanged},
+    trace::Dispatched,
+    wire::{
+        ExtendedHeader, FEATURE_HISTORY, StoreId,
+        body::{Address, Members, Route},
+    },
+};
+use roadstead_store::{Append, Entry, EntryKind, Kept, Local, OpenedGroup, Recovered, Write};
+
+/// How often addresses and recoveries are announced to all peers.
+const ANNOUNCE_EVERY_ELECTION_TIMEOUTS: u64 = 5;
+
+impl Shard {
+    /// Asks for other members; `on` is the index of the configuration that the asker has seen. A
+    /// follower passes the request on. The group's status tells what became of it.
+    ///
+    /// # Errors
+    /// When it is refused here.
+    pub fn change(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        on: Index,
+        goal: Goal,
+    ) -> Result<(), NotChanged> {
+        self.ctx.now = now;
+        let mut result = Err(NotChanged::NotHere);
+        if let Ok(&local) = self.registry.route_any(group, now.0) {
+            self.with_running(local, |running, ctx| {
+                result =
+                    running.raft().map_or(Err(NotChanged::Fixed), |it| it.change(ctx, on, goal));
+            });
+        }
+        result
+    }
+
+    /// A group that has lost its quorum, as it would go on with this member alone: what to write to
+    /// its log, and what to open it with afterwards. Nothing changes yet.
+    ///
+    /// # Errors
+    /// When it has a quorum, or writes are under way.
+    pub fn alone(&self, group: GroupId) -> Result<(Write, OpenedGroup), NotChanged> {
+        let slot = self.slot(group).ok_or(NotChanged::NotHere)?;
+        let replica = match &slot.phase {
+            Phase::Running(Running::Raft(replica)) => replica,
+            Phase::Running(Running::Pbft(_)) => return Err(NotChanged::Fixed),
+            _ => return Err(NotChanged::NotHere),
+        };
+        let has_quorum = replica.config().is_quorum(|id| replica.runs_at(&self.ctx, id));
+        if has_quorum && replica.disputed_by().is_none() {
+            return Err(NotChanged::HasQuorum);
+        }
+        if replica.outbox.pending() > 0 {
+            return Err(Unchanged::NotNow.into());
+        }
+        let (hard, log) = replica.state.alone();
+        let payload = replica.params.config(&log).to_payload().into();
+        let entries = vec![Entry { term: hard.term, kind: EntryKind::Config, payload }];
+        let append = Some(Append { first: log.last(), entries });
+        let (base, runs, last) = (log.base(), log.runs().to_vec(), log.last());
+        let (configs, kept) = (log.configs().clone(), Kept::default());
+        let history = replica.histories.own.clone();
+        let opened = OpenedGroup {
+            record: slot.record.clone(),
+            state_epoch: replica.epoch.0,
+            log: Ok(Recovered { hard, base, runs, last, configs, history, kept }),
+            size: replica.size.clone(),
+        };
+        Ok((Write::Persist { hard: Some(hard), truncate_from: None, append }, opened))
+    }
+
+    /// Takes a group out that is to be opened again under other keys, in the same life. Its data
+    /// stays until [`Shard::destroy`].
+    pub fn close(&mut self, now: Millis, group: GroupId) {
+        self.ctx.now = now;
+        let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
+        self.ctx.records.dispatched(|| Dispatched::Leave { group, incarnation });
+        if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
+            slot.remove(&mut self.ctx);
+        }
+    }
+
+    /// From now on members of this life of a group are stopped when they send something.
+    pub fn supersede(&mut self, group: GroupId, incarnation: Incarnation) {
+        self.superseded.insert((group, incarnation));
+    }
+
+    /// Whether a group has stopped here because another life of it was begun.
+    pub fn is_superseded(&self, group: GroupId) -> bool {
+        self.slot(group)
+            .is_some_and(|it| matches!(&it.phase, Phase::Failed(why) if why == SUPERSEDED))
+    }
+
+    /// Where clients reach a node from now on.
+    pub fn set_address(&mut self, node: NodeId, address: Option<String>) {
+        self.ctx.options.addresses.remove(&node);
+        self.ctx.options.addresses.extend(address.map(|address| (node, address)));
+    }
+
+    /// Which data folder a node has. Those who are invited to a group of it are told.
+    pub fn set_store(&mut self, node: NodeId, store: StoreId) {
+        self.ctx.stores.insert(node, store);
+    }
+
+    /// A peer ran release 0.1 when it was met last. That holds until its next hello.
+    pub fn set_met_as_0_1(&mut self, node: NodeId) {
+        self.ctx.heirs.met_as_0_1.insert(node);
+    }
+
+    /// These addresses go to all peers that are connected, and to each one that connects.
+    pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
+        self.addresses = addresses;
+        self.announce_to_all();
+    }
+
+    /// Is repeated: nobody acknowledges it, and a peer drops frames until it has stored who we are.
+    pub(super) fn announce_to_all(&mut self) {
+        let timeout = self.ctx.options.timers.election_timeout.as_millis() as u64;
+        self.announcement_due = self.ctx.now.plus(ANNOUNCE_EVERY_ELECTION_TIMEOUTS * timeout);
+        self.announced = self.ctx.counted.len();
+        self.ctx.links.clone().into_iter().for_each(|peer| self.announce(peer));
+    }
+
+    /// Tells a peer the addresses that were set at run time, and which lives are superseded: it
+    /// would not ask a survivor that it knows as a learner, or not at all. And it learns whose data
+    /// folders count, so that it refuses an empty one of a member that it has never met.
+    pub(super) fn announce(&mut self, to: NodeId) {
+        for (group, life) in self.superseded.clone() {
+            self.tell_if_superseded(to, group, life);
+        }
+        let (from, group) = (self.ctx.options.node, GroupId::DEFAULT);
+        let route = Route { from, to, group, incarnation: Incarnation::default() };
+        if !self.addresses.is_empty() {
+            self.ctx.send_members(&route, &Members::Addresses(self.addresses.clone()));
+        }
+        let counts = |(node, _): &(NodeId, _)| *node != to && self.ctx.counted.contains(node);
+        let stores = Vec::from_iter(self.ctx.stores.clone().into_iter().filter(counts));
+        if !stores.is_empty() && self.ctx.heirs.has(to, FEATURE_HISTORY) {
+            self.ctx.send_members(&route, &Members::Stores(stores));
+        }
+    }
+
+    /// Whether a peer is a member of a Raft group of this node, which believes it anyway.
+    fn is_raft_member(&self, peer: NodeId) -> bool {
+        self.slots.iter().flatten().any(|slot| {
+            matches!(&slot.phase, Phase::Running(Running::Raft(it)) if it.config().part(peer).is_some())
+        })
+    }
+
+    pub(super) fn members_frame(&mut self, from: NodeId, header: &ExtendedHeader, body: &[u8]) {
+        let group = header.group;
+        match Members::decode(header, body) {
+            Err(_) => self.ctx.counters.malformed += 1,
+            // An honest peer may have them from a liar.
+            Ok((_, Members::Addresses(_))) if !self.ctx.may_lie.is_empty() => {}
+            Ok((_, Members::Addresses(all))) => {
+                self.ctx.out.lifecycle.push(Lifecycle::Addresses(all))
+            }
+            Ok((_, Members::Stores(stores))) => {
+                let has_news = stores.iter().any(|(node, _)| !self.ctx.stores.contains_key(node));
+                if has_news && (!self.ctx.may_lie.contains(&from) || self.is_raft_member(from)) {
+                    self.ctx.out.lifecycle.push(Lifecycle::Stores(stores));
+                }
+            }
+            Ok((incarnation, Members::Invite(invitation))) => {
+                self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));
+            }
+            Ok((life, message)) => match self.registry.route(group, life, self.ctx.now.0) {
+                Ok(&local) => self.with_raft(local, |it, ctx| it.on_members(ctx, from, message)),
+                Err(_) if message == Members::Ask => self.tell_if_superseded(from, group, life),
+                Err(_) => {}
+            },
+        }
+    }
+
+    /// A peer does not have this life of a group. It may have an older one.
+    pub(super) fn invite(&mut self, peer: NodeId, local: Local) {
+        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
+        slot.invite(&mut self.ctx, peer);
+        let lives =
+            (slot.record.group, Incarnation(0))..=(slot.record.group, Incarnation(u64::MAX));
+        for (group, life) in Vec::from_iter(self.superseded.range(lives).copied()) {
+            self.tell_if_superseded(peer, group, life);
+        }
+    }
+
+    pub(super) fn tell_if_superseded(
+        &mut self,
+        to: NodeId,
+        group: GroupId,
+        incarnation: Incarnation,
+    ) {
+        if self.superseded.contains(&(group, incarnation)) {
+            let route = Route { from: self.ctx.options.node, to, group, incarnation };
+            self.ctx.send_members(&route, &Members::Superseded);
+        }
+    }
+
+    /// Closes the groups of which this node has not been a member for long enough.
+    pub(super) fn close_removed(&mut self) {
+        let keep = self.ctx.options.timers.removed_keep.as_millis() as u64;
+        for slot in self.slots.iter_mut().flatten() {
+            let Some(replica) = slot.running().and_then(Running::raft) else { continue };
+            let is_due = replica.removed.is_some_and(|it| self.ctx.now.since(it.since) >= keep);
+            if is_due && replica.outbox.pending() == 0 {
+                let hard = replica.state.hard.without_log(replica.state.log.last_id());
+                let (group, incarnation) = (slot.record.group, slot.key.incarnation);
+                slot.remove(&mut self.ctx);
+                let _ = self.registry.deregister(group);
+                self.ctx.records.dispatched(|| Dispatched::Leave { group, incarnation });
+                self.ctx.out.lifecycle.push(Lifecycle::Left(group, hard));
+            }
+        }
+    }
+
+    /// A group that this node is a member of.
+    pub(super) fn slot(&self, group: GroupId) -> Option<&Slot> {
+        let (_, _, local) = self.registry.groups().find(|(other, ..)| *other == group)?;
+        self.slots.get(local.0 as usize)?.as_deref().filter(|slot| !slot.is_removed())
+    }
+}

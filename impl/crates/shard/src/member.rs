@@ -1,0 +1,213 @@
+//! What a shard asks of a running group, whichever protocol replicates it.
+
+use super::{
+    context::Context,
+    io::{LogRead, ReadFor, Request},
+    replica::Replica,
+};
+use roadstead_applier::Outcome;
+use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
+use roadstead_spec::{
+    EntryId, Index, NodeId,
+    outbox::Ticket,
+    wire::{ExtendedHeader, WireError},
+};
+use roadstead_store::entry::Entry;
+
+/// The ends of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    /// First index that is there.
+    pub first: Index,
+    /// Last one; less than `first` if there is none.
+    pub last: Index,
+    /// Last one that is committed.
+    pub commit: Index,
+}
+
+/// A group that runs on this node.
+pub(crate) trait Member {
+    /// Takes a client's request in, or answers it at once.
+    fn request(&mut self, ctx: &mut Context, request: Request);
+    /// Begins with what arrived in this turn.
+    fn flush_arrived(&mut self, ctx: &mut Context);
+    /// It is this group's turn to write something large.
+    fn let_in_large(&mut self, ctx: &mut Context);
+    /// A frame of another member.
+    fn frame(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        header: &ExtendedHeader,
+        frame: &Frame,
+    ) -> Result<(), WireError>;
+    /// The disk has everything through `ticket`.
+    fn durable(&mut self, ctx: &mut Context, ticket: Ticket);
+    /// The applier did something.
+    fn done(&mut self, ctx: &mut Context, outcome: Outcome);
+    /// Entries that were asked of the log.
+    fn log_read(&mut self, ctx: &mut Context, read: &LogRead, entries: Vec<Entry>);
+    /// The applier has room again.
+    fn pump_apply(&mut self, ctx: &mut Context);
+    /// Once per heartbeat interval.
+    fn on_tick(&mut self, ctx: &mut Context);
+    /// A timer that the group had armed is due.
+    fn on_timer(&mut self, ctx: &mut Context);
+    /// There is a place for the campaign that the group had asked for.
+    fn campaign(&mut self, ctx: &mut Context);
+    /// The connection to a member broke: what was on its way may be lost.
+    fn unreachable(&mut self, ctx: &mut Context, peer: NodeId);
+    /// The same of the connection for bulk data.
+    fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId);
+    /// A member says that it does not have this group.
+    fn absent_at(&mut self, peer: NodeId);
+    /// This node's data folder turned out to be an older copy of itself.
+    fn recover(&mut self, ctx: &mut Context);
+    /// The state machine's data is durable through this entry.
+    fn state_durable(&mut self, at: EntryId);
+    /// Whether the log is so long that the state should be made durable.
+    fn wants_checkpoint(&self, ctx: &Context) -> bool;
+    /// Compacts the log behind the durable state, if it is long.
+    fn compact_if_long(&mut self, ctx: &mut Context);
+    /// An operator wants it compacted whatever its length; the last entry that went.
+    fn take_snapshot(&mut self, ctx: &mut Context) -> Index;
+    /// Whether this node leads the group.
+    fn leads(&self) -> bool;
+    /// Who does, as far as known.
+    fn leader(&self) -> Option<NodeId>;
+    /// Whether somebody waits for an outcome.
+    fn is_busy(&self) -> bool;
+    /// The group stops: whoever waits is answered.
+    fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection);
+    /// The group stops: what it holds of the shard's is given back.
+    fn release(&mut self, ctx: &mut Context);
+    /// Tells what it looks like from outside.
+    fn fill(&self, status: &mut GroupStatus, ctx: &Context);
+    /// How far the log reaches.
+    fn extent(&self) -> Extent;
+    /// Why the group must stop, if it must.
+    fn broken(&mut self) -> Option<String>;
+}
+
+impl Member for Replica {
+    fn request(&mut self, ctx: &mut Context, request: Request) {
+        self.request(ctx, request);
+    }
+
+    fn flush_arrived(&mut self, ctx: &mut Context) {
+        self.flush_arrived(ctx);
+    }
+
+    fn let_in_large(&mut self, ctx: &mut Context) {
+        self.let_in_large(ctx);
+    }
+
+    fn frame(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        header: &ExtendedHeader,
+        frame: &Frame,
+    ) -> Result<(), WireError> {
+        self.frame(ctx, from, header, frame)
+    }
+
+    fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
+        self.durable(ctx, ticket);
+    }
+
+    fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
+        self.done(ctx, outcome);
+    }
+
+    fn log_read(&mut self, ctx: &mut Context, read: &LogRead, entries: Vec<Entry>) {
+        match read.purpose {
+            ReadFor::Apply => self.apply_read(ctx, read.from, entries),
+            ReadFor::Send(to) => self.send_read(ctx, to, read.from, &entries),
+        }
+    }
+
+    fn pump_apply(&mut self, ctx: &mut Context) {
+        self.pump_apply(ctx);
+    }
+
+    fn on_tick(&mut self, ctx: &mut Context) {
+        self.on_tick(ctx);
+    }
+
+    fn on_timer(&mut self, ctx: &mut Context) {
+        self.on_timer(ctx);
+    }
+
+    fn campaign(&mut self, ctx: &mut Context) {
+        self.campaign(ctx);
+    }
+
+    fn unreachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.unreachable(ctx, peer);
+    }
+
+    fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.bulk_lost(ctx, peer);
+    }
+
+    fn absent_at(&mut self, peer: NodeId) {
+        self.absent_at(peer);
+    }
+
+    fn recover(&mut self, ctx: &mut Context) {
+        self.recover(ctx);
+    }
+
+    fn state_durable(&mut self, at: EntryId) {
+        self.durable_state = at.max(self.durable_state);
+    }
+
+    fn wants_checkpoint(&self, ctx: &Context) -> bool {
+        self.is_long(ctx, self.apply.applied.index)
+    }
+
+    fn compact_if_long(&mut self, ctx: &mut Context) {
+        if self.is_long(ctx, self.durable_state.index) {
+            self.take_snapshot(ctx);
+        }
+    }
+
+    fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
+        self.take_snapshot(ctx);
+        self.snapshot.index
+    }
+
+    fn leads(&self) -> bool {
+        self.leads()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.state.leader().filter(|_| self.disputed_by().is_none())
+    }
+
+    fn is_busy(&self) -> bool {
+        self.is_busy()
+    }
+
+    fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
+        self.dismiss(ctx, rejection);
+    }
+
+    fn release(&mut self, ctx: &mut Context) {
+        self.release(ctx);
+    }
+
+    fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
+        self.fill(status, ctx);
+    }
+
+    fn extent(&self) -> Extent {
+        let log = &self.state.log;
+        Extent { first: log.base().index.next(), last: log.last(), commit: self.state.commit }
+    }
+
+    fn broken(&mut self) -> Option<String> {
+        self.broken.take()
+    }
+}

@@ -1,0 +1,154 @@
+//! What a log consists of:
+//!
+//! ```text
+//! batch  = the digest of the log before it, then bundles or a checkpoint      agreed on as a whole
+//! bundle = a header with a signature, then its commands                      of one node's clients
+//! ```
+//!
+//! Whether a batch is valid depends on its bytes alone, not on a clock and not on a state: members
+//! must not disagree about it after a view change.
+
+use super::seal::{Seal, Statement};
+use bytes::Bytes;
+use roadstead_spec::{
+    NodeId, Term,
+    pbft::{ChainDigest, Position, View},
+    wire::{
+        BodyError,
+        body::{Bundle, pack_entries, packed_bytes, unpack_entries},
+    },
+};
+use roadstead_store::{EntryKind, entry::Entry};
+use sha2::{Digest, Sha256};
+
+/// Entries of a batch at most.
+pub(super) const BATCH_ENTRIES_MAX: usize = 4_096;
+
+/// Packs entries for a frame or a record.
+pub fn pack<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Bytes {
+    let parts = entries.into_iter().map(|entry| (entry.term, entry.kind, &entry.payload[..]));
+    pack_entries(parts).into()
+}
+
+/// Finds packed entries. Their payloads are slices of what was packed, not copies.
+///
+/// # Errors
+/// When the bytes are no packed entries.
+pub fn unpack(packed: &Bytes) -> Result<Vec<Entry>, BodyError> {
+    let entries = unpack_entries(packed)?.into_iter();
+    Ok(entries
+        .map(|entry| Entry {
+            term: entry.view,
+            kind: entry.kind,
+            payload: packed.slice(entry.payload),
+        })
+        .collect())
+}
+
+/// Bytes that entries take when they are packed.
+pub(super) fn bytes_of(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| packed_bytes(entry.payload.len())).sum()
+}
+
+fn digest_of(commands: &[Entry]) -> [u8; 32] {
+    let mut hash = Sha256::new();
+    for command in commands {
+        hash.update([command.kind as u8]);
+        hash.update((command.payload.len() as u64).to_le_bytes());
+        hash.update(&command.payload);
+    }
+    hash.finalize().into()
+}
+
+/// Signs commands of this node's clients. They have no view yet: the primary gives it to them.
+pub fn bundle(
+    seal: &Seal,
+    by: NodeId,
+    (boot, number): (u64, u64),
+    commands: impl IntoIterator<Item = (EntryKind, Bytes)>,
+) -> Vec<Entry> {
+    let entry = |kind, payload| Entry { term: Term(0), kind, payload };
+    let mut entries = vec![entry(EntryKind::Bundle, Bytes::new())];
+    entries.extend(commands.into_iter().map(|(kind, command)| entry(kind, command)));
+    let commands = &entries[1..];
+    let signature = seal.sign(&Statement::bundle(boot, number, digest_of(commands)));
+    let header = Bundle { by, boot, number, count: commands.len() as u32, signature };
+    entries[0].payload = header.to_payload().into();
+    entries
+}
+
+/// The header of the bundle that begins here, if the whole bundle is there.
+fn first_bundle(entries: &[Entry]) -> Option<(Bundle, &[Entry], &[Entry])> {
+    let (first, rest) = entries.split_first()?;
+    let header = (first.kind == EntryKind::Bundle)
+        .then(|| Bundle::from_payload(&first.payload).ok())
+        .flatten()?;
+    let (commands, rest) = rest.split_at_checked(header.count as usize)?;
+    let is_right = commands.iter().all(|entry| entry.kind.is_command());
+    is_right.then_some((header, commands, rest))
+}
+
+/// The header of a bundle that its node signed, and nothing else.
+pub(super) fn check_bundle(seal: &Seal, entries: &[Entry]) -> Option<Bundle> {
+    let (header, commands, rest) = first_bundle(entries)?;
+    let statement = Statement::bundle(header.boot, header.number, digest_of(commands));
+    (rest.is_empty() && seal.has_signed(header.by, &statement, &header.signature)).then_some(header)
+}
+
+/// The batch that a primary proposes behind `prev`.
+pub fn batch(prev: Position, view: View, bundles: Vec<Entry>) -> Vec<Entry> {
+    let payload = Bytes::copy_from_slice(&prev.digest.0);
+    let first = Entry { term: view, kind: EntryKind::Batch, payload };
+    let bundles = bundles.into_iter().map(|entry| Entry { term: view, ..entry });
+    std::iter::once(first).chain(bundles).collect()
+}
+
+/// A batch that orders a checkpoint.
+pub(super) fn checkpoint(prev: Position, view: View) -> Vec<Entry> {
+    let payload = Bytes::new();
+    batch(prev, view, vec![Entry { term: view, kind: EntryKind::Checkpoint, payload }])
+}
+
+/// Whether this is a batch that follows `prev`, and every bundle in it was signed by its node.
+pub(super) fn is_batch(seal: &Seal, prev: Position, view: View, entries: &[Entry]) -> bool {
+    let Some((first, mut rest)) = entries.split_first() else { return false };
+    if link(first) != Some(prev.digest)
+        || entries.len() > BATCH_ENTRIES_MAX
+        || entries.iter().any(|entry| entry.term != view)
+    {
+        return false;
+    }
+    if let [Entry { kind: EntryKind::Checkpoint, payload, .. }] = rest {
+        return payload.is_empty();
+    }
+    while let Some((_, commands, behind)) = first_bundle(rest) {
+        if check_bundle(seal, &rest[..=commands.len()]).is_none() {
+            return false;
+        }
+        rest = behind;
+    }
+    rest.is_empty()
+}
+
+/// The digest of the log before a batch, as its first entry names it.
+pub(super) fn link(entry: &Entry) -> Option<ChainDigest> {
+    let digest = <[u8; 32]>::try_from(&entry.payload[..]).ok()?;
+    (entry.kind == EntryKind::Batch).then_some(ChainDigest(digest))
+}
+
+/// How many of these entries, which begin where a bundle may begin, are whole bundles. A state
+/// machine gets whole bundles only: it must know whether they were executed before. And nothing
+/// behind a checkpoint at the same time: its state there is looked at.
+pub(super) fn whole(entries: &[Entry]) -> usize {
+    let mut rest = entries;
+    loop {
+        rest = match (rest.first(), first_bundle(rest)) {
+            (Some(entry), _) if entry.kind == EntryKind::Batch => &rest[1..],
+            (Some(entry), _) if entry.kind == EntryKind::Checkpoint => {
+                return entries.len() - rest.len() + 1;
+            }
+            (_, Some((_, _, behind))) => behind,
+            _ => return entries.len() - rest.len(),
+        }
+    }
+}

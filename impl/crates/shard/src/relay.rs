@@ -1,0 +1,154 @@
+//! A node's own requests: to a group here, or through a peer to a group elsewhere. And gates, which
+//! keep everybody else out of a group until the node has prepared it.
+
+use super::{
+    Shard,
+    context::encoded,
+    forwards::Forwarded,
+    io::{Operation, ReplyTo, Request},
+    timers::Millis,
+};
+use roadstead_base::{
+    frame::Frame,
+    response::{Rejection, Response},
+};
+use roadstead_spec::{
+    GroupId, NodeId, Term,
+    wire::{
+        ExtendedHeader, MessageType, WireError,
+        body::{self, ClientResponse, FEATURE_USERS, ForwardResponse, Relay, Route},
+    },
+};
+use roadstead_store::prefix::Local;
+use std::collections::BTreeMap;
+
+/// The groups that have a gate, each with the generation for which it is open.
+pub(super) type Gates = BTreeMap<GroupId, Option<u64>>;
+
+impl Shard {
+    /// From now on a group serves clients only in this generation; `None`: in none.
+    pub fn set_gate(&mut self, group: GroupId, open_for: Option<u64>) {
+        self.gates.insert(group, open_for);
+    }
+
+    /// Peers that ask for [`Relay::USERS`] reach this group.
+    pub fn set_users_group(&mut self, group: GroupId) {
+        self.users_group = Some(group);
+    }
+
+    /// Whether a gate stops a request. What a peer sends has passed the gate there.
+    pub(super) fn is_gated(&self, group: GroupId, local: Local, reply: ReplyTo) -> bool {
+        let Some(open_for) = self.gates.get(&group) else { return false };
+        let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
+        !matches!(reply, ReplyTo::Peer { .. })
+            && slot.is_some_and(|slot| *open_for != Some(slot.record.generation))
+    }
+
+    /// The peers that were met since the start, and whether each has [`FEATURE_USERS`].
+    pub fn peers_met(&self) -> BTreeMap<NodeId, bool> {
+        let met = self.ctx.heirs.met().filter(|peer| self.ctx.options.addresses.contains_key(peer));
+        met.map(|peer| (peer, !self.ctx.heirs.may_lack(peer, FEATURE_USERS))).collect()
+    }
+
+    /// Hands a request to this node's member of a group, past its gate, or to that of a peer.
+    pub fn request_as_node(
+        &mut self,
+        now: Millis,
+        via: Option<NodeId>,
+        group: GroupId,
+        request: Request,
+    ) {
+        self.ctx.now = now;
+        if let Some(peer) = via {
+            if let Err(rejection) = self.relay(peer, group, &request) {
+                self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+            }
+            return;
+        }
+        let gate = self.gates.remove_entry(&group);
+        self.request(group, request);
+        self.gates.extend(gate);
+    }
+
+    fn relay(&mut self, to: NodeId, group: GroupId, request: &Request) -> Result<(), Rejection> {
+        let ctx = &mut self.ctx;
+        if !ctx.links.contains(&to) || ctx.heirs.may_lack(to, FEATURE_USERS) {
+            return Err(Rejection::NoSuchGroup);
+        }
+        let operation = match &request.operation {
+            Operation::Write(command) => body::Operation::Write(command),
+            Operation::Numbered(_) => return Err(Rejection::Unnumbered),
+            Operation::Query { bytes, consistency } => {
+                body::Operation::Query { bytes, consistency: *consistency }
+            }
+        };
+        let (number, bytes, room) = (ctx.number(), request.bytes(), ctx.bulk_room_left(to));
+        let lane = ctx.forwarded.lane_for(&ctx.options.limits, group, bytes, room);
+        let lane = lane.map_err(Rejection::Busy)?;
+        let Request { reply, deadline, .. } = *request;
+        let timeout_ms = deadline.since(ctx.now).try_into().unwrap_or(u32::MAX);
+        let relay = Relay { origin_boot: ctx.options.boot, request: number, timeout_ms, operation };
+        let route = Route { from: ctx.options.node, to, group, incarnation: Relay::INCARNATION };
+        encoded(relay.encode(&route, ctx.out.peer(to, lane)));
+        ctx.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
+        Ok(())
+    }
+
+    /// A frame with [`Relay::INCARNATION`]: a relayed request, or the answer to one.
+    pub(super) fn relay_frame(&mut self, peer: NodeId, header: &ExtendedHeader, frame: &Frame) {
+        let is_sound = match header.message_type {
+            MessageType::Relay => self.relayed(peer, header, frame),
+            _ => self.relay_answered(peer, header, frame),
+        };
+        self.ctx.counters.malformed += u64::from(is_sound.is_err());
+    }
+
+    fn relayed(
+        &mut self,
+        node: NodeId,
+        header: &ExtendedHeader,
+        frame: &Frame,
+    ) -> Result<(), WireError> {
+        let (incarnation, relay) = Relay::decode(header, &frame.body)?;
+        let reply =
+            ReplyTo::Peer { node, boot: relay.origin_boot, request: relay.request, incarnation };
+        let operation = match relay.operation {
+            body::Operation::Write(command) => Operation::Write(frame.body.slice_ref(command)),
+            body::Operation::Query { bytes, consistency } => {
+                Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
+            }
+            body::Operation::Numbered(_) | body::Operation::Floor => {
+                self.ctx.reply(header.group, reply, Response::Rejected(Rejection::Unnumbered));
+                return Ok(());
+            }
+        };
+        let deadline = self.ctx.now.plus(relay.timeout_ms.into());
+        let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
+        let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
+        self.request(group, Request { operation, deadline, reply });
+        Ok(())
+    }
+
+    fn relay_answered(
+        &mut self,
+        peer: NodeId,
+        header: &ExtendedHeader,
+        frame: &Frame,
+    ) -> Result<(), WireError> {
+        let (_, answer) = ForwardResponse::decode(header, &frame.body)?;
+        if answer.origin_boot != self.ctx.options.boot {
+            return Ok(());
+        }
+        let Some(asked) = self.ctx.forwarded.remove(answer.request) else { return Ok(()) };
+        let response = match answer.outcome {
+            // A node that was not asked must not choose the users of a group.
+            _ if asked.to != peer => Response::Unknown { why: "another node has answered".into() },
+            ClientResponse::QueryResult { applied, bytes } => {
+                Response::Answered { applied, term: Term(0), answer: frame.body.slice_ref(bytes) }
+            }
+            outcome => Response::from_wire(outcome, &frame.body),
+        };
+        self.ctx.reply(asked.group, asked.reply, response);
+        Ok(())
+    }
+}

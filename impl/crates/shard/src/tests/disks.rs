@@ -1,0 +1,120 @@
+//! Disks that stall, and disks that run full.
+
+use super::group::{Group, Kind, between, on};
+use roadstead_base::{
+    response::{Rejection, Response},
+    settings::Limits,
+};
+use roadstead_spec::{NodeId, wire::body::Consistency};
+use roadstead_store::space::Room;
+
+on! {
+    a_leader_whose_disk_stalls_does_not_hold_up_the_group: Raft Pbft;
+    a_disk_that_runs_full_takes_only_what_makes_room: Raft Pbft;
+    a_disk_that_runs_full_keeps_less_of_the_log: Raft Pbft;
+}
+
+impl Group {
+    fn set_room(&mut self, node: NodeId, room: Room) {
+        let now = self.now;
+        self.host(node).shard.set_room(now, room);
+    }
+
+    /// The node whose disk a write is refused for.
+    fn lacks_space(&mut self, command: &'static str) -> Option<NodeId> {
+        let write = self.write(self.leader, command);
+        match self.answer(write, 300) {
+            Response::Rejected(Rejection::NoSpace { node }) => Some(node),
+            Response::Committed { .. } => None,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+fn a_leader_whose_disk_stalls_does_not_hold_up_the_group(kind: Kind) {
+    let mut group = Group::new(kind);
+    let leader = group.leader;
+    group.fill(1, 10);
+    group.pass(6_000);
+    assert_eq!(group.leads(), Some(leader), "a disk that has nothing to do does not stall");
+    group.host(leader).disk_stalls = true;
+    group.write(leader, "a");
+    group.pass(100);
+    assert!(group.status(leader).queues.persist > 0);
+    if kind == Kind::Raft {
+        between(4_800, group.within(5_100, |group| group.leads().is_none()), 5_100);
+        group.within(4_000, |group| group.leads().is_some());
+        group.pass(50);
+    }
+    let write = group.write(group.third, "b");
+    group.count(write, 6_000);
+    group.host(leader).disk_stalls = false;
+    group.rests_with(3);
+}
+
+fn a_disk_that_runs_full_takes_only_what_makes_room(kind: Kind) {
+    let mut group = Group::new(kind);
+    let (leader, full) = (group.leader, Some(group.leader));
+    for (room, refused) in
+        [(Room::Full, [full, full]), (Room::Tight, [full, None]), (Room::Enough, [None, None])]
+    {
+        group.set_room(leader, room);
+        assert_eq!(["a", "free"].map(|command| group.lacks_space(command)), refused, "{room:?}");
+    }
+    assert_eq!(group.hosts[&leader].shard.counters().no_space, 3);
+    group.rests_with(3);
+}
+
+fn a_disk_that_runs_full_keeps_less_of_the_log(kind: Kind) {
+    let mut group = Group::with(kind, Limits { snapshot_bytes: 10_000_000, ..Limits::default() });
+    group.fill(3, 1_100_000);
+    group.nodes().into_iter().for_each(|node| group.set_room(node, Room::Tight));
+    group.pass(1_000);
+    for host in group.hosts.values() {
+        let kept = host.log.values().filter(|entry| entry.payload.len() > 1_000).count();
+        assert_eq!(kept, usize::from(kind == Kind::Raft));
+    }
+}
+
+#[test]
+fn full_followers_get_no_entries_and_a_quorum_of_them_stops_writes() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, first, second) = (group.leader, group.follower, group.third);
+    let last = group.status(first).last;
+    group.set_room(first, Room::Full);
+    group.set_room(second, Room::Tight);
+    assert_eq!(group.lacks_space("before the leader knows"), None);
+    group.pass(200);
+    group.sent.clear();
+    assert_eq!(group.lacks_space("a"), None);
+    assert!(group.sent("AppendEntries").iter().all(|sent| sent.to == second));
+    assert_eq!(group.status(first).last, last);
+    let reads = [first, second].map(|node| group.read(node, Consistency::Linearizable));
+    assert_eq!(
+        group.answer(reads[0], 5),
+        Response::Rejected(Rejection::NotLeader { leader: Some(leader) })
+    );
+    assert_eq!(group.count(reads[1], 200), 2);
+    group.set_room(second, Room::Full);
+    group.pass(200);
+    assert_eq!(group.lacks_space("free"), Some(first));
+    assert!(group.status(leader).unavailable.unwrap().starts_with("no space"));
+    [first, second].into_iter().for_each(|node| group.set_room(node, Room::Enough));
+    between(400, group.within(600, |group| group.status(leader).unavailable.is_none()), 600);
+    group.rests_with(2);
+}
+
+#[test]
+fn a_leader_without_room_gives_way_to_a_quorum_that_has_some() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, follower) = (group.leader, group.follower);
+    [leader, follower].into_iter().for_each(|node| group.set_room(node, Room::Tight));
+    group.pass(5_000);
+    assert_eq!((group.leads(), group.status(leader).epoch), (Some(leader), 1));
+    group.set_room(follower, Room::Enough);
+    group.set_room(leader, Room::Full);
+    between(2_000, group.within(2_200, |group| group.leads().is_none()), 2_200);
+    group.within(2_200, |group| group.leads().is_some_and(|next| next != leader));
+    group.pass(300);
+    assert_eq!(group.status(leader).applied, 2, "it takes the new leader's first entry");
+}

@@ -1,0 +1,157 @@
+//! Leaders that pass their groups on.
+
+use super::{Cluster, Input, Member, Millis, NODES};
+use crate::NotPassedOn;
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::{FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER},
+};
+use std::time::Duration;
+
+const PATIENCE: Duration = Duration::from_secs(3);
+
+impl Cluster {
+    fn leading(&self) -> Vec<u64> {
+        self.members.values().map(|member| member.shard.counts().leading).collect()
+    }
+
+    fn busiest(&self) -> NodeId {
+        let leading = |(node, member): (&NodeId, &Member)| (member.shard.counts().leading, *node);
+        self.members.iter().map(leading).max().expect("there are nodes").1
+    }
+
+    /// Tells nodes to stop, and steps until they may; how long that took, in milliseconds.
+    fn stop(&mut self, nodes: &[NodeId]) -> u64 {
+        let begun = self.now;
+        for node in nodes {
+            self.members.get_mut(node).expect("it runs").shard.end(begun, PATIENCE);
+        }
+        while !nodes.iter().all(|node| self.members[node].shard.has_ended()) {
+            self.step();
+            assert!(self.now.since(begun) <= 5_000, "{:?}", self.leading());
+        }
+        for dead in nodes {
+            self.members.remove(dead);
+            self.members.values_mut().for_each(|member| member.inbox.push(Input::PeerDown(*dead)));
+        }
+        self.now.since(begun)
+    }
+
+    /// Nobody hears a node any more; it comes back with what this returns.
+    fn leave(&mut self, node: NodeId) -> Member {
+        let mut gone = self.members.remove(&node).expect("it runs");
+        for (other, member) in &mut self.members {
+            member.inbox.push(Input::PeerDown(node));
+            gone.inbox.push(Input::PeerDown(*other));
+        }
+        gone
+    }
+
+    fn come_back(&mut self, node: NodeId, mut gone: Member) {
+        for (other, member) in &mut self.members {
+            member.inbox.extend(up(node));
+            gone.inbox.extend(up(*other));
+        }
+        self.members.insert(node, gone);
+    }
+
+    fn run(&mut self, for_ms: u64) {
+        let until = self.now.plus(for_ms);
+        while self.now < until {
+            self.step();
+        }
+    }
+}
+
+pub(super) fn up(peer: NodeId) -> [Input; 2] {
+    let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS;
+    [Input::Introduced { peer, features }, Input::PeerUp(peer)]
+}
+
+/// Goal: the end of a node costs its groups no election timeout. Method: the busiest of three nodes
+/// with 300 groups is told to stop; when it may, all groups are led by the others.
+#[test]
+fn a_node_that_stops_passes_its_groups_on() {
+    let mut cluster = Cluster::new(300, 1_000, 10, 5);
+    cluster.elect(300, 30_000);
+    cluster.run(1_000);
+    let took = cluster.stop(&[cluster.busiest()]);
+    assert_eq!(cluster.led(), 300);
+    assert!(took < 200, "{took} ms");
+}
+
+/// Goal: nodes that stop together do not pass groups to each other. Method: of three nodes all are
+/// told to stop at once, and are done long before their time is over.
+#[test]
+fn a_node_that_stops_does_not_accept_leadership() {
+    let mut cluster = Cluster::new(30, 1_000, 10, 6);
+    cluster.elect(30, 30_000);
+    cluster.run(1_000);
+    let took = cluster.stop(&NODES);
+    assert!(took < 200, "{took} ms");
+}
+
+/// Goal: a node that was away gets its share of the leaders, and none moves otherwise. Method: nine
+/// groups, half a minute after the start and after its return.
+#[test]
+fn leaders_spread_over_the_nodes() {
+    let mut cluster = Cluster::new(9, 1_000, 10, 7);
+    cluster.elect(9, 30_000);
+    let elected = cluster.leading();
+    cluster.run(35_000);
+    assert_eq!(cluster.leading(), elected);
+    let gone = cluster.leave(NODES[1]);
+    cluster.elect(9, 10_000);
+    cluster.come_back(NODES[1], gone);
+    cluster.run(25_000);
+    assert_eq!(cluster.members[&NODES[1]].shard.counts().leading, 0, "it may be restarted again");
+    cluster.run(10_000);
+    assert_eq!(cluster.leading()[1], 3);
+}
+
+/// Goal: who is told to lead does so, and stays; who cannot is refused by name.
+#[test]
+fn leadership_is_transferred_by_hand() {
+    let mut cluster = Cluster::new(1, 1_000, 10, 8);
+    cluster.elect(1, 30_000);
+    cluster.run(35_000);
+    let group = GroupId::new(1).expect("a group");
+    let (old, now) = (cluster.busiest(), cluster.now);
+    let next = NODES.into_iter().find(|node| *node != old).expect("there are others");
+    let mut ask = |node: NodeId, to, now: Millis| {
+        cluster.members.get_mut(&node).expect("it runs").shard.pass_on(now, group, to)
+    };
+    assert_eq!(ask(next, old, now), Err(NotPassedOn::NotLeader { leader: Some(old) }));
+    assert_eq!(ask(old, NodeId(9), now), Err(NotPassedOn::NoMember(NodeId(9))));
+    assert_eq!(ask(old, next, now), Ok(()));
+    let third = NODES.into_iter().find(|node| ![old, next].contains(node)).expect("of three");
+    assert_eq!(ask(old, third, now), Err(NotPassedOn::TooEarly), "one at a time");
+    cluster.run(100);
+    assert_eq!(cluster.busiest(), next);
+    cluster.run(60_000);
+    assert_eq!(cluster.busiest(), next, "nobody takes it back");
+}
+
+/// Goal: a node of an older release gets no word that it would close the connection for.
+#[test]
+fn an_older_release_is_not_told_to_lead() {
+    let mut cluster = Cluster::new(1, 1_000, 10, 9);
+    cluster.elect(1, 30_000);
+    cluster.run(1_000);
+    let (old, now) = (cluster.busiest(), cluster.now);
+    let leader = cluster.members.get_mut(&old).expect("it runs");
+    leader.inbox.extend(
+        NODES
+            .iter()
+            .filter(|peer| **peer != old)
+            .map(|peer| Input::Introduced { peer: *peer, features: 1 }),
+    );
+    cluster.step();
+    let next = NODES.into_iter().find(|node| *node != old).expect("there are others");
+    let leader = &mut cluster.members.get_mut(&old).expect("it runs").shard;
+    let passed = leader.pass_on(now, GroupId::new(1).expect("a group"), next);
+    assert_eq!(passed, Err(NotPassedOn::TooOld(next)));
+    leader.end(now, PATIENCE);
+    cluster.run(20);
+    assert_eq!(cluster.busiest(), old, "it stops as before");
+}

@@ -1,0 +1,173 @@
+//! One node for the tests of one group: a shard, a real applier, and a log in memory. A test can
+//! hold up the disk and the applier.
+
+use super::{
+    group::{GROUP, Kind},
+    machine::Diary,
+    opening, options,
+};
+use crate::{Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions, pbft::seal::Seal};
+use roadstead_applier::{Applier, Job};
+use roadstead_base::{
+    keys::{Keyring, SecretKey},
+    settings::Limits,
+};
+use roadstead_spec::{
+    Index, NodeId,
+    raft::{HardState, Run},
+};
+use roadstead_store::{
+    Backlog, GroupRecord, Kept, Protocol, Submission, entry::Entry, memory::MemoryEngine,
+    submission::Write,
+};
+use std::{collections::BTreeMap, mem::take, sync::Arc, time::Duration};
+
+pub(super) struct Host {
+    pub(super) shard: Shard,
+    pub(super) seal: Seal,
+    pub(super) inbox: Vec<Input>,
+    pub(super) applier: Applier,
+    /// The applier's database.
+    pub(super) state: MemoryEngine,
+    pub(super) log: BTreeMap<Index, Entry>,
+    pub(super) disk_stalls: bool,
+    pub(super) applier_stalls: bool,
+    pub(super) backlog: Backlog,
+    pub(super) lifecycle: Vec<Lifecycle>,
+    /// What was asked of the applier and of the log reader, as `Debug` prints it.
+    asked: Vec<String>,
+    record: GroupRecord,
+    /// What the disk has beside the log.
+    hard: HardState,
+    kept: Kept,
+    submissions: Vec<Submission>,
+    jobs: Vec<Job>,
+}
+
+impl Host {
+    pub(super) fn new(kind: Kind, node: NodeId, members: &[NodeId], limits: Limits) -> Self {
+        let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
+        let nodes = members.iter().map(|node| (*node, key(*node).public())).collect();
+        let keys = Arc::new(Keyring::new(1, key(node), nodes));
+        let protocol = if kind == Kind::Pbft { Protocol::Pbft } else { Protocol::Raft };
+        let record =
+            GroupRecord { group: GROUP, members: members.to_vec(), protocol, ..opening(1).record };
+        let state = MemoryEngine::new();
+        let mut host = Self {
+            seal: Seal::new(&keys, node, &record).unwrap(),
+            shard: Shard::new(
+                ShardOptions { limits, keys: Some(keys), ..options(node) },
+                node.0.into(),
+            ),
+            record,
+            hard: HardState::default(),
+            kept: Kept::default(),
+            inbox: Vec::new(),
+            applier: Applier::new(Arc::new(state.clone())),
+            state,
+            log: BTreeMap::new(),
+            disk_stalls: false,
+            applier_stalls: false,
+            backlog: Backlog::Light,
+            lifecycle: Vec::new(),
+            asked: Vec::new(),
+            submissions: Vec::new(),
+            jobs: Vec::new(),
+        };
+        host.open(Millis(0));
+        host
+    }
+
+    /// A new shard on the same disk, whose log must never have been compacted.
+    pub(super) fn restart(&mut self, now: Millis) {
+        let options = self.shard.ctx.options.clone();
+        self.shard = Shard::new(ShardOptions { boot: options.boot + 1, ..options }, 0);
+        (self.inbox, self.submissions, self.jobs) = Default::default();
+        self.open(now);
+    }
+
+    fn open(&mut self, now: Millis) {
+        let mut open = opening(1);
+        open.record = self.record.clone();
+        open.machine = Ok(Box::new(Diary::default()));
+        let disk = open.recovered.as_mut().unwrap();
+        (disk.hard, disk.last) = (self.hard, Index(self.log.len() as u64));
+        disk.runs =
+            self.log.iter().map(|(first, it)| Run { term: it.term, first: *first }).collect();
+        disk.runs.dedup_by_key(|run| run.term);
+        let entries = self.log.values().skip(self.kept.since.0 as usize).cloned().collect();
+        disk.kept = Kept { entries, ..self.kept.clone() };
+        self.shard.open(now, open).unwrap();
+    }
+
+    /// How often a job or a read of the log with this name was asked for.
+    pub(super) fn asked(&self, name: &str) -> usize {
+        self.asked.iter().filter(|asked| asked.contains(name)).count()
+    }
+
+    /// A turn of each part that has a reason for one. Returns what leaves the node.
+    pub(super) fn turn(&mut self, now: Millis) -> Outputs {
+        let mut out = Outputs::default();
+        if !self.inbox.is_empty() || self.shard.next_deadline() <= now {
+            out = self.shard.turn(now, self.backlog, &mut self.inbox);
+        }
+        self.asked.extend(out.jobs.iter().map(|job| format!("{job:?}")));
+        self.asked.extend(out.log_reads.iter().map(|read| format!("{read:?}")));
+        self.lifecycle.append(&mut out.lifecycle);
+        self.submissions.append(&mut out.submissions);
+        self.jobs.append(&mut out.jobs);
+        if !self.disk_stalls {
+            take(&mut self.submissions).into_iter().for_each(|submission| self.write(submission));
+        }
+        out.log_reads.drain(..).for_each(|read| self.read(read));
+        if !self.applier_stalls {
+            self.apply(Duration::from_millis(now.0));
+        }
+        out
+    }
+
+    fn write(&mut self, submission: Submission) {
+        self.inbox.push(Input::Durable(vec![submission.completion()]));
+        match submission.write {
+            Write::Persist { hard, truncate_from, append } => {
+                self.hard = hard.unwrap_or(self.hard);
+                if let Some(from) = truncate_from {
+                    self.log.split_off(&from);
+                }
+                if let Some(append) = append {
+                    self.log.extend((append.first.0..).map(Index).zip(append.entries));
+                }
+            }
+            Write::Install { at, keep_suffix, .. } => {
+                self.log.retain(|index, _| keep_suffix && *index > at.index)
+            }
+            Write::Compact { through } => self.log.retain(|index, _| *index > through),
+            Write::Keep { record, since } => {
+                (self.kept.record, self.kept.since) = (Some(record), since)
+            }
+            Write::Registry(_) => {}
+        }
+    }
+
+    fn read(&mut self, read: LogRead) {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let from = (read.from.0..).map_while(|index| self.log.get(&Index(index)));
+        for entry in from.take(read.entries_max) {
+            bytes += entry.payload.len();
+            if entries.is_empty() || bytes <= read.bytes_max {
+                entries.push(entry.clone());
+            }
+        }
+        self.inbox.push(Input::LogRead { read, entries: Ok(entries) });
+    }
+
+    fn apply(&mut self, now: Duration) {
+        if self.jobs.is_empty() && self.applier.background_due().is_none_or(|due| due > now) {
+            return;
+        }
+        self.inbox.push(Input::Done(self.applier.turn(now, &mut self.jobs).unwrap()));
+        while let Some(ticket) = self.applier.sync_wanted() {
+            self.inbox.push(Input::Done(self.applier.synced(&ticket.sync().unwrap())));
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Frames between the nodes of a test, by name.
+
+use roadstead_base::frame::Frame;
+use roadstead_spec::{
+    NodeId,
+    raft::Message,
+    wire::{
+        Header, Lane, Limits, MessageType,
+        body::{PbftBody, RaftBody, StateTransfer},
+    },
+};
+
+/// A frame that left a node.
+#[derive(Clone, Debug)]
+pub(super) struct Sent {
+    pub(super) at: u64,
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) lane: Lane,
+    pub(super) name: String,
+    pub(super) bytes: usize,
+}
+
+/// The name of its type or of its PBFT message; `Heartbeat` for an append of version 1 without
+/// entries.
+pub(super) fn name(frame: &Frame) -> String {
+    let header = match &frame.header {
+        Header::Extended(header) => header,
+        Header::LegacyRequest(header) => return variant(header.message_type),
+        Header::LegacyResponse(header) => return variant(header.message_type),
+    };
+    match header.message_type {
+        MessageType::AppendEntries => {
+            match RaftBody::decode(header, &frame.body, &Limits::default()).unwrap().message {
+                Message::AppendEntries { slice, .. } if slice.is_empty() => "Heartbeat".into(),
+                message => variant(message),
+            }
+        }
+        MessageType::Pbft => match PbftBody::decode(header, &frame.body).unwrap().1 {
+            PbftBody::Signed { signed, .. } => variant(signed.message),
+            // To print megabytes takes long.
+            PbftBody::Requests(_) => "Requests".into(),
+            PbftBody::Entries(_) => "Entries".into(),
+            PbftBody::State(StateTransfer::Piece { .. }) => "Piece".into(),
+            PbftBody::State(said) => variant(said),
+            body => variant(body),
+        },
+        other => variant(other),
+    }
+}
+
+fn variant(value: impl std::fmt::Debug) -> String {
+    format!("{value:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+}

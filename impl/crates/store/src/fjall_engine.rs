@@ -1,0 +1,533 @@
+//! fjall 3 as an [`Engine`]: a thin adapter. It decides sizes, and when commits wait.
+//!
+//! A node has two databases, each with a journal of its own: the log database (Meta, Log), synced
+//! once per round, and the state database (State), synced only before a log is compacted. What
+//! fjall does, from its source: one journal per database, written under a mutex and synced there;
+//! memtables are filled after the sync succeeded; a failed write or sync poisons the database, and
+//! every later commit fails. All changes of one batch carry one sequence number, and among changes
+//! of one key the later one replaces the earlier in the memtable.
+//!
+//! Its workers have one queue of 1,000 messages. Each commit into a full memtable adds "rotate",
+//! and the worker that rotates waits for room to add "flush". So a worker that was busy for 1,000
+//! such commits may wait for itself for good. Here no commit goes into a full memtable
+//! ([`FjallEngine::make_room`]), and the queue gets a few messages per memtable.
+
+use super::space::Disk;
+use bytes::Bytes;
+use fjall::{
+    AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, OwnedWriteBatch,
+    PersistMode, Readable, Snapshot,
+};
+use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
+use std::{
+    error::Error,
+    fmt, io,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+/// Which of a node's two databases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Kind {
+    /// Meta and Log.
+    Log,
+    /// State.
+    State,
+}
+
+// Sizes for about 100 MB per node. A memtable lives twice while it is flushed (active and sealed);
+// the block cache is filled by reads only. fjall stores a memtable's size with its keyspace: a
+// number here must never exceed the one with which a folder was made.
+
+/// Log memtable: three seconds of 100,000 writes of 100 B per second; what the followers ask for is
+/// nearly always still in it.
+const LOG_MEMTABLE_BYTES: u64 = 32 << 20;
+/// Meta memtable: a version of the batch number per round, about 100 B, so a flush each ten seconds
+/// at full speed.
+const META_MEMTABLE_BYTES: u64 = 8 << 20;
+/// State memtable: with the log's the two large ones.
+const STATE_MEMTABLE_BYTES: u64 = 32 << 20;
+/// Full memtables of a keyspace that wait for their flush, beside the active one. At four fjall
+/// would make commits wait itself, but would not notice that its worker has failed.
+const SEALED_MAX: usize = 3;
+/// Cache of the log database: reads are sequential and rare (slow peers), so only index blocks
+/// profit.
+const LOG_CACHE_BYTES: u64 = 4 << 20;
+/// Cache of the state database: reads of services.
+const STATE_CACHE_BYTES: u64 = 32 << 20;
+/// Values from this size on lie in files of their own, so that compactions do not copy them again
+/// and again: with values of 1 MB they took most of a node's processor time.
+const LARGE_VALUE_BYTES: u32 = 32 << 10;
+/// Journals that wait for a memtable to be flushed. They are replayed at start, about 100 MB per
+/// second, so this bounds the start too.
+const JOURNALS_BYTES: u64 = 128 << 20;
+/// Tables that stay open, of the log database and of the state database; others are opened for each
+/// read that the cache does not answer.
+const LOG_FILES: usize = 32;
+const STATE_FILES: usize = 128;
+/// What a database opens besides: journals, locks, folders, and each table that a compaction reads,
+/// of which a stall of writes allows some thirty.
+const PASSING_FILES: usize = 48;
+/// Files that both databases of a node have open at most.
+pub const FILES_MAX: usize = LOG_FILES + STATE_FILES + 2 * PASSING_FILES;
+/// Threads that flush and compact. One: with more, fjall 3.1 keeps the first free for flushes by
+/// sending it each compaction again and again until another takes it, which burns a core for as
+/// long as a compaction runs.
+const WORKERS: usize = 1;
+
+/// One database.
+pub struct FjallEngine {
+    database: Database,
+    spaces: Spaces,
+    place: PathBuf,
+    /// When a keyspace's live data was measured last, and did not fit.
+    did_not_fit: Mutex<Option<Instant>>,
+    /// Per keyspace, the id of the oldest memtable that waits for its flush, and when it was seen
+    /// first.
+    unflushed: Mutex<[Option<(u64, Instant)>; 2]>,
+}
+
+#[derive(Clone)]
+enum Spaces {
+    Log { meta: Keyspace, log: Keyspace },
+    State(Keyspace),
+}
+
+impl FjallEngine {
+    /// Opens the database in `place`, creating it if there is none.
+    pub fn open(place: &Path, kind: Kind) -> Result<Self, EngineError> {
+        let opened = (|| {
+            let (cache, files) = match kind {
+                Kind::Log => (LOG_CACHE_BYTES, LOG_FILES),
+                Kind::State => (STATE_CACHE_BYTES, STATE_FILES),
+            };
+            let builder = Database::builder(place).cache_size(cache).max_cached_files(Some(files));
+            let database =
+                builder.max_journaling_size(JOURNALS_BYTES).worker_threads(WORKERS).open()?;
+            let spaces = match kind {
+                Kind::Log => Spaces::Log {
+                    meta: database.keyspace("meta", || {
+                        options(META_MEMTABLE_BYTES).expect_point_read_hits(true)
+                    })?,
+                    log: database.keyspace("log", || {
+                        options(LOG_MEMTABLE_BYTES).expect_point_read_hits(true)
+                    })?,
+                },
+                Kind::State => {
+                    Spaces::State(database.keyspace("state", || options(STATE_MEMTABLE_BYTES))?)
+                }
+            };
+            Ok((database, spaces))
+        })();
+        let (database, spaces) = opened.map_err(|source| error("open", place, source))?;
+        let (did_not_fit, unflushed) = Default::default();
+        Ok(Self { database, spaces, place: place.to_owned(), did_not_fit, unflushed })
+    }
+
+    /// Bytes on disk, journals included.
+    pub fn disk_bytes(&self) -> Result<u64, EngineError> {
+        self.database.disk_space().map_err(|source| error("measure", &self.place, source))
+    }
+
+    /// Rotates full memtables, if fjall's worker has not got to it, and waits while too many are
+    /// not flushed. That bounds memory, whatever the worker does.
+    fn make_room(&self) -> Result<(), fjall::Error> {
+        for (keyspace, bytes_max) in self.spaces.with_sizes() {
+            while keyspace.tree.active_memtable().size() > bytes_max {
+                if keyspace.sealed_memtable_count() < SEALED_MAX {
+                    keyspace.rotate_memtable()?;
+                } else {
+                    self.database.persist(PersistMode::Buffer)?; // fails if the worker has
+                    std::thread::sleep(FLUSH_LOOK);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn view(&self) -> View {
+        View {
+            snapshot: self.database.snapshot(),
+            spaces: self.spaces.clone(),
+            place: self.place.clone(),
+        }
+    }
+}
+
+fn options(memtable_bytes: u64) -> KeyspaceCreateOptions {
+    let apart = KvSeparationOptions::default().separation_threshold(LARGE_VALUE_BYTES);
+    KeyspaceCreateOptions::default()
+        .max_memtable_size(memtable_bytes)
+        .with_kv_separation(Some(apart))
+}
+
+fn error(what: &'static str, place: &Path, source: fjall::Error) -> EngineError {
+    let free = || Disk::of(place).map_or(u64::MAX, |disk| disk.free);
+    let source: Box<dyn Error + Send + Sync> = match Cause::of(&source, free) {
+        Some(cause) => Box::new(cause),
+        None => Box::new(source),
+    };
+    EngineError { what, place: place.display().to_string(), source }
+}
+
+/// Causes for which an operator needs other words than fjall's.
+#[derive(Debug, thiserror::Error)]
+enum Cause {
+    #[error(
+        "no space left on the disk; free room before the next start (nothing acknowledged is lost)"
+    )]
+    Full,
+    #[error(
+        "an earlier write in the background failed; see that the disk works and has free room \
+         (nothing acknowledged is lost)"
+    )]
+    Poisoned,
+}
+
+impl Cause {
+    /// fjall does not tell why it failed in the background. Where a memtable of each kind does not
+    /// fit, it was for that.
+    fn of(error: &fjall::Error, free: impl FnOnce() -> u64) -> Option<Self> {
+        if matches!(error, fjall::Error::Poisoned) {
+            let needed = LOG_MEMTABLE_BYTES + META_MEMTABLE_BYTES + STATE_MEMTABLE_BYTES;
+            return Some(if free() < needed { Self::Full } else { Self::Poisoned });
+        }
+        let causes = std::iter::successors(Some::<&dyn Error>(error), |error| (*error).source());
+        let mut kinds =
+            causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).map(io::Error::kind);
+        kinds
+            .any(|kind| matches!(kind, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
+            .then_some(Self::Full)
+    }
+}
+
+impl Spaces {
+    fn all(&self) -> impl Iterator<Item = &Keyspace> {
+        self.with_sizes().map(|(keyspace, _)| keyspace)
+    }
+
+    /// Each with the size of its memtable.
+    fn with_sizes(&self) -> impl Iterator<Item = (&Keyspace, u64)> {
+        match self {
+            Self::Log { meta, log } => {
+                [Some((meta, META_MEMTABLE_BYTES)), Some((log, LOG_MEMTABLE_BYTES))]
+            }
+            Self::State(state) => [Some((state, STATE_MEMTABLE_BYTES)), None],
+        }
+        .into_iter()
+        .flatten()
+    }
+
+    fn get(&self, space: Space, place: &Path) -> Result<&Keyspace, EngineError> {
+        match (self, space) {
+            (Self::Log { meta, .. }, Space::Meta) => Ok(meta),
+            (Self::Log { log, .. }, Space::Log) => Ok(log),
+            (Self::State(state), Space::State) => Ok(state),
+            (Self::Log { .. } | Self::State(_), _) => {
+                let source = io::Error::other(format!("this database has no keyspace {space:?}"));
+                Err(error("use of a keyspace", place, source.into()))
+            }
+        }
+    }
+}
+
+impl Engine for FjallEngine {
+    fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError> {
+        let mode = match durability {
+            Durability::Buffered => PersistMode::Buffer,
+            Durability::Synced => PersistMode::SyncData,
+        };
+        let mut write = OwnedWriteBatch::with_capacity(self.database.clone(), batch.changes.len())
+            .durability(Some(mode));
+        for change in batch.changes {
+            match change {
+                Change::Put(space, key, value) => {
+                    write.insert(self.spaces.get(space, &self.place)?, key, value)
+                }
+                Change::Delete(space, key) => {
+                    write.remove(self.spaces.get(space, &self.place)?, key)
+                }
+            }
+        }
+        self.make_room()
+            .and_then(|()| write.commit())
+            .map_err(|source| error("commit", &self.place, source))
+    }
+
+    fn sync(&self) -> Result<(), EngineError> {
+        self.database
+            .persist(PersistMode::SyncData)
+            .map_err(|source| error("sync", &self.place, source))
+    }
+
+    fn reclaim(&self, spare: u64) -> Result<(), EngineError> {
+        self.flush(spare)
+            .and_then(|()| self.compact(spare))
+            .map_err(|source| error("reclaim of disk space", &self.place, source))
+    }
+
+    fn flush_wait(&self) -> Duration {
+        let mut unflushed = self.unflushed.lock().unwrap_or_else(PoisonError::into_inner);
+        for (keyspace, seen) in self.spaces.all().zip(unflushed.iter_mut()) {
+            // Memtables are numbered as they are begun.
+            let sealed = keyspace.sealed_memtable_count() as u64;
+            let oldest = keyspace.tree.active_memtable().id().wrapping_sub(sealed);
+            let since = seen.filter(|(id, _)| *id == oldest).map_or_else(Instant::now, |it| it.1);
+            *seen = (sealed > 0).then_some((oldest, since));
+        }
+        unflushed.iter().flatten().map(|(_, since)| since.elapsed()).max().unwrap_or_default()
+    }
+
+    fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
+        Box::new(self.view())
+    }
+}
+
+/// fjall gives space back when new data comes, and a full disk gets none.
+impl FjallEngine {
+    /// Writes the memtables to tables, and waits for it. A journal is deleted when every keyspace
+    /// has flushed what is in it, which those with few writes do late by themselves; and deletions
+    /// reach what they delete from tables only.
+    fn flush(&self, spare: u64) -> Result<(), fjall::Error> {
+        let in_memory = |keyspace: &Keyspace| keyspace.tree.active_memtable().size();
+        let is_of_use = self.database.journal_count() > 1
+            || self.spaces.all().any(|keyspace| keyspace.tree.table_count() > 0);
+        if !is_of_use || self.spaces.all().map(in_memory).sum::<u64>() > spare {
+            return Ok(());
+        }
+        for keyspace in self.spaces.all().filter(|it| it.sealed_memtable_count() < SEALED_MAX) {
+            keyspace.rotate_memtable()?;
+        }
+        let begun = Instant::now();
+        while self.spaces.all().any(|keyspace| keyspace.tree.sealed_memtable_count() > 0)
+            && begun.elapsed() < FLUSH_MAX
+        {
+            std::thread::sleep(FLUSH_LOOK); // fjall's own thread flushes, and tells nobody
+        }
+        Ok(())
+    }
+
+    /// Rewrites keyspaces in which something was deleted. All that lives in one is written before
+    /// the old tables go, so it must fit.
+    fn compact(&self, spare: u64) -> Result<(), fjall::Error> {
+        for keyspace in self.spaces.all().filter(|keyspace| keyspace.tree.tombstone_count() > 0) {
+            if keyspace.disk_space() <= spare || self.fits(keyspace, spare)? {
+                keyspace.major_compact()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Measures what lives, which may mean to read all of a large database: not often if it is too
+    /// much.
+    fn fits(&self, keyspace: &Keyspace, spare: u64) -> Result<bool, fjall::Error> {
+        let mut did_not_fit = self.did_not_fit.lock().unwrap_or_else(PoisonError::into_inner);
+        if did_not_fit.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {
+            return Ok(false);
+        }
+        let mut bytes = 0;
+        for item in keyspace.iter() {
+            let (key, value) = item.into_inner()?;
+            bytes += (key.len() + value.len() + ITEM_OVERHEAD) as u64;
+            if bytes > spare {
+                *did_not_fit = Some(Instant::now());
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// A flush that takes longer is waited for no more.
+const FLUSH_MAX: Duration = Duration::from_secs(10);
+const FLUSH_LOOK: Duration = Duration::from_millis(10);
+/// Time between two measurements of live data that did not fit.
+const MEASURE_EVERY: Duration = Duration::from_secs(300);
+/// What an item takes in a table besides key and value, index and filter included; a round figure.
+const ITEM_OVERHEAD: usize = 32;
+
+impl Read for FjallEngine {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let value = self
+            .spaces
+            .get(space, &self.place)?
+            .get(key)
+            .map_err(|source| error("read", &self.place, source))?;
+        Ok(value.map(Bytes::from))
+    }
+
+    fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
+        self.view().scan(space, range, visit)
+    }
+
+    fn scan_back(
+        &self,
+        space: Space,
+        range: Range<&[u8]>,
+        visit: Visit<'_>,
+    ) -> Result<(), EngineError> {
+        self.view().scan_back(space, range, visit)
+    }
+}
+
+impl fmt::Debug for FjallEngine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FjallEngine").field("place", &self.place).finish_non_exhaustive()
+    }
+}
+
+/// Reads of one moment, across keyspaces.
+struct View {
+    snapshot: Snapshot,
+    spaces: Spaces,
+    place: PathBuf,
+}
+
+impl View {
+    fn visit(
+        &self,
+        items: impl Iterator<Item = fjall::Guard>,
+        visit: Visit<'_>,
+    ) -> Result<(), EngineError> {
+        for item in items {
+            let (key, value) =
+                item.into_inner().map_err(|source| error("scan", &self.place, source))?;
+            if visit(&key, value.into()).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn range(&self, space: Space, range: Range<&[u8]>) -> Result<fjall::Iter, EngineError> {
+        // A range that ends before it begins is empty, not an error.
+        let end = range.end.max(range.start);
+        Ok(self.snapshot.range(self.spaces.get(space, &self.place)?, range.start..end))
+    }
+}
+
+impl Read for View {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let keyspace = self.spaces.get(space, &self.place)?;
+        let value = self
+            .snapshot
+            .get(keyspace, key)
+            .map_err(|source| error("read", &self.place, source))?;
+        Ok(value.map(Bytes::from))
+    }
+
+    fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
+        self.visit(self.range(space, range)?, visit)
+    }
+
+    fn scan_back(
+        &self,
+        space: Space,
+        range: Range<&[u8]>,
+        visit: Visit<'_>,
+    ) -> Result<(), EngineError> {
+        self.visit(self.range(space, range)?.rev(), visit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: an operator hears of a full disk, also when fjall only says that it failed before.
+    #[test]
+    fn what_failed_in_the_background_is_named() {
+        let refused = |kind: io::ErrorKind| fjall::Error::Io(kind.into());
+        for (error, free, expected) in [
+            (fjall::Error::Poisoned, 0, "no space left on the disk"),
+            (fjall::Error::Poisoned, u64::MAX, "an earlier write in the background failed"),
+            (refused(io::ErrorKind::StorageFull), u64::MAX, "no space left on the disk"),
+        ] {
+            let cause = Cause::of(&error, || free).expect("it has words of its own");
+            assert!(cause.to_string().starts_with(expected), "{cause}");
+        }
+        assert!(Cause::of(&refused(io::ErrorKind::NotFound), || 0).is_none());
+    }
+
+    /// Commits more than the memory for Meta holds while its flush hangs. When the commits have
+    /// come to wait, `meanwhile` is called, and the flush goes on.
+    fn behind_a_slow_flush(meanwhile: impl FnOnce(&Keyspace)) -> Result<(), EngineError> {
+        const VALUE_BYTES: u64 = 4 << 10;
+        let folder = tempfile::tempdir().unwrap();
+        let engine = FjallEngine::open(folder.path(), Kind::Log).unwrap();
+        let meta = engine.spaces.get(Space::Meta, folder.path()).unwrap();
+        let until = |what: &str, holds: &dyn Fn() -> bool| {
+            let begun = Instant::now();
+            while !holds() {
+                assert!(begun.elapsed() < Duration::from_secs(60), "waited in vain for {what}");
+                std::thread::sleep(FLUSH_LOOK);
+            }
+        };
+        std::thread::scope(|threads| {
+            let flush = meta.tree.get_flush_lock();
+            let commits = threads.spawn(|| {
+                let value = Bytes::from(vec![7; VALUE_BYTES as usize]);
+                (0..META_MEMTABLE_BYTES * 9 / 2 / VALUE_BYTES).try_for_each(|key| {
+                    let mut batch = Batch::default();
+                    batch.put(Space::Meta, key.to_be_bytes().to_vec(), value.clone());
+                    engine.commit(batch, Durability::Buffered)
+                })
+            });
+            let active = || meta.tree.active_memtable().size();
+            let is_full =
+                || meta.sealed_memtable_count() == SEALED_MAX && active() > META_MEMTABLE_BYTES;
+            until("full memtables", &|| is_full() || commits.is_finished());
+            let waited = engine.flush_wait();
+            until("a longer wait", &|| engine.flush_wait() > waited + FLUSH_LOOK * 10);
+            assert!(!commits.is_finished() && active() < META_MEMTABLE_BYTES + 2 * VALUE_BYTES);
+            meanwhile(meta);
+            drop(flush);
+            commits.join().unwrap()
+        })?;
+        until("all flushes", &|| engine.flush_wait().is_zero());
+        Ok(())
+    }
+
+    /// Goal: thousands of commits during one flush fill neither the worker's queue nor the memory.
+    #[test]
+    fn commits_wait_for_a_slow_flush_and_flushes_go_on() {
+        behind_a_slow_flush(|_| ()).unwrap();
+    }
+
+    #[test]
+    fn a_commit_that_waits_for_a_flush_fails_with_it() {
+        let failed = behind_a_slow_flush(|meta| {
+            std::fs::remove_dir(meta.path().join("tables")).unwrap();
+        });
+        assert!(matches!(failed, Err(EngineError { what: "commit", .. })), "{failed:?}");
+    }
+
+    /// Goal: a full disk gets back what deleted data took, and never at the price of more room than
+    /// there is.
+    #[test]
+    fn deleted_data_is_reclaimed_as_far_as_there_is_room() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = FjallEngine::open(folder.path(), Kind::State).unwrap();
+        let state = engine.spaces.all().next().unwrap();
+        let in_memory = || state.tree.active_memtable().size();
+        (0..1_000_u32).for_each(|key| state.insert(key.to_be_bytes(), [7; 64]).unwrap());
+        engine.reclaim(u64::MAX).unwrap();
+        assert_eq!(state.tree.table_count(), 0, "a first table would free nothing");
+        state.rotate_memtable_and_wait().unwrap();
+        let full = state.disk_space();
+        assert!(engine.disk_bytes().unwrap() >= full);
+        (100..1_000_u32).for_each(|key| state.remove(key.to_be_bytes()).unwrap());
+        let deletions = in_memory();
+        engine.reclaim(deletions - 1).unwrap();
+        assert_eq!(in_memory(), deletions);
+        engine.flush(deletions).unwrap();
+        assert_eq!((in_memory(), state.tree.sealed_memtable_count()), (0, 0));
+        let living = 100 * (4 + 64 + ITEM_OVERHEAD as u64);
+        engine.reclaim(living).unwrap();
+        assert!(state.disk_space() < full / 2, "{} of {full} bytes", state.disk_space());
+        assert!(!engine.fits(state, living - 1).unwrap());
+        assert!(!engine.fits(state, living).unwrap(), "it is not measured again so soon");
+    }
+}

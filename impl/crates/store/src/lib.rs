@@ -1,0 +1,66 @@
+//! Everything durable: groups, terms, votes and logs in one database that is synced once per round
+//! for all groups, state machines' data in another.
+//!
+//! One write's way: the event loop submits ([`submission`]), the storage thread ([`thread`])
+//! gathers all groups' submissions into one batch ([`rounds`](storage::Storage::turn)) with one log
+//! item per group ([`item`]), commits and syncs it through [`engine::Engine`], and reports
+//! completions; rounds with a term or a vote report only when the [`witness`] remembers them.
+//!
+//! What a start checks, in this order ([`open`]): the lock and the identity of the folder, the
+//! journal before fjall touches it ([`journal`]), the witness against the database, the digest of
+//! all terms and votes, and every log item of every group. A folder of an earlier format is
+//! migrated on the way (`migration.rs`).
+
+mod advice;
+pub mod check;
+pub mod entry;
+pub mod fjall_engine;
+pub mod format;
+mod held;
+pub mod item;
+pub mod journal;
+pub mod ledger;
+mod log;
+pub mod log_error;
+mod log_size;
+pub mod memory;
+mod meta;
+mod migration;
+pub mod open;
+pub mod prefix;
+mod progress;
+mod queue;
+pub mod reader;
+mod reclaim;
+pub mod record;
+pub mod recover;
+pub mod registry;
+pub mod repair;
+mod rounds;
+mod share;
+pub mod space;
+pub mod stats;
+pub mod storage;
+pub mod submission;
+pub mod sweep;
+pub mod thread;
+pub mod witness;
+pub mod witness_file;
+
+pub use advice::RESET;
+pub use entry::{Entry, EntryKind};
+pub use format::{Expected, Identity};
+pub use log_error::LogError;
+pub use log_size::LogSize;
+pub use meta::MetaError;
+pub use open::private_folder;
+pub use open::{OpenError, Seams, Store};
+pub use prefix::Local;
+pub use reader::LogReader;
+pub use reclaim::{Reclaimed, Reclaimer};
+pub use recover::{Kept, OpenedGroup, Recovered};
+pub use registry::{Change, GroupRecord, Lives, Met, NewGroup, Protocol, Registry, RegistryError};
+pub use roadstead_base::engine;
+pub use storage::{Storage, StorageError};
+pub use submission::{Append, Completion, Submission, Write};
+pub use thread::{Backlog, Stopped, StorageHandle, StorageThread};

@@ -1,0 +1,519 @@
+//! The groups of this node: who they are, which ones were removed forever, and which store each
+//! peer has.
+//!
+//! [`Registry`] is pure: the event loop plans a change, which takes effect in memory at once and
+//! comes back as a [`Change`] to submit. Submissions keep their order, so a group's first write is
+//! durable only together with, or after, its record.
+
+mod members;
+
+pub use members::Ended;
+
+use super::{
+    ledger::{Clash, Prefixes},
+    prefix::Local,
+    record,
+};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    fence::Pbft,
+    raft::HardState,
+    wire::{Start, Starts, StoreId, body::Address},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Most groups that one node ever holds, removed ones included in the count of local numbers:
+/// `1..=LOCAL_MAX`.
+pub const LOCAL_MAX: u32 = u32::MAX - 1;
+
+/// Most nodes whose data folder is known from invitations alone.
+const TOLD_MAX: usize = 1024;
+
+/// Which protocol replicates a group. The number is stored: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Protocol {
+    /// Crash faults.
+    Raft,
+    /// Byzantine faults.
+    Pbft,
+}
+
+impl Protocol {
+    /// How many of so many members may lie.
+    pub fn liars(self, members: usize) -> usize {
+        use roadstead_spec::pbft::{Paper, Rules};
+        match self {
+            Self::Raft => 0,
+            Self::Pbft => Paper::faults(members),
+        }
+    }
+
+    /// The word in configuration, status and metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Raft => "raft",
+            Self::Pbft => "pbft",
+        }
+    }
+}
+
+/// What somebody who adds a group says about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewGroup {
+    /// Number on the wire.
+    pub group: GroupId,
+    /// Raised on all members to make a new group under an old number.
+    pub generation: u64,
+    /// Hash of (cluster, group, generation, founding members, genesis); drawn anew when the group
+    /// is recovered.
+    pub incarnation: Incarnation,
+    /// Which service its state machine is, such as `kv`.
+    pub service: String,
+    /// Which protocol replicates it.
+    pub protocol: Protocol,
+    /// Its founders.
+    pub members: Vec<NodeId>,
+    /// The genesis text, passed to its state machine at every start; often empty.
+    pub genesis: String,
+}
+
+/// A group as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupRecord {
+    /// Part of all its keys.
+    pub local: Local,
+    /// Number on the wire.
+    pub group: GroupId,
+    /// See [`NewGroup::generation`].
+    pub generation: u64,
+    /// See [`NewGroup::incarnation`].
+    pub incarnation: Incarnation,
+    /// See [`NewGroup::service`].
+    pub service: String,
+    /// See [`NewGroup::protocol`].
+    pub protocol: Protocol,
+    /// See [`NewGroup::members`].
+    pub members: Vec<NodeId>,
+    /// See [`NewGroup::genesis`].
+    pub genesis: String,
+}
+
+/// A planned change of the registry. Made by [`Registry`] only; the storage machine carries it out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// A new group, with state epoch 1, an empty log and no term.
+    Create(GroupRecord),
+    /// The same for a group that no member had before: there is nothing that this folder could have
+    /// forgotten of it.
+    Begin(GroupRecord),
+    /// The group goes, with its term, vote and log; a tombstone stays. Its state data is swept
+    /// afterwards.
+    Remove {
+        /// Whose keys go.
+        local: Local,
+        /// Its number on the wire.
+        group: GroupId,
+        /// The life that ends.
+        incarnation: Incarnation,
+        /// What the tombstone says.
+        ended: Ended,
+    },
+    /// A group that runs elsewhere begins here, with an empty log.
+    Join {
+        /// The group.
+        record: GroupRecord,
+        /// What this member has promised before.
+        hard: HardState,
+    },
+    /// What is kept of a member that has left is replaced.
+    Seat {
+        /// The group.
+        group: GroupId,
+        /// Its life.
+        incarnation: Incarnation,
+        /// What is kept.
+        hard: HardState,
+    },
+    /// The group goes on under another incarnation, with all its data.
+    NewLife {
+        /// The life that is superseded.
+        old: Incarnation,
+        /// The group as it goes on.
+        record: GroupRecord,
+    },
+    /// All addresses that were set at run time.
+    Addresses(BTreeMap<NodeId, Address>),
+    /// The group's term, vote and log go, and it begins anew under other keys: as a member that has
+    /// forgotten everything, and knows it.
+    Reset {
+        /// Whose keys go.
+        old: Local,
+        /// The group as it goes on.
+        record: GroupRecord,
+    },
+    /// What a peer introduced itself as: to be refused if it ever comes with another folder, or an
+    /// older copy of this one.
+    Peer {
+        /// The peer.
+        node: NodeId,
+        /// What is remembered.
+        met: Met,
+    },
+    /// This folder turned out to be an older copy, or another folder than its peers know: it may
+    /// have forgotten votes and entries of its groups. They must ask the other members before they
+    /// take part again, and so must those that are ever created here.
+    Forgot {
+        /// What the folder knows of itself from now on.
+        lives: Lives,
+        /// Groups that do not believe it yet.
+        spared: BTreeSet<Local>,
+    },
+}
+
+/// A peer as it was met last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Met {
+    /// Its store id.
+    pub store: u128,
+    /// The start that it was in; all zero if only an invitation has told of it.
+    pub start: Start,
+}
+
+/// What the folder knows of its own starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lives {
+    /// How often it was started.
+    pub boot: u64,
+    /// Drawn at random at the last start, see [`super::witness::Mark::start`].
+    pub start: u64,
+    /// The newest starts, as peers are reported.
+    pub starts: Starts,
+    /// Whether it ever turned out to be an older copy: then a group that it does not hold may be
+    /// one that it has forgotten.
+    pub forgot: bool,
+    /// Whether a peer has ever said so. That is enough for Raft groups, and not for PBFT's.
+    #[serde(deserialize_with = "record::or_default")]
+    pub fenced: bool,
+}
+
+impl Lives {
+    /// Whether the folder may have held a group of this protocol that it does not know of.
+    pub fn may_have_held(&self, protocol: Protocol) -> bool {
+        self.forgot || (self.fenced && protocol == Protocol::Raft)
+    }
+
+    /// The next start, behind all that anybody has seen of this folder. `start` is random.
+    #[must_use]
+    pub fn next(self, start: u64) -> Self {
+        Self {
+            boot: self.boot + 1,
+            start,
+            starts: self.starts.begin((start as u32).max(1)),
+            ..self
+        }
+    }
+
+    /// The next start of a folder that does not know what it did through start `met`.
+    #[must_use]
+    pub fn forgot(self, met: u64, start: u64) -> Self {
+        // The numbers of the starts between are lost: a peer that asks for one of them gets no
+        // answer, and believes.
+        let lost =
+            Self { boot: self.boot.max(met), starts: Starts::default(), forgot: true, ..self };
+        lost.next(start)
+    }
+}
+
+/// Why a change is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RegistryError {
+    /// The number is in use.
+    #[error("group {0} exists already; remove it first, or choose another id")]
+    Exists(GroupId),
+    /// This life of the group has ended on this node.
+    #[error(
+        "group {group} with this generation and these members was removed from this node and may \
+         not vote again; to make a new group under this id raise `generation` on all members"
+    )]
+    Removed {
+        /// The group.
+        group: GroupId,
+        /// The life that ended.
+        incarnation: Incarnation,
+    },
+    /// This node was taken out of the group.
+    #[error(
+        "this node is no member of group {0} any more; `roadstead group members {0} add NODE` adds \
+         it again"
+    )]
+    Left(GroupId),
+    /// Nothing of that number.
+    #[error("group {0} does not exist on this node; `roadstead group list` shows those that do")]
+    Unknown(GroupId),
+    /// Every local number was used.
+    #[error(
+        "this data folder has held {LOCAL_MAX} groups, the most it can number; start a new data \
+         folder"
+    )]
+    Exhausted,
+    /// A peer came with another data folder than before.
+    #[error(
+        "node {node} comes with store {found:032x}, but had store {known:032x} before: its data \
+         folder was wiped or exchanged, so it may have forgotten votes; bring back its old folder, \
+         or if that is lost start it with an empty one and `--replaces {known:032x}`"
+    )]
+    PeerStore {
+        /// The peer.
+        node: NodeId,
+        /// What is remembered.
+        known: u128,
+        /// What it said now.
+        found: u128,
+    },
+    /// An invitation names another data folder for a member than is remembered here.
+    #[error(
+        "node {node} has data folder {told:032x} for the member that invites, and {known:032x} for \
+         this node: one of the two may have forgotten votes; take node {node} out of the group \
+         first, by `roadstead group members ID cancel` and `remove {node}`"
+    )]
+    Disputed {
+        /// The member.
+        node: NodeId,
+        /// What is remembered.
+        known: u128,
+        /// What the invitation says.
+        told: u128,
+    },
+    /// An invitation names more nodes than are remembered.
+    #[error("this node would know of more than {TOLD_MAX} nodes that it has never met")]
+    TooManyNodes,
+    /// The program planned keys that overlap.
+    #[error(transparent)]
+    Clash(#[from] Clash),
+}
+
+/// All groups of this node, in memory.
+#[derive(Clone, Debug, Default)]
+pub struct Registry {
+    groups: BTreeMap<GroupId, GroupRecord>,
+    tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
+    addresses: BTreeMap<NodeId, Address>,
+    peers: BTreeMap<NodeId, Met>,
+    lives: Lives,
+    last_local: u32,
+    prefixes: Prefixes,
+}
+
+impl Registry {
+    /// From what the store holds; `epochs` are the groups' state epochs.
+    pub(crate) fn recovered(stored: Stored) -> Result<Self, Clash> {
+        let mut prefixes = Prefixes::new();
+        for (record, epoch) in &stored.groups {
+            prefixes.claim_group(record.local, *epoch)?;
+        }
+        let groups = stored.groups.into_iter().map(|(record, _)| (record.group, record)).collect();
+        Ok(Self {
+            groups,
+            tombstones: stored.tombstones,
+            addresses: stored.addresses,
+            peers: stored.peers,
+            lives: stored.lives,
+            last_local: stored.last_local,
+            prefixes,
+        })
+    }
+
+    /// The groups in order of their numbers.
+    pub fn groups(&self) -> impl ExactSizeIterator<Item = &GroupRecord> {
+        self.groups.values()
+    }
+
+    /// One group.
+    pub fn group(&self, group: GroupId) -> Option<&GroupRecord> {
+        self.groups.get(&group)
+    }
+
+    /// Whether this life of the group has ended on this node.
+    pub fn is_removed(&self, group: GroupId, incarnation: Incarnation) -> bool {
+        self.tombstones.contains_key(&(group, incarnation))
+    }
+
+    /// Adds a group.
+    pub fn plan_create(&mut self, new: NewGroup) -> Result<(GroupRecord, Change), RegistryError> {
+        let is_barred = self.is_removed(new.group, new.incarnation);
+        self.insert(new, is_barred).map(|record| (record.clone(), Change::Create(record)))
+    }
+
+    fn insert(&mut self, new: NewGroup, is_barred: bool) -> Result<GroupRecord, RegistryError> {
+        if self.groups.contains_key(&new.group) {
+            return Err(RegistryError::Exists(new.group));
+        }
+        if is_barred && self.has_left(new.group, new.incarnation) {
+            return Err(RegistryError::Left(new.group));
+        }
+        if is_barred {
+            return Err(RegistryError::Removed { group: new.group, incarnation: new.incarnation });
+        }
+        let local = self.next_local()?;
+        let NewGroup { group, generation, incarnation, service, protocol, members, genesis } = new;
+        let record = GroupRecord {
+            local,
+            group,
+            generation,
+            incarnation,
+            service,
+            protocol,
+            members,
+            genesis,
+        };
+        self.groups.insert(group, record.clone());
+        Ok(record)
+    }
+
+    /// Removes a group forever.
+    pub fn plan_remove(&mut self, group: GroupId) -> Result<(GroupRecord, Change), RegistryError> {
+        self.end(group, Ended::Removed)
+    }
+
+    fn end(
+        &mut self,
+        group: GroupId,
+        ended: Ended,
+    ) -> Result<(GroupRecord, Change), RegistryError> {
+        let record = self.groups.remove(&group).ok_or(RegistryError::Unknown(group))?;
+        self.tombstones.insert((group, record.incarnation), ended);
+        self.prefixes.release_group(record.local);
+        let change =
+            Change::Remove { local: record.local, group, incarnation: record.incarnation, ended };
+        Ok((record, change))
+    }
+
+    /// Gives up what is here of a group, which comes back from its other members under keys of its
+    /// own. Its incarnation goes on.
+    pub fn plan_reset(&mut self, group: GroupId) -> Result<Change, RegistryError> {
+        let mut record = self.groups.get(&group).ok_or(RegistryError::Unknown(group))?.clone();
+        let old = std::mem::replace(&mut record.local, self.next_local()?);
+        self.prefixes.release_group(old);
+        self.groups.insert(group, record.clone());
+        Ok(Change::Reset { old, record })
+    }
+
+    fn next_local(&mut self) -> Result<Local, RegistryError> {
+        if self.last_local >= LOCAL_MAX {
+            return Err(RegistryError::Exhausted);
+        }
+        let local = Local(self.last_local + 1);
+        self.prefixes.claim_group(local, FIRST_EPOCH)?;
+        self.last_local = local.0;
+        Ok(local)
+    }
+
+    /// Compares what a peer introduces itself as with what is remembered; `Some` change if it is
+    /// the first time, or another start of it.
+    pub fn plan_peer(&mut self, node: NodeId, met: Met) -> Result<Option<Change>, RegistryError> {
+        match self.peers.get(&node) {
+            Some(known) if *known == met => Ok(None),
+            Some(known) if known.store != met.store => {
+                Err(RegistryError::PeerStore { node, known: known.store, found: met.store })
+            }
+            _ => {
+                self.peers.insert(node, met);
+                Ok(Some(Change::Peer { node, met }))
+            }
+        }
+    }
+
+    /// This folder is an older copy of the one that a peer met in start `met`; `start` is random.
+    pub fn plan_forgot(&mut self, met: u64, start: u64) -> Change {
+        self.lives = self.lives.forgot(met, start);
+        Change::Forgot { lives: self.lives, spared: BTreeSet::new() }
+    }
+
+    /// The same for Raft groups alone. The folder keeps its starts, by which other peers can tell
+    /// whether it is true.
+    pub fn plan_fence(&mut self) -> Change {
+        self.lives.fenced = true;
+        let others = self.groups().filter(|it| it.protocol != Protocol::Raft);
+        Change::Forgot { lives: self.lives, spared: others.map(|it| it.local).collect() }
+    }
+
+    /// The PBFT groups, as they see a peer; `None` if there are none.
+    pub fn pbft_groups(&self, peer: NodeId) -> Option<Pbft> {
+        let groups = || self.groups().filter(|it| it.protocol == Protocol::Pbft);
+        let liars = groups().map(|it| it.protocol.liars(it.members.len())).max()?;
+        Some(Pbft { liars, has_peer: groups().any(|it| it.members.contains(&peer)) })
+    }
+
+    /// What the folder knows of its own starts.
+    pub fn lives(&self) -> &Lives {
+        &self.lives
+    }
+
+    /// What is remembered of a peer.
+    pub fn peer(&self, node: NodeId) -> Option<Met> {
+        self.peers.get(&node).copied()
+    }
+
+    /// The peers that ran release 0.1 when they were met last.
+    pub fn met_as_0_1(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, met)| met.start.is_uncounted()).map(|(node, _)| *node)
+    }
+
+    /// The data folders of all nodes that were met, or named by an invitation.
+    pub fn stores(&self) -> impl Iterator<Item = (NodeId, StoreId)> {
+        self.peers.iter().map(|(node, met)| (*node, StoreId(met.store)))
+    }
+}
+
+/// State epoch of a new group.
+pub const FIRST_EPOCH: u64 = 1;
+
+/// What the store holds about groups and peers.
+#[derive(Debug, Default)]
+pub(crate) struct Stored {
+    pub(crate) groups: Vec<(GroupRecord, u64)>,
+    pub(crate) tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
+    pub(crate) addresses: BTreeMap<NodeId, Address>,
+    pub(crate) peers: BTreeMap<NodeId, Met>,
+    pub(crate) lives: Lives,
+    pub(crate) last_local: u32,
+}
+
+impl Change {
+    /// Adds a group that no member had before.
+    pub fn of_new_group(self) -> Self {
+        if let Self::Create(record) = self { Self::Begin(record) } else { self }
+    }
+
+    /// The group that it concerns, [`Local::NODE`] for a peer and the node itself.
+    pub fn local(&self) -> Local {
+        match self {
+            Self::Create(record)
+            | Self::Begin(record)
+            | Self::Reset { record, .. }
+            | Self::Join { record, .. }
+            | Self::NewLife { record, .. } => record.local,
+            Self::Remove { local, .. } => *local,
+            Self::Peer { .. } | Self::Forgot { .. } | Self::Seat { .. } | Self::Addresses(_) => {
+                Local::NODE
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Lives;
+
+    #[test]
+    fn a_folder_remembers_its_starts_until_it_turns_out_to_have_forgotten() {
+        let known = |lives: Lives| {
+            (lives.boot, lives.start, [0, 1].map(|back| lives.starts.back(back)), lives.forgot)
+        };
+        let lives = Lives::default().next(7).next(8);
+        assert_eq!(known(lives), (2, 8, [8, 7], false));
+        assert_eq!(known(lives.forgot(5, 9)), (6, 9, [9, 0], true));
+        assert_eq!(known(lives.forgot(1, 9).next(0)), (4, 0, [1, 9], true));
+    }
+}

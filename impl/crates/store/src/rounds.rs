@@ -1,0 +1,366 @@
+//! One batch and one sync for all groups: the part of the storage machine that writes the log
+//! database.
+
+use super::{
+    entry,
+    entry::EntryKind,
+    log::GroupLog,
+    log_error::Misuse,
+    meta,
+    prefix::Local,
+    registry::{Change, FIRST_EPOCH, GroupRecord, Lives},
+    stats::StorageStats,
+    storage::StorageError,
+    submission::{Append, Completion, Submission, Write},
+    witness::Mark,
+};
+use roadstead_base::engine::{Batch, Durability, Engine};
+use roadstead_spec::{
+    EntryId, Incarnation, Index,
+    history::History,
+    raft::{Config, Configs, HardState},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Instant,
+};
+
+/// A group as the storage machine sees it.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub(crate) incarnation: Incarnation,
+    pub(crate) hard: HardState,
+    pub(crate) state_epoch: u64,
+    pub(crate) log: GroupLog,
+    configs: Configs,
+    history: History,
+    dirty: Dirty,
+}
+
+/// What of a group the round changed, besides its entries.
+#[derive(Clone, Copy, Debug, Default)]
+struct Dirty {
+    /// Already in the list of this round's groups.
+    listed: bool,
+    hard: bool,
+    snapshot_meta: bool,
+}
+
+/// What a committed round comes to.
+#[derive(Debug)]
+pub(crate) struct Committed {
+    /// In the order of the submissions.
+    pub(crate) completions: Vec<Completion>,
+    /// What the witness is to remember.
+    pub(crate) mark: Mark,
+    /// Whether the round carried a term or a vote.
+    pub(crate) urgent: bool,
+}
+
+/// The writer of the log database.
+#[derive(Debug)]
+pub(crate) struct Rounds {
+    engine: Arc<dyn Engine>,
+    groups: BTreeMap<Local, Group>,
+    mark: Mark,
+    /// Groups of this round, in the order in which they were met.
+    listed: Vec<Local>,
+    /// Groups whose compacted items wait to be deleted.
+    leftovers: BTreeSet<Local>,
+    /// Logs of removed groups, deleted some items per round.
+    removed: Vec<GroupLog>,
+    /// Fingerprints of groups whose log does not verify: they can be removed, nothing else.
+    failed: BTreeMap<Local, u64>,
+    /// Which groups the folder may have forgotten, see [`Change::Forgot`].
+    lives: Lives,
+    stats: Arc<StorageStats>,
+}
+
+impl Group {
+    pub(crate) fn new(
+        incarnation: Incarnation,
+        hard: HardState,
+        state_epoch: u64,
+        log: GroupLog,
+        configs: Configs,
+        history: History,
+    ) -> Self {
+        Self { incarnation, hard, state_epoch, log, configs, history, dirty: Dirty::default() }
+    }
+}
+
+impl Rounds {
+    /// `removed` are logs whose group is gone and whose items are not.
+    pub(crate) fn new(
+        engine: Arc<dyn Engine>,
+        groups: BTreeMap<Local, Group>,
+        failed: BTreeMap<Local, u64>,
+        removed: Vec<GroupLog>,
+        mark: Mark,
+        lives: Lives,
+    ) -> Self {
+        let leftovers = groups
+            .iter()
+            .filter(|(_, group)| group.log.has_leftovers())
+            .map(|(local, _)| *local)
+            .collect();
+        Self {
+            engine,
+            groups,
+            mark,
+            listed: Vec::new(),
+            leftovers,
+            removed,
+            failed,
+            lives,
+            stats: Arc::default(),
+        }
+    }
+
+    pub(crate) fn stats(&self) -> &Arc<StorageStats> {
+        &self.stats
+    }
+
+    /// Makes all submissions durable together. After an error nothing may be written any more.
+    pub(crate) fn commit(
+        &mut self,
+        submissions: &mut Vec<Submission>,
+    ) -> Result<Committed, StorageError> {
+        let mut batch = Batch::default();
+        let mut completions = Vec::with_capacity(submissions.len());
+        let mut urgent = false;
+        for submission in submissions.drain(..) {
+            let completion = submission.completion();
+            urgent |= submission.carries_hard_state();
+            if self.take(submission, &mut batch)? {
+                completions.push(completion);
+            }
+        }
+        self.gather(&mut batch)?;
+        self.mark.batch += 1;
+        meta::put_mark(&mut batch, self.mark)?;
+        let begin = Instant::now();
+        self.engine.commit(batch, Durability::Synced)?;
+        self.stats.synced(begin.elapsed());
+        StorageStats::add(&self.stats.submissions, completions.len() as u64);
+        Ok(Committed { completions, mark: self.mark, urgent })
+    }
+
+    /// Takes one submission into the round; false if its group's life has ended.
+    fn take(&mut self, submission: Submission, batch: &mut Batch) -> Result<bool, StorageError> {
+        let Submission { local, incarnation, ticket, write } = submission;
+        if let Write::Registry(change) = write {
+            self.change_registry(change, batch)?;
+            return Ok(true);
+        }
+        let Some(group) =
+            self.groups.get_mut(&local).filter(|group| group.incarnation == incarnation)
+        else {
+            // What the event loop had under way when the group was removed.
+            return Ok(false);
+        };
+        if !group.dirty.listed {
+            group.dirty.listed = true;
+            self.listed.push(local);
+        }
+        let before = group.hard;
+        let misuse = |why| StorageError::Misuse { local, ticket, why };
+        match write {
+            Write::Persist { hard, truncate_from, append } => {
+                group.follow_configs(truncate_from, append.as_ref());
+                group.follow_history(truncate_from, append.as_ref());
+                truncate_from.map_or(Ok(()), |from| group.log.truncate(from)).map_err(misuse)?;
+                append
+                    .map_or(Ok(()), |append| group.log.append(append.first, append.entries))
+                    .map_err(misuse)?;
+                group.set_hard(hard);
+            }
+            Write::Install { hard, at, keep_suffix, configs, history, state_epoch } => {
+                if state_epoch <= group.state_epoch {
+                    return Err(misuse(Misuse::Epoch {
+                        epoch: state_epoch,
+                        current: group.state_epoch,
+                    }));
+                }
+                group.log.install(at, keep_suffix).map_err(misuse)?;
+                if !keep_suffix {
+                    (group.configs, group.history) = (configs, history);
+                }
+                group.state_epoch = state_epoch;
+                group.dirty.snapshot_meta = true;
+                group.set_hard(Some(hard));
+            }
+            Write::Compact { through } => {
+                group.log.compact(through).map_err(misuse)?;
+                group.dirty.snapshot_meta = true;
+            }
+            Write::Keep { record, since } => {
+                meta::put_kept(batch, local, &meta::Kept { record, since })?;
+            }
+            Write::Registry(_) => {}
+        }
+        self.mark.digest = self.mark.digest.wrapping_add(fingerprint_change(
+            local,
+            incarnation,
+            before,
+            group.hard,
+        ));
+        Ok(true)
+    }
+
+    fn change_registry(&mut self, change: Change, batch: &mut Batch) -> Result<(), StorageError> {
+        meta::put_change(batch, &change)?;
+        let new = HardState::default();
+        match change {
+            Change::Create(record) if self.lives.may_have_held(record.protocol) => {
+                self.begin(&record, new.forgotten(), batch)?
+            }
+            Change::Create(record) | Change::Begin(record) => self.begin(&record, new, batch)?,
+            Change::Join { record, hard } => self.begin(&record, hard, batch)?,
+            Change::NewLife { old, record: GroupRecord { local, incarnation, .. } } => {
+                if let Some(group) = self.groups.get_mut(&local) {
+                    let [was, is] =
+                        [old, incarnation].map(|it| meta::fingerprint(local, it, group.hard));
+                    self.mark.digest = self.mark.digest.wrapping_sub(was).wrapping_add(is);
+                    group.incarnation = incarnation;
+                }
+            }
+            Change::Reset { old, record } => {
+                self.end(old);
+                self.begin(&record, new.forgotten(), batch)?;
+            }
+            Change::Remove { local, .. } => self.end(local),
+            Change::Forgot { lives, spared } => {
+                self.lives = lives;
+                (self.mark.boot, self.mark.start) = (lives.boot, lives.start);
+                for (local, group) in self.groups.iter_mut().filter(|it| !spared.contains(it.0)) {
+                    let hard = group.hard.forgotten();
+                    let change = fingerprint_change(*local, group.incarnation, group.hard, hard);
+                    self.mark.digest = self.mark.digest.wrapping_add(change);
+                    group.hard = hard;
+                    meta::put_hard(batch, *local, hard)?;
+                }
+            }
+            Change::Peer { .. } | Change::Seat { .. } | Change::Addresses(_) => {}
+        }
+        Ok(())
+    }
+
+    /// A new group.
+    fn begin(
+        &mut self,
+        record: &GroupRecord,
+        hard: HardState,
+        batch: &mut Batch,
+    ) -> Result<(), StorageError> {
+        // Written although nothing happened yet: at recovery a missing record is a loss, never
+        // "nothing yet".
+        meta::put_hard(batch, record.local, hard)?;
+        let log = GroupLog::new(record.local, EntryId::default());
+        let (configs, history) = (Configs::NONE, History::default());
+        let group = Group::new(record.incarnation, hard, FIRST_EPOCH, log, configs, history);
+        self.mark.digest = self.mark.digest.wrapping_add(meta::fingerprint(
+            record.local,
+            record.incarnation,
+            hard,
+        ));
+        self.groups.insert(record.local, group);
+        Ok(())
+    }
+
+    /// A group goes; its items follow some per round.
+    fn end(&mut self, local: Local) {
+        if let Some(group) = self.groups.remove(&local) {
+            self.mark.digest = self.mark.digest.wrapping_sub(meta::fingerprint(
+                local,
+                group.incarnation,
+                group.hard,
+            ));
+            self.removed.push(group.log);
+        } else if let Some(fingerprint) = self.failed.remove(&local) {
+            // Its items are found without an owner at the next start, and deleted then.
+            self.mark.digest = self.mark.digest.wrapping_sub(fingerprint);
+        }
+    }
+
+    /// Puts what the round's groups come to into the batch.
+    fn gather(&mut self, batch: &mut Batch) -> Result<(), StorageError> {
+        let waiting = std::mem::take(&mut self.leftovers);
+        let mut listed = std::mem::take(&mut self.listed);
+        for local in listed.drain(..).chain(waiting) {
+            let Some(group) = self.groups.get_mut(&local) else { continue };
+            let dirty = std::mem::take(&mut group.dirty);
+            let flushed = group.log.flush(&*self.engine, batch)?;
+            StorageStats::add(&self.stats.items, flushed.items);
+            StorageStats::add(&self.stats.entries, flushed.entries);
+            StorageStats::add(&self.stats.bytes, flushed.bytes);
+            if dirty.hard {
+                meta::put_hard(batch, local, group.hard)?;
+            }
+            if dirty.snapshot_meta {
+                let (base, state_epoch) = (group.log.base(), group.state_epoch);
+                group.configs.compact_to(base.index);
+                let (configs, history) = (group.configs.clone(), group.history.clone());
+                let snapshot = meta::SnapshotMeta { base, state_epoch, configs, history };
+                meta::put_snapshot(batch, local, &snapshot)?;
+            }
+            if group.log.has_leftovers() {
+                self.leftovers.insert(local);
+            }
+        }
+        self.listed = listed;
+        self.removed.retain_mut(|log| !log.delete_some(batch));
+        Ok(())
+    }
+}
+
+/// What a new term or vote adds to the digest.
+fn fingerprint_change(
+    local: Local,
+    incarnation: Incarnation,
+    before: HardState,
+    after: HardState,
+) -> u64 {
+    meta::fingerprint(local, incarnation, after).wrapping_sub(meta::fingerprint(
+        local,
+        incarnation,
+        before,
+    ))
+}
+
+impl Group {
+    /// Configurations come and go in the same batch as their entries.
+    fn follow_configs(&mut self, truncate_from: Option<Index>, append: Option<&Append>) {
+        if let Some(from) = truncate_from.filter(|_| !self.configs.is_empty()) {
+            self.configs.truncate_from(from);
+            self.dirty.snapshot_meta = true;
+        }
+        let entries = append.into_iter().flat_map(|it| (it.first.0..).map(Index).zip(&it.entries));
+        let appended: Configs = entries
+            .filter(|(_, entry)| entry.kind == EntryKind::Config)
+            .filter_map(|(index, entry)| Some((index, Config::from_payload(&entry.payload)?)))
+            .collect();
+        self.dirty.snapshot_meta |= !appended.is_empty();
+        self.configs.append(&appended);
+    }
+
+    /// So do openings.
+    fn follow_history(&mut self, truncate_from: Option<Index>, append: Option<&Append>) {
+        if let Some(from) = truncate_from {
+            self.history.truncate_from(from);
+            self.dirty.snapshot_meta = true;
+        }
+        for opening in append.into_iter().flat_map(|it| entry::openings(it.first, &it.entries)) {
+            self.history.push(opening);
+            self.dirty.snapshot_meta = true;
+        }
+    }
+
+    fn set_hard(&mut self, hard: Option<HardState>) {
+        if let Some(hard) = hard {
+            self.dirty.hard |= hard != self.hard;
+            self.hard = hard;
+        }
+    }
+}
