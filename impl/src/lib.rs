@@ -55,7 +55,7 @@
 //! - [`tls`]: encryption, and certificates of nodes and clients
 //! - [`client`]: requests from other processes; [`service::kv`]: the key-value store that comes
 //!   with Roadstead
-//! - the guide `docs/embed.md`, and the programs in `impl/examples`
+//! - the guide `docs/use/embed.md`, and the programs in `impl/examples`
 //!
 //! # Features
 //!
@@ -102,5 +102,5 @@ pub use state_machine::{Command, StateMachine, StateMachineError, StateRead, Sta
 /// The programs in the documents compile.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
-#[doc = include_str!("../../docs/embed.md")]
+#[doc = include_str!("../../docs/use/embed.md")]
 mod documents {}

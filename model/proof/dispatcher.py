@@ -1,7 +1,7 @@
 """One node's dispatcher, for any number of groups, incarnations, connections and frames.
 
 A *life* is what one start of a group gives: it runs, ends, and never runs again. The rules are the actions of
-tla/Dispatcher.tla, under their names there; docs/tla.md says which functions they are. In the code, finding a mailbox,
+tla/Dispatcher.tla, under their names there; docs/verify/tla.md says which functions they are. In the code, finding a mailbox,
 putting a frame into it and handling it happen in one turn of the event loop. Here anything may come between.
 """
 
@@ -145,7 +145,7 @@ rules = [register, deregister, entomb, leave, wipe, crash, lookup, put, deliver]
 
 
 def safety(s):
-    """What users rely on, under the ids of docs/invariants.md."""
+    """What users rely on, under the ids of docs/verify/invariants.md."""
     return {
         "I-D1 a group handles only frames that name it and its incarnation": ForAll(
             lambda l, f: Implies(s.handled(l, f), is_for(f, l))),

@@ -243,7 +243,7 @@ rules = [restart, learn_term, ask, grant, win, propose, store, acknowledge, comm
 
 
 def safety(s):
-    """What users rely on, under the ids of docs/invariants.md."""
+    """What users rely on, under the ids of docs/verify/invariants.md."""
     return {
         "I-R1 one leader per term": ForAll(
             lambda c, d, t, q, r: Implies(And(s.won(c, t, q), s.won(d, t, r)), c == d)),

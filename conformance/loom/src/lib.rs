@@ -1,6 +1,6 @@
 //! What `tests` run: the pieces of production, by path and not copied, and what is asked of them.
 //!
-//! `docs/checked.md` says which pieces there are, what is explored and what is not.
+//! `docs/verify/testing.md` says which pieces there are, what is explored and what is not.
 #![forbid(unsafe_code)]
 
 use std::{

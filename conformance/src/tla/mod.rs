@@ -1,7 +1,7 @@
 //! A window of a recorded run as a TLA+ module, for `tla/TraceRaft.tla` to check.
 //!
 //! The checker of this crate executes what `spec` decides; so both can be wrong in the same way.
-//! The module was written from the papers. What is told here, and what is not, is in `docs/tla.md`.
+//! The module was written from the papers. What is told here, and what is not, is in `docs/verify/tla.md`.
 
 mod member;
 pub mod module;

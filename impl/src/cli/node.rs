@@ -45,7 +45,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<LogLevel>,
     /// Record all inputs and effects of the node, one file per start, to be checked later
-    /// (docs/replay.md)
+    /// (docs/verify/replay.md)
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
     /// The data folder with this id is lost: begin an empty one in its place; the groups come back

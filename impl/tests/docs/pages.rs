@@ -164,7 +164,7 @@ fn every_item_is_ticked_by_tests_or_open() {
 /// Goal: what a reader copies from the guide is what was compiled and tested here.
 #[test]
 fn the_programs_of_the_guide_are_the_examples() {
-    let (_, blocks) = split_fences(&read("docs/embed.md"));
+    let (_, blocks) = split_fences(&read("docs/use/embed.md"));
     let examples = ["embed", "counter"].map(|name| read(format!("impl/examples/{name}.rs")));
     let copied: Vec<&(String, String)> =
         blocks.iter().filter(|(language, _)| language == "rust,ignore").collect();
@@ -191,7 +191,7 @@ fn rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
 #[test]
 fn each_guarantee_names_invariants_and_each_of_them_its_mutant() {
     let (guarantees, mutants, invariants) =
-        (read("docs/guarantees.md"), read("docs/mutants.md"), read("docs/invariants.md"));
+        (read("docs/guarantees.md"), read("docs/mutants.md"), read("docs/verify/invariants.md"));
     let (promised, checked) = guarantees
         .split_once("## Where each invariant is checked")
         .expect("the section on invariants");
@@ -209,7 +209,7 @@ fn each_guarantee_names_invariants_and_each_of_them_its_mutant() {
             .unwrap_or_else(|| panic!("{id} has no row that says where it is checked"));
         assert!(
             invariants.contains(&format!("| {id} |"))
-                || read("docs/model.md").contains(&format!("| {id} |")),
+                || read("docs/verify/model.md").contains(&format!("| {id} |")),
             "{id} is no invariant"
         );
         let mutant = row[5];

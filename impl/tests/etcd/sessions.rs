@@ -1,4 +1,4 @@
-//! The sessions of docs/etcd.md, typed again with the stock `etcdctl`, and `etcdctl check perf`.
+//! The sessions of docs/use/etcd.md, typed again with the stock `etcdctl`, and `etcdctl check perf`.
 //!
 //! A line of a `console` block that begins with `$ ` is a command; the lines below it are what it
 //! prints, standard error included. After a change,

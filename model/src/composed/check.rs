@@ -19,22 +19,22 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-F2",
         statement: "a node's group makes exactly the steps that it would make alone, or none",
-        source: "docs/model.md, composition",
+        source: "docs/verify/model.md, composition",
     },
     Invariant {
         id: "I-D1",
         statement: "a frame is routed to its own group only",
-        source: "docs/wire.md, dispatch",
+        source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-D4",
         statement: "a group that runs is registered, whatever becomes of the others",
-        source: "docs/wire.md, dispatch",
+        source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-W3",
         statement: "over version 0 only the default group is spoken",
-        source: "docs/wire.md, version 0",
+        source: "docs/reference/wire.md, version 0",
     },
     Invariant::local("I-R1"),
     Invariant::local("I-R3"),

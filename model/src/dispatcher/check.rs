@@ -11,13 +11,13 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-D1",
         statement: "a group handles only what was sent in it, to this life of it",
-        source: "docs/wire.md, dispatch",
+        source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-D2",
         statement: "a frame of a registered group is taken, every other one is answered and \
             counted, and the connection lives",
-        source: "docs/wire.md, dispatch",
+        source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-D3",
@@ -29,13 +29,13 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         id: "I-D4",
         statement: "no group waits for another group's mailbox or handler, and mailboxes are \
             bounded",
-        source: "docs/wire.md, dispatch",
+        source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-D6",
         statement: "what one connection carries for one life of a group is handled in the order in \
             which it was sent",
-        source: "docs/wire.md, connections",
+        source: "docs/reference/wire.md, connections",
     },
     Invariant {
         id: "I-D7",
@@ -45,7 +45,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-W3",
         statement: "over version 0 nothing but the default group's is sent or handled",
-        source: "docs/wire.md, version 0",
+        source: "docs/reference/wire.md, version 0",
     },
     Invariant {
         id: "DUTY-6",

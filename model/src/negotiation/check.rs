@@ -14,56 +14,56 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-W1",
         statement: "two ends that are open speak the same version and know each other's features",
-        source: "docs/wire.md, negotiation",
+        source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W2",
         statement: "an undamaged negotiation between the right ends settles on the highest version \
             that both take, or on none if there is none",
-        source: "docs/wire.md, negotiation",
+        source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W3",
         statement: "over version 0 only the default group is spoken",
-        source: "docs/wire.md, version 0",
+        source: "docs/reference/wire.md, version 0",
     },
     Invariant {
         id: "I-W4",
         statement: "every frame is read from its first byte to its last, in the layout in which it \
             was written, however bytes are cut",
-        source: "docs/wire.md, negotiation",
+        source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W5",
         statement: "over version 0 the k-th answer is taken for the k-th request's",
-        source: "docs/wire.md, version 0",
+        source: "docs/reference/wire.md, version 0",
     },
     Invariant {
         id: "I-W6",
         statement: "what is read is what was written",
-        source: "docs/wire.md, version 1",
+        source: "docs/reference/wire.md, version 1",
     },
     Invariant {
         id: "I-W7",
         statement: "no more room is made for a frame than the largest one takes",
-        source: "docs/wire.md, limits",
+        source: "docs/reference/wire.md, limits",
     },
     Invariant {
         id: "I-W8",
         statement: "version 1 is agreed with the node that was meant, of the same cluster and with \
             the data folder that it always had",
-        source: "docs/wire.md, negotiation",
+        source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W9",
         statement: "nothing that carries a nonce is taken for another connection's; what carries \
             none costs the connection at most",
-        source: "docs/wire.md, negotiation",
+        source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W10",
         statement: "a negotiation whose bytes have all arrived is over at both ends",
-        source: "docs/wire.md, negotiation",
+        source: "docs/reference/wire.md, negotiation",
     },
 ];
 

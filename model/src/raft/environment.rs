@@ -1,7 +1,7 @@
 //! What a node does around `step` and outbox: its duties, and how they can be failed.
 //!
 //! Transition function and outbox are production's. What is left to the runtime are six duties
-//! (`docs/invariants.md`, "Duties of the runtime"). This table does them; a mutant puts one entry
+//! (`docs/verify/invariants.md`, "Duties of the runtime"). This table does them; a mutant puts one entry
 //! of it out of order.
 
 use super::disk::{Change, Disk, Job, Jobs};

@@ -20,7 +20,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         id: "I-F4",
         statement: "after a crash the disk holds a prefix of each group's writes with every one \
             that was synced, whole",
-        source: "docs/invariants.md, duties of the runtime",
+        source: "docs/verify/invariants.md, duties of the runtime",
     },
     Invariant {
         id: "DUTY-1",

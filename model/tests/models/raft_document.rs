@@ -1,4 +1,4 @@
-//! `docs/invariants.md` says of each invariant of the Raft model which reachability properties give
+//! `docs/verify/invariants.md` says of each invariant of the Raft model which reachability properties give
 //! it meaning and which mutants it may kill: as the code does. `ROADSTEAD_REWRITE=1` writes the
 //! table anew.
 
@@ -11,7 +11,7 @@ const BEGIN: &str = "<!-- raft model: begin, written by model/tests/models/raft_
 const END: &str = "<!-- raft model: end -->\n";
 
 fn file() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/invariants.md")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/verify/invariants.md")
 }
 
 fn table() -> String {
@@ -64,7 +64,7 @@ fn the_document_says_what_the_code_does() {
         assert_eq!(
             section,
             table(),
-            "docs/invariants.md is stale; ROADSTEAD_REWRITE=1 writes it anew"
+            "docs/verify/invariants.md is stale; ROADSTEAD_REWRITE=1 writes it anew"
         );
     }
 }

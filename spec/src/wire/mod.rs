@@ -1,7 +1,7 @@
 //! What travels over the port: frames of both header versions, their bodies, and the negotiation
 //! that chooses between them.
 //!
-//! Pure code over byte slices. `docs/wire.md` is the same in prose, for somebody who writes another
+//! Pure code over byte slices. `docs/reference/wire.md` is the same in prose, for somebody who writes another
 //! implementation.
 //!
 //! - [`sniff()`]: what a connection carries, by its first byte.

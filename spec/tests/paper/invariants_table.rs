@@ -1,9 +1,9 @@
-//! `docs/invariants.md` lists every invariant of `invariants::ALL`, in its words, and no other.
+//! `docs/verify/invariants.md` lists every invariant of `invariants::ALL`, in its words, and no other.
 
 use roadstead_spec::invariants::{ALL, Check, Invariant};
 use std::collections::BTreeSet;
 
-const TABLE: &str = include_str!("../../../docs/invariants.md");
+const TABLE: &str = include_str!("../../../docs/verify/invariants.md");
 
 fn row(invariant: &Invariant) -> String {
     let kind = match invariant.check {
@@ -34,13 +34,13 @@ fn the_table_holds_every_invariant_and_nothing_else() {
         .collect();
     assert!(
         missing.is_empty(),
-        "rows that docs/invariants.md lacks; each goes on with where the invariant is checked:\n{}",
+        "rows that docs/verify/invariants.md lacks; each goes on with where the invariant is checked:\n{}",
         missing.join("\n")
     );
     assert_eq!(
         rows.len(),
         ALL.len(),
-        "docs/invariants.md has a row for an invariant that is not in invariants::ALL, or has one \
+        "docs/verify/invariants.md has a row for an invariant that is not in invariants::ALL, or has one \
          twice"
     );
     assert!(

@@ -1,5 +1,5 @@
 //! One whole frame per version 1 message, as bytes. A change here is a change of the wire format:
-//! it needs a new header version or a feature bit of the hello, a line in `docs/wire.md` and one in
+//! it needs a new header version or a feature bit of the hello, a line in `docs/reference/wire.md` and one in
 //! the changelog.
 
 use roadstead_spec::history::{History, Opening, Rank, Summary};
@@ -503,11 +503,11 @@ fn negotiation_frames() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// The bytes that `docs/wire.md` shows and explains are the real ones, and its table of types is
+/// The bytes that `docs/reference/wire.md` shows and explains are the real ones, and its table of types is
 /// the code's.
 #[test]
 fn the_document_shows_real_bytes_and_all_types() {
-    let document = include_str!("../../../docs/wire.md");
+    let document = include_str!("../../../docs/reference/wire.md");
     let example = between(document, "<!-- example:begin -->", "<!-- example:end -->");
     let digits: String = example
         .lines()

@@ -439,8 +439,10 @@ fn values_are_read_to_their_last_byte() {
 /// has it.
 #[test]
 fn result_codes_are_those_of_the_document() {
-    let document =
-        include_str!("../../../docs/wire.md").split_whitespace().collect::<Vec<_>>().join(" ");
+    let document = include_str!("../../../docs/reference/wire.md")
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     let (_, listed) = document.split_once("Result codes: ").expect("the sentence");
     let listed: Vec<&str> = listed.split_once('.').expect("its end").0.split(", ").collect();
     let named = [

@@ -142,23 +142,23 @@ pub enum CloseReason {
     /// NuRaft's port-sharing draft.
     #[error(
         "a frame of NuRaft's port-sharing draft (pull request 642) came; this port speaks the \
-         headers of docs/wire.md"
+         headers of docs/reference/wire.md"
     )]
     PortSharingDraft,
     /// A TLS handshake, and this node speaks no TLS.
     #[error(
         "a TLS handshake came and this node has no TLS; add `[tls]` to its configuration \
-         (docs/tls.md), or connect without TLS"
+         (docs/operate/tls.md), or connect without TLS"
     )]
     Tls,
     /// The other end refuses TLS, or all that we offer of it.
     #[error(
-        "the other end refuses TLS; add `[tls]` to its configuration (docs/tls.md), or see that it \
+        "the other end refuses TLS; add `[tls]` to its configuration (docs/operate/tls.md), or see that it \
          speaks TLS 1.3"
     )]
     TlsRefused,
     /// We speak plain text, and the other end answers in TLS.
-    #[error("the other end accepts TLS only; connect with TLS (docs/tls.md)")]
+    #[error("the other end accepts TLS only; connect with TLS (docs/operate/tls.md)")]
     TlsOnly,
     /// A TLS handshake or session failed for another reason than a certificate.
     #[error("TLS failed: {0}")]

@@ -31,7 +31,7 @@ const AFTER_HELP: &str = "\
 Writes ca.pem, node-1.pem and so on, client.pem, and beside each its private key, such as \
 node-1-key.pem. Files are never overwritten. The
 authority's key lies there, too: for a cluster that matters, let an authority of yours sign \
-certificates with the same names (docs/tls.md).
+certificates with the same names (docs/operate/tls.md).
 
 Examples:
   roadstead certs init tls

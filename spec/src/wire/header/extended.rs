@@ -41,7 +41,7 @@ pub struct ExtendedHeader {
     pub dst: Option<NodeId>,
     /// The message's term (PBFT: view).
     pub term: u64,
-    /// By type: see the table of bodies in `docs/wire.md`. A client's request id.
+    /// By type: see the table of bodies in `docs/reference/wire.md`. A client's request id.
     pub index: u64,
     /// Whether an answer says yes; `false` in a request.
     pub accepted: bool,

@@ -49,7 +49,7 @@ pub struct LegacyResponse {
     /// The request's `src`; in answers to add, remove and client requests the leader's id, -1 if
     /// unknown.
     pub dst: i32,
-    /// Term, by type: see `docs/wire.md`.
+    /// Term, by type: see `docs/reference/wire.md`.
     pub term: u64,
     /// Next index that the answerer wants, by type.
     pub next_index: u64,

@@ -62,7 +62,7 @@ pub struct Args {
     /// as the folder's nodes do]
     #[arg(long)]
     tls: bool,
-    /// Record all inputs and effects of the nodes, to be checked later (docs/replay.md)
+    /// Record all inputs and effects of the nodes, to be checked later (docs/verify/replay.md)
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
     /// Delete the nodes of the folder, with their data, and begin anew

@@ -30,7 +30,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 const UNREAD_BYTES: usize = 16 << 10;
 /// The answer to HTTP in plain text where nobody may speak it, in the form of the admin API.
 const TLS_WANTED: &str = "{\"error\":\"this port accepts TLS connections only\",\
-    \"code\":\"bad_request\",\"hint\":\"use https:// (docs/tls.md)\"}\n";
+    \"code\":\"bad_request\",\"hint\":\"use https:// (docs/operate/tls.md)\"}\n";
 
 /// Opens the port.
 pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {

@@ -329,7 +329,7 @@ impl Users {
                 return tracing::warn!(
                     "users or the admin token guard this node, but its peers need no certificate: \
                      whoever reaches the port can pose as a peer, and read and change everything; \
-                     turn TLS on between nodes (docs/tls.md, SECURITY.md)"
+                     turn TLS on between nodes (docs/operate/tls.md, SECURITY.md)"
                 );
             }
         }

@@ -106,7 +106,8 @@ mod tests {
         for (name, schema) in
             [("kv", super::kv::SCHEMA.sdl()), ("ledger", super::ledger::SCHEMA.sdl())]
         {
-            let file = format!("{}/../docs/services/{name}.graphql", env!("CARGO_MANIFEST_DIR"));
+            let file =
+                format!("{}/../docs/use/services/{name}.graphql", env!("CARGO_MANIFEST_DIR"));
             if env::var_os("ROADSTEAD_REWRITE").is_some() {
                 fs::write(&file, &schema).unwrap();
             }
