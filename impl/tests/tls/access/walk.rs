@@ -48,7 +48,7 @@ pub(super) fn methods() -> Vec<MethodDescriptor> {
 
 /// The text of all files below a folder of the library.
 fn source(path: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(path);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates").join(path);
     match fs::read_dir(&path) {
         Ok(folder) => folder.map(|it| source(it.unwrap().path().to_str().unwrap())).collect(),
         Err(_) => fs::read_to_string(path).unwrap(),
@@ -64,7 +64,7 @@ fn strings(file: &str, constant: &str) -> Vec<String> {
 
 /// The paths below `/v3/` of a method.
 fn json_paths(method: &MethodDescriptor) -> Vec<String> {
-    let (paths, grpc) = (strings("api/etcd/gateway.rs", "PATHS"), path_of(method));
+    let (paths, grpc) = (strings("etcd/src/gateway.rs", "PATHS"), path_of(method));
     let of_method = paths.chunks(2).filter(|pair| grpc.ends_with(&pair[1]));
     of_method.map(|pair| format!("/v3/{}", pair[0])).collect()
 }
@@ -216,7 +216,7 @@ async fn a_node_without_users_token_and_tls_refuses_nothing_to_its_own_machine()
 #[tokio::test]
 async fn what_has_no_row_is_refused() {
     let routes = BTreeSet::from_iter(rows("HTTP routes").into_iter().map(|row| row[0].clone()));
-    let api = source("api");
+    let api = ["http/src", "etcd/src", "server/src"].map(source).concat();
     // `Handle::route` is not the router's.
     let api = api.replace("handle.route(", "");
     let routed = api.split(".route(").skip(1).filter_map(|call| call.split('"').nth(1));
@@ -236,7 +236,7 @@ async fn what_has_no_row_is_refused() {
     for route in ["GET /", "GET /v1/groups/1/log/", "GET //v1/status", "POST /v3/kv/%72ange"] {
         assert_eq!(caller.ask(route).await.status, 404, "{route}");
     }
-    let (known, served) = (rows("gRPC methods"), strings("api/etcd/mod.rs", "SERVED"));
+    let (known, served) = (rows("gRPC methods"), strings("etcd/src/lib.rs", "SERVED"));
     for method in methods().iter().filter(|it| !known.iter().any(|row| row[0] == path_of(it))) {
         let of_service = served.iter().skip_while(|it| *it != method.parent_service().full_name());
         let mut names = of_service.skip(1).take_while(|it| !it.contains('.'));
