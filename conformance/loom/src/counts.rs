@@ -2,8 +2,7 @@
 //! a group's leader.
 
 use crate::{
-    answers::Answers,
-    budget::Budget,
+    atomic_quota::AtomicQuota,
     explore,
     slots::{Class, Slots},
     target::Target,
@@ -52,14 +51,14 @@ pub fn slots(name: &str, max: usize, acceptors: usize) {
     });
 }
 
-/// Three calls take from one budget that has room for two; one takes in two parts.
-pub fn budget(name: &str) {
+/// Three calls take from one quota that has room for two; one takes in two parts.
+pub fn quota(name: &str) {
     explore(name, None, || {
-        let (budget, granted) = (Budget::new(2), Arc::new(AtomicUsize::new(0)));
-        let call = |budget: &Budget, granted: &AtomicUsize, parts: &[usize]| {
-            let (mut taken, mut mine) = (budget.taken(), 0);
+        let (quota, granted) = (AtomicQuota::new(2), Arc::new(AtomicUsize::new(0)));
+        let call = |quota: &AtomicQuota, granted: &AtomicUsize, parts: &[usize]| {
+            let (mut permit, mut mine) = (quota.account().permit(), 0);
             for bytes in parts {
-                if taken.add(*bytes).is_err() {
+                if permit.add(*bytes).is_err() {
                     break;
                 }
                 mine += bytes;
@@ -70,15 +69,15 @@ pub fn budget(name: &str) {
         };
         let calls: Vec<_> = [1, 2]
             .map(|bytes| {
-                let (budget, granted) = (budget.clone(), granted.clone());
-                thread::spawn(move || call(&budget, &granted, &[bytes]))
+                let (quota, granted) = (quota.clone(), granted.clone());
+                thread::spawn(move || call(&quota, &granted, &[bytes]))
             })
             .into();
-        call(&budget, &granted, &[1, 1]);
+        call(&quota, &granted, &[1, 1]);
         for call in calls {
             call.join().unwrap();
         }
-        assert_eq!(budget.taken().add(2), Ok(()), "all came back");
+        assert_eq!(quota.account().permit().add(2), Ok(()), "all came back");
     });
 }
 
@@ -87,24 +86,24 @@ pub fn budget(name: &str) {
 pub fn answers(name: &str, late: bool) {
     explore(name, None, move || {
         const MAX: usize = 10;
-        let (answers, (sender, receiver)) = (Answers::new(), channel());
+        let (answers, (sender, receiver)) = (AtomicQuota::new(MAX), channel());
         let shard = thread::spawn({
             let answers = answers.clone();
-            move || (0..2).for_each(|_| answers.take(receiver.recv().unwrap()))
+            move || (0..2).for_each(|_| answers.release(receiver.recv().unwrap()))
         });
         for bytes in [7, 8] {
-            let before = answers.room(MAX);
+            let before = answers.available();
             if !late {
-                answers.give(bytes);
+                let _ = answers.charge(bytes);
             }
             sender.send(bytes).unwrap();
             if late {
-                answers.give(bytes);
+                let _ = answers.charge(bytes);
             }
-            assert!(before <= MAX && answers.room(MAX) <= MAX);
+            assert!(before <= MAX && answers.available() <= MAX);
         }
         shard.join().unwrap();
-        assert_eq!(answers.room(MAX), MAX, "all were taken");
+        assert_eq!(answers.available(), MAX, "all were taken");
     });
 }
 

@@ -3,6 +3,9 @@
 //! `docs/verify/testing.md` says which pieces there are, what is explored and what is not.
 #![forbid(unsafe_code)]
 
+// The included files import `roadstead_base::sync`, and so get this crate's `sync`.
+extern crate self as roadstead_base;
+
 use std::{
     sync::{
         Arc,
@@ -11,11 +14,9 @@ use std::{
     time::Instant,
 };
 
-#[path = "../../../impl/crates/applier/src/answers.rs"]
-mod answers;
-#[path = "../../../impl/crates/base/src/budget.rs"]
+#[path = "../../../impl/crates/base/src/flow/atomic_quota.rs"]
 #[expect(dead_code, reason = "not all of it is asked")]
-mod budget;
+mod atomic_quota;
 #[path = "../../../impl/crates/net/src/port/slots.rs"]
 mod slots;
 mod store;

@@ -130,8 +130,8 @@ fn connections_fit_their_places() {
 }
 
 #[test]
-fn calls_fit_their_budget() {
-    counts::budget("budget");
+fn calls_fit_their_quota() {
+    counts::quota("quota");
 }
 
 #[test]

@@ -10,8 +10,9 @@ use roadstead_loom::{
     threads::{self, Await, Plan},
 };
 
-const PROGRESS: &str = "store/progress.rs";
-const QUEUE: &str = "store/queue.rs";
+const PROGRESS: &str = "store/src/progress.rs";
+const QUEUE: &str = "store/src/queue.rs";
+const QUOTA: &str = "base/src/flow/atomic_quota.rs";
 const ROUNDS: Plan = Plan { items: &[(1, false), (2, false)], awaits: Await::All, ..Plan::CALM };
 const VOTE: Plan = Plan { items: &[(1, true)], clock: Stands, awaits: Await::All, ..Plan::CALM };
 const BOUND: Plan = Plan {
@@ -91,29 +92,29 @@ fn two_threads_accept() {
 #[test]
 #[should_panic = "left: 1"]
 fn a_connection_keeps_its_place() {
-    inject(Lost, "port/slots.rs", "drop", "fetch_sub");
+    inject(Lost, "net/src/port/slots.rs", "drop", "fetch_sub");
     counts::slots("injected", 4, 1);
 }
 
 #[test]
 #[should_panic = "less than nothing"]
 fn a_connection_takes_its_place_in_two_steps() {
-    inject(Torn, "port/slots.rs", "take", "fetch_add");
+    inject(Torn, "net/src/port/slots.rs", "take", "fetch_add");
     counts::slots("injected", 4, 1);
 }
 
 #[test]
 #[should_panic = "less than nothing"]
 fn a_call_takes_in_two_steps() {
-    inject(Torn, "budget.rs", "add", "budget.taken.fetch_add");
-    counts::budget("injected");
+    inject(Torn, QUOTA, "charge", "fetch_add");
+    counts::quota("injected");
 }
 
 #[test]
 #[should_panic = "all came back"]
 fn a_call_keeps_what_it_took() {
-    inject(Lost, "budget.rs", "drop", "budget.taken.fetch_sub");
-    counts::budget("injected");
+    inject(Lost, QUOTA, "release", "fetch_sub");
+    counts::quota("injected");
 }
 
 #[test]
@@ -125,20 +126,20 @@ fn answers_are_counted_when_they_have_left() {
 #[test]
 #[should_panic = "all were taken"]
 fn answers_are_not_taken() {
-    inject(Lost, "applier/answers.rs", "take", "fetch_sub");
+    inject(Lost, QUOTA, "release", "fetch_sub");
     counts::answers("injected", false);
 }
 
 #[test]
 #[should_panic = "less than nothing"]
 fn answers_are_given_in_two_steps() {
-    inject(Torn, "applier/answers.rs", "give", "fetch_add");
+    inject(Torn, QUOTA, "charge", "fetch_add");
     counts::answers("injected", false);
 }
 
 #[test]
 #[should_panic = "left: Some(1)"]
 fn a_request_moves_the_target_in_two_steps() {
-    inject(Torn, "client/target.rs", "rotate", "compare_exchange");
+    inject(Torn, "client/src/target.rs", "rotate", "compare_exchange");
     counts::target("injected");
 }

@@ -18,7 +18,6 @@
 //! epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
 //! database's commit switches to it, and the old one is then deleted.
 
-mod answers;
 mod chunk;
 mod clock;
 mod data;

@@ -13,14 +13,13 @@ use std::{
 
 use super::{
     SLOW_THREADS,
-    answers::Answers,
     digest::Reading,
     errands::{Errand, Returned, SLICE},
     host::Applier,
     job::{Done, Job},
     sync::{SyncTicket, Synced},
 };
-use roadstead_base::engine::EngineError;
+use roadstead_base::{engine::EngineError, flow::AtomicQuota};
 
 /// Messages that wait for the applier; each holds the jobs of one turn of a shard. A full queue
 /// refuses more: the shard keeps count of its jobs in flight and stops taking writes long before.
@@ -47,7 +46,7 @@ enum Input {
 #[derive(Debug)]
 pub struct ApplierThread {
     inbox: SyncSender<Input>,
-    answers: Answers,
+    answers: AtomicQuota,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -55,7 +54,7 @@ pub struct ApplierThread {
 #[derive(Clone, Debug)]
 pub struct ApplierSender {
     inbox: SyncSender<Input>,
-    answers: Answers,
+    answers: AtomicQuota,
 }
 
 /// The jobs were not taken; here they are again.
@@ -92,7 +91,7 @@ impl ApplierThread {
             let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
             readings.into_iter().try_for_each(read);
         })?;
-        let answers = Answers::new();
+        let answers = AtomicQuota::new(ANSWER_BYTES_MAX);
         let applier = applier.lending();
         let main = Main {
             applier,
@@ -141,7 +140,7 @@ impl ApplierSender {
     /// Answers to queries of so many bytes, see [`Done::answer_bytes`], are taken: there is room
     /// for others.
     pub fn taken(&self, bytes: usize) {
-        self.answers.take(bytes);
+        self.answers.release(bytes);
     }
 
     /// Queues the jobs of one turn.
@@ -201,7 +200,7 @@ struct Main {
     to_digests: SyncSender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
-    answers: Answers,
+    answers: AtomicQuota,
 }
 
 impl Main {
@@ -211,7 +210,7 @@ impl Main {
         while !stopping {
             let mut done = Vec::new();
             stopping = self.gather(&mut jobs, &mut done)?;
-            self.applier.set_answer_room(self.answers.room(ANSWER_BYTES_MAX));
+            self.applier.set_answer_room(self.answers.available());
             done.extend(self.applier.turn(self.started.elapsed(), &mut jobs)?);
             for reading in self.applier.readings.drain(..) {
                 if let Err(TrySendError::Full(reading) | TrySendError::Disconnected(reading)) =
@@ -221,7 +220,8 @@ impl Main {
                 }
             }
             if !done.is_empty() {
-                self.answers.give(done.iter().map(Done::answer_bytes).sum());
+                // Charged before they leave, since the receiver releases them.
+                let _ = self.answers.charge(done.iter().map(Done::answer_bytes).sum());
                 on_done(done);
             }
             if let Some(ticket) = self.applier.sync_wanted() {

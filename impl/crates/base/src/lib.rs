@@ -2,10 +2,10 @@
 //! answered with, settings, keys. Nothing here opens a socket or starts a thread.
 
 pub mod api_types;
-pub mod budget;
 pub mod call;
 pub mod close;
 pub mod engine;
+pub mod flow;
 pub mod frame;
 pub mod hex;
 pub mod histogram;

@@ -45,7 +45,7 @@ pub(super) struct Asked {
     pub(super) require_leader: bool,
     /// On whose behalf; `None`: nobody says.
     pub(super) asker: Option<Arc<Asker>>,
-    /// What the answer counts as taken from; `None`: by nobody who takes anything else.
+    /// The accounts that the answer is charged to; `None`: a new one.
     pub(super) share: Option<Share>,
 }
 

@@ -47,7 +47,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
-        let by = self.0.hashing_for(&request);
+        let by = self.0.password_account(&request);
         let group = Asked::of(&request, &self.0.policy)?.group;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let (header, token) = match group {
@@ -63,7 +63,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserAddRequest>,
     ) -> Answer<pb::AuthUserAddResponse> {
-        let by = self.0.hashing_for(&request);
+        let by = self.0.password_account(&request);
         let (metadata, _, request) = request.into_parts();
         let pb::AuthUserAddRequest { name, password, options, hashed_password } = request;
         let password = match options {
@@ -105,7 +105,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserChangePasswordRequest>,
     ) -> Answer<pb::AuthUserChangePasswordResponse> {
-        let by = self.0.hashing_for(&request);
+        let by = self.0.password_account(&request);
         let (metadata, _, request) = request.into_parts();
         let password =
             self.0.passwords.stored(&by, request.password, &request.hashed_password).await?;

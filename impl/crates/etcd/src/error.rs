@@ -163,7 +163,7 @@ pub(super) fn too_many_requests() -> Status {
 }
 
 /// The answer to a call for which there is no memory.
-pub(super) fn exceeded(_: roadstead_base::budget::Exceeded) -> Status {
+pub(super) fn exceeded(_: roadstead_base::flow::Exceeded) -> Status {
     too_many_requests()
 }
 

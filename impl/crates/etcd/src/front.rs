@@ -3,7 +3,7 @@
 
 use super::{Etcd, asked::Asked, error, gateway};
 use axum::response::{IntoResponse, Response};
-use roadstead_base::budget::Taker;
+use roadstead_base::flow::Account;
 use roadstead_http::{error::ApiError, refusal::Refusal};
 use roadstead_shard as shard;
 use roadstead_shard::Operation;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 /// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
-pub struct PasswordCheck(Etcd, Taker);
+pub struct PasswordCheck(Etcd, Account);
 
 impl PasswordCheck {
     /// `None` if too many wait. A hash that cannot be read fits no password.
@@ -42,7 +42,7 @@ impl Etcd {
 
     /// The way to the thread that hashes passwords.
     pub fn password_check(&self) -> PasswordCheck {
-        PasswordCheck(self.clone(), self.0.passwords.taker())
+        PasswordCheck(self.clone(), self.0.passwords.account())
     }
 }
 

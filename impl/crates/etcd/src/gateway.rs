@@ -6,7 +6,7 @@
 
 use super::{
     Etcd, Services, error,
-    memory::{self, Held, Share},
+    memory::{self, Share},
 };
 use axum::{
     Extension, Router,
@@ -22,11 +22,16 @@ use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
     SerializeOptions, prost::Message,
 };
-use roadstead_base::budget::Taker;
+use roadstead_base::flow::{Account, Permit};
 use roadstead_kv::KvError;
 use roadstead_net::tls::ClientName;
 use serde_json::{Value, json};
-use std::{convert::Infallible, future::poll_fn, pin::Pin, sync::LazyLock};
+use std::{
+    convert::Infallible,
+    future::poll_fn,
+    pin::Pin,
+    sync::{Arc, LazyLock},
+};
 use tokio::sync::mpsc;
 use tonic::{Code, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
@@ -145,13 +150,13 @@ async fn call(
     if let Some(client) = client {
         request.extensions_mut().insert(client);
     }
-    let taker = share.calls.clone();
+    let account = share.calls.clone();
     let (head, body) = services.call(share, request).await.into_parts();
     if let Some(status) = Status::from_header_map(&head.headers).filter(|s| s.code() != Code::Ok) {
         return Err(status);
     }
     let mut answers =
-        Answers { body, read: BytesMut::new(), of: method.output(), taker, held: None };
+        Answers { body, read: BytesMut::new(), of: method.output(), account, held: None };
     if method.is_server_streaming() {
         return Ok(stream(answers));
     }
@@ -220,9 +225,9 @@ struct Answers {
     body: tonic::body::Body,
     read: BytesMut,
     of: MessageDescriptor,
-    taker: Taker,
-    /// What the message that is read takes of the memory of all calls.
-    held: Option<Held>,
+    account: Account,
+    /// The permit for the message that is being read.
+    held: Option<Arc<Permit>>,
 }
 
 impl Answers {
@@ -250,7 +255,7 @@ impl Answers {
     /// The text of the last one, which counts until its last byte has left.
     fn counted(&mut self, text: String) -> Bytes {
         match self.held.take() {
-            Some(held) => held.keep(text.into()),
+            Some(held) => held.attach(text),
             None => text.into(),
         }
     }
@@ -263,7 +268,7 @@ impl Answers {
             return Err(error::of_service(KvError::AnswerTooLarge));
         }
         if self.held.is_none() {
-            self.held = memory::take_answer(&self.taker, ANSWER_COPIES * length)
+            self.held = memory::admit_answer(&self.account, ANSWER_COPIES * length)
                 .map_err(error::exceeded)?;
         }
         if self.read.len() < HEAD_BYTES + length {

@@ -37,6 +37,7 @@ mod users;
 mod watch;
 
 use self::{keyspace::Keyspace, shared::Shared};
+use roadstead_base::flow::AtomicQuota;
 use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
 
@@ -124,10 +125,10 @@ impl Etcd {
         let cluster = options.cluster;
         let etcd = Self(Arc::new(Shared {
             handle,
-            calls: memory::calls(),
+            calls: AtomicQuota::new(memory::CALLS_BYTES_MAX),
             passwords: passwords::Passwords::default(),
             feeds: watch::Feeds::default(),
-            watches: memory::watches(),
+            watches: AtomicQuota::new(memory::WATCHES_BYTES_MAX),
             keyspace,
             reach: reach::Reach::default(),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,

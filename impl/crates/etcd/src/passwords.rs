@@ -3,7 +3,7 @@
 use super::error;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bcrypt::{HashParts, Version};
-use roadstead_base::budget::{Budget, Taker};
+use roadstead_base::flow::{Account, AtomicQuota};
 use roadstead_kv::AuthError;
 use std::{sync::Arc, thread::Builder};
 use tokio::sync::{Semaphore, oneshot};
@@ -17,34 +17,33 @@ const COST_MAX: u32 = 16;
 const BYTES_MAX: usize = 72;
 /// What begins the hashes of release 0.2, which cut longer passwords short without a word.
 const CUT_SHORT: &str = "$2b$";
-/// Passwords that wait at most; further ones are refused. One connection gets
-/// half of the places at most.
+/// Passwords that wait at most; further ones are refused. One connection gets half at most.
 const WAITING_MAX: usize = 64;
 
 /// Hashes and compares.
 #[derive(Debug)]
 pub(super) struct Passwords {
-    places: Budget,
+    waiting: AtomicQuota,
     turn: Arc<Semaphore>,
 }
 
 impl Default for Passwords {
     fn default() -> Self {
-        Self { places: Budget::new(WAITING_MAX), turn: Arc::new(Semaphore::new(1)) }
+        Self { waiting: AtomicQuota::new(WAITING_MAX), turn: Arc::new(Semaphore::new(1)) }
     }
 }
 
 impl Passwords {
-    /// One more who may wait.
-    pub(super) fn taker(&self) -> Taker {
-        self.places.taker()
+    /// The account of a new connection.
+    pub(super) fn account(&self) -> Account {
+        self.waiting.account()
     }
 
     /// What is stored of a password, or of the hash that a client has made of one, in base64. With
     /// neither it is empty, and no password is right. Source: etcd's `selectPassword`.
     pub(super) async fn stored(
         &self,
-        by: &Taker,
+        by: &Account,
         password: String,
         hashed: &str,
     ) -> Result<String, Status> {
@@ -60,7 +59,7 @@ impl Passwords {
         self.hash(by, password).await
     }
 
-    async fn hash(&self, by: &Taker, password: String) -> Result<String, Status> {
+    async fn hash(&self, by: &Account, password: String) -> Result<String, Status> {
         let hash = self.work(by, move || bcrypt::hash_with_result(password, COST)).await?;
         Ok(hash.format_for_version(Version::TwoA))
     }
@@ -68,7 +67,7 @@ impl Passwords {
     /// Whether a password is the one that this was made of.
     pub(super) async fn is_right(
         &self,
-        by: &Taker,
+        by: &Account,
         password: String,
         hash: String,
     ) -> Result<bool, Status> {
@@ -83,16 +82,15 @@ impl Passwords {
 
     async fn work<T: Send + 'static>(
         &self,
-        by: &Taker,
+        by: &Account,
         work: impl FnOnce() -> Result<T, bcrypt::BcryptError> + Send + 'static,
     ) -> Result<T, Status> {
-        let mut place = by.taken();
-        place.add_fairly(1).map_err(error::exceeded)?;
+        let permit = by.acquire(1).map_err(error::exceeded)?;
         let turn = Arc::clone(&self.turn).acquire_owned().await.map_err(|_| error::stopped())?;
         let (done, result) = oneshot::channel();
         let work = move || {
             let result = work();
-            drop((place, turn)); // also if whoever asked is gone
+            drop((permit, turn)); // also if whoever asked is gone
             let _ = done.send(result);
         };
         let failed = |why: &dyn std::fmt::Display| Status::unavailable(format!("roadstead: {why}"));
@@ -125,7 +123,7 @@ mod tests {
     fn one_connection_keeps_nobody_from_logging_in() {
         let passwords = Passwords::default();
         let _nobody_gets_a_turn = passwords.turn.try_acquire().unwrap();
-        let (greedy, other) = (passwords.taker(), passwords.taker());
+        let (greedy, other) = (passwords.account(), passwords.account());
         let mut waiting = Vec::new();
         for by in [&greedy; WAITING_MAX].into_iter().chain([&other]) {
             let mut hash = Box::pin(passwords.hash(by, String::new()));

@@ -4,11 +4,12 @@ use super::{
     Etcd, SERVED,
     asked::name_client,
     error,
-    memory::{Counted, Held, Holding, Share},
+    memory::{Counted, Holding, Share},
     watch,
 };
 use axum::http::{Request, Response, header};
 use bytes::Bytes;
+use roadstead_base::flow::Permit;
 use roadstead_proto::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -120,7 +121,7 @@ impl Services {
             _ => self.0.health.clone().call(request).await,
         };
         let Ok(mut response) = response;
-        match (response.extensions_mut().remove::<Held>(), oversized(&response)) {
+        match (response.extensions_mut().remove::<Arc<Permit>>(), oversized(&response)) {
             (_, Some(status)) => status.into_http(),
             (Some(held), None) => response.map(|body| Body::new(Holding { body, held })),
             (None, None) => response,

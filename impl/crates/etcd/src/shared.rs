@@ -5,14 +5,14 @@ use super::{
     asked::{Asked, Policy},
     error,
     keyspace::Keyspace,
-    memory::{self, Held, Share},
+    memory::{self, Share},
     passwords::Passwords,
     reach::Reach,
     watch::Feeds,
 };
 use bytes::Bytes;
 use roadstead_base::{
-    budget::{Budget, Taker},
+    flow::{Account, AtomicQuota, Permit},
     response::{Rejection, Response},
 };
 use roadstead_kv as kv;
@@ -21,7 +21,7 @@ use roadstead_node::{Group, Handle};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use serde::Deserialize;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tonic::Status;
 
 /// What the services share.
@@ -29,12 +29,12 @@ use tonic::Status;
 pub(super) struct Shared {
     pub(super) handle: Handle,
     /// Memory of all calls.
-    pub(super) calls: Budget,
+    pub(super) calls: AtomicQuota,
     pub(super) passwords: Passwords,
     /// What is watched on this node.
     pub(super) feeds: Feeds,
     /// Memory of all watches.
-    pub(super) watches: Budget,
+    pub(super) watches: AtomicQuota,
     pub(super) keyspace: Keyspace,
     pub(super) reach: Reach,
     pub(super) cluster_id: u64,
@@ -50,7 +50,7 @@ pub(super) struct Answered {
     group: GroupId,
     pub(super) from: Answerer,
     pub(super) bytes: Bytes,
-    held: Option<Held>,
+    held: Option<Arc<Permit>>,
 }
 
 impl Answered {
@@ -89,17 +89,17 @@ impl Shared {
     /// For a new connection.
     pub(super) fn share(&self) -> Share {
         Share {
-            calls: self.calls.taker(),
-            watches: self.watches.taker(),
-            passwords: self.passwords.taker(),
+            calls: self.calls.account(),
+            watches: self.watches.account(),
+            passwords: self.passwords.account(),
             is_admin: false,
         }
     }
 
-    /// As whom a request waits for the hashing of its password.
-    pub(super) fn hashing_for<T>(&self, request: &tonic::Request<T>) -> Taker {
+    /// The account that is charged while a request's password waits to be hashed.
+    pub(super) fn password_account<T>(&self, request: &tonic::Request<T>) -> Account {
         let share = request.extensions().get::<Share>();
-        share.map_or_else(|| self.passwords.taker(), |share| share.passwords.clone())
+        share.map_or_else(|| self.passwords.account(), |share| share.passwords.clone())
     }
 
     /// The group of a request without keys.
@@ -216,9 +216,9 @@ impl Shared {
             Response::Answered { term, answer, .. } => (term, answer, error::too_many_requests()),
             refused => return Err(error::of_group(group, &refused)),
         };
-        let alone = || self.calls.taker();
-        let taker = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
-        let held = memory::take_answer(&taker, bytes.len()).map_err(|_| refused)?;
+        let alone = || self.calls.account();
+        let account = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
+        let held = memory::admit_answer(&account, bytes.len()).map_err(|_| refused)?;
         Ok(Answered { group, from: self.answerer(term.0), bytes, held })
     }
 

@@ -4,7 +4,7 @@
 
 use super::{Etcd, asked::Asked, copies::needs_key, error, reach::SHORT_WAIT, shared::Answered};
 use futures_util::future::join_all;
-use roadstead_base::budget::Taker;
+use roadstead_base::flow::Account;
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request};
 use roadstead_proto::etcdserverpb as pb;
@@ -107,7 +107,7 @@ impl Etcd {
     /// A token for a password.
     pub(super) async fn login(
         &self,
-        by: &Taker,
+        by: &Account,
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
@@ -132,7 +132,7 @@ impl Etcd {
     pub(super) async fn login_at(
         &self,
         group: GroupId,
-        by: &Taker,
+        by: &Account,
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
-use roadstead_base::{budget::Budget, response::Response, state_machine::StateMachine};
+use roadstead_base::{flow::AtomicQuota, response::Response, state_machine::StateMachine};
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_shard::{
     Input, LogRead, Millis, Shard,
@@ -124,7 +124,7 @@ pub struct EventLoop {
     /// Requests of callers in this process.
     pub(super) local: BTreeMap<u64, oneshot::Sender<Response>>,
     /// Bytes of answers that native clients have not taken yet.
-    pub(super) client_answers: Budget,
+    pub(super) client_answers: AtomicQuota,
     /// Who wants to know what groups have applied.
     pub(super) followed: BTreeMap<GroupId, watch::Sender<Index>>,
     pub(super) next_number: u64,
@@ -158,7 +158,7 @@ impl EventLoop {
             held_up: BTreeSet::new(),
             unclaimed: BTreeMap::new(),
             local: BTreeMap::new(),
-            client_answers: Budget::new(CLIENT_ANSWERS_BYTES_MAX),
+            client_answers: AtomicQuota::new(CLIENT_ANSWERS_BYTES_MAX),
             followed: BTreeMap::new(),
             next_number: 0,
             ending: None,

@@ -6,7 +6,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_applier::Job;
-use roadstead_base::{budget::Counted, frame::ConnId};
+use roadstead_base::frame::ConnId;
 use roadstead_shard::{Answers, LegacyFrames, Lifecycle, Outputs};
 use roadstead_spec::Incarnation;
 use roadstead_store::{Change, Local, Submission, Write};
@@ -59,11 +59,11 @@ impl EventLoop {
         outputs.dump.into_iter().for_each(|dump| self.keep(dump));
     }
 
-    /// What waits for all native clients together is bounded; who reads least goes.
+    /// Unread answers of all native clients share a quota. Beyond it the slowest client is closed.
     fn answer_client(&self, conn: ConnId, answers: Answers) {
-        let mut taken = self.client_answers.taken();
-        let fits = taken.add(answers.frames.len()).is_ok();
-        let frames = Bytes::from_owner(Counted::new(answers.frames, Arc::new(taken)));
+        let mut permit = self.client_answers.account().permit();
+        let fits = permit.add(answers.frames.len()).is_ok();
+        let frames = Arc::new(permit).attach(answers.frames);
         let _ = self.parts.port.send_client(conn, frames, answers.count);
         if !fits {
             self.parts.port.close_slowest_client();

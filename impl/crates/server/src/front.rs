@@ -13,7 +13,7 @@ use hyper_util::{
     server::conn::auto,
     service::TowerToHyperService,
 };
-use roadstead_base::budget::Budget;
+use roadstead_base::flow::AtomicQuota;
 use roadstead_config::Browsers;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
@@ -100,7 +100,7 @@ async fn serve_connection(
     #[cfg(feature = "etcd")]
     let share = front.grpc.share();
     let visited = Visited {
-        visitor: Visitor::new(front.memory.taker(), slot, leaving.clone()),
+        visitor: Visitor::new(front.memory.account(), slot, leaving.clone()),
         front,
         remote: Remote { address: remote, proof },
         #[cfg(feature = "etcd")]
@@ -134,7 +134,7 @@ struct Front {
     access: Rc<Access>,
     routes: TowerToHyperService<Router>,
     /// Of all requests to [`services`].
-    memory: Budget,
+    memory: AtomicQuota,
     #[cfg(feature = "etcd")]
     grpc: etcd::Services,
 }

@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 use bytes::{BufMut, Bytes};
 use hyper::body::{Body, Frame};
 use prost_reflect::prost::Message;
-use roadstead_base::budget::{Counted, Taken, Taker};
+use roadstead_base::flow::{Account, Permit};
 use roadstead_proto::etcdserverpb as pb;
 use std::{
     pin::Pin,
@@ -31,16 +31,16 @@ pub(super) struct Over;
 pub(super) struct Outgoing {
     frames: mpsc::Sender<Frame<Bytes>>,
     gathered: Vec<u8>,
-    taker: Taker,
+    account: Account,
 }
 
 /// The connection's end.
 pub(super) struct Frames(mpsc::Receiver<Frame<Bytes>>);
 
-/// A response whose bytes count for `taker`.
-pub(super) fn channel(taker: Taker) -> (Outgoing, Frames) {
+/// A response whose bytes are charged to `account`.
+pub(super) fn channel(account: Account) -> (Outgoing, Frames) {
     let (frames, body) = mpsc::channel(1);
-    (Outgoing { frames, gathered: Vec::new(), taker }, Frames(body))
+    (Outgoing { frames, gathered: Vec::new(), account }, Frames(body))
 }
 
 impl Outgoing {
@@ -50,12 +50,11 @@ impl Outgoing {
     }
 
     /// Waits until the client reads, and takes the memory for a step.
-    pub(super) async fn room(&self) -> Result<Taken, Over> {
-        let mut taken = self.taker.taken();
+    pub(super) async fn room(&self) -> Result<Permit, Over> {
         loop {
             drop(self.frames.reserve().await.map_err(|_| Over)?);
-            if taken.add_fairly(STEP_BYTES).is_ok() {
-                return Ok(taken);
+            if let Ok(permit) = self.account.acquire(STEP_BYTES) {
+                return Ok(permit);
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -81,10 +80,10 @@ impl Outgoing {
         if self.gathered.is_empty() {
             return Ok(());
         }
-        let (bytes, mut taken) = (std::mem::take(&mut self.gathered), self.taker.taken());
+        let (bytes, mut permit) = (std::mem::take(&mut self.gathered), self.account.permit());
         // The bytes exist, so they count in any case. It is the next step that waits for room.
-        let _ = taken.add(bytes.capacity());
-        let counted = Bytes::from_owner(Counted::new(bytes, Arc::new(taken)));
+        let _ = permit.add(bytes.capacity());
+        let counted = Arc::new(permit).attach(bytes);
         self.frames.send(Frame::data(counted)).await.map_err(|_| Over)
     }
 
@@ -113,7 +112,7 @@ impl Body for Frames {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_base::budget::Budget;
+    use roadstead_base::flow::AtomicQuota;
     use std::{pin::pin, task::Waker};
 
     fn has_room(out: &Outgoing) -> bool {
@@ -123,15 +122,15 @@ mod tests {
     /// Goal: all streams of a connection stop when what they have not sent takes its memory.
     #[tokio::test]
     async fn responses_count_until_their_bytes_are_gone() {
-        let budget = Budget::new(8 * STEP_BYTES);
-        let connection = budget.taker();
+        let quota = AtomicQuota::new(8 * STEP_BYTES);
+        let connection = quota.account();
         let ((mut out, mut frames), (beside, _kept)) =
             (channel(connection.clone()), channel(connection));
         out.push(&pb::WatchResponse::default(), &[vec![0; 4 * STEP_BYTES].into()]);
         assert!(out.flush().await.is_ok());
         let in_transport = frames.0.recv().await;
         assert!(!has_room(&out) && !has_room(&beside));
-        assert!(has_room(&channel(budget.taker()).0), "another connection goes on");
+        assert!(has_room(&channel(quota.account()).0), "another connection goes on");
         drop(in_transport);
         assert!(has_room(&out) && has_room(&beside));
     }

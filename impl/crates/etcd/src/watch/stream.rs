@@ -8,7 +8,7 @@ use super::{
     places::{Place, Waker, Wanted},
 };
 use bytes::Bytes;
-use roadstead_base::budget::Taken;
+use roadstead_base::flow::Permit;
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, KvError};
 use roadstead_proto::etcdserverpb::{
@@ -39,7 +39,7 @@ pub(super) struct Stream {
     /// The feeds of their groups, and how many watches each has.
     feeds: BTreeMap<GroupId, (Arc<Feed>, usize)>,
     /// Memory of the watches.
-    taken: Taken,
+    permit: Permit,
     next_id: i64,
     /// The watch that sent last.
     last: i64,
@@ -64,7 +64,7 @@ struct Watch {
     was_busy: bool,
     /// The [stamp](Feed::users) of the users that it was permitted by, if that is known.
     permitted: Option<u64>,
-    /// Its part of what the stream has taken.
+    /// Its part of the stream's permit.
     bytes: usize,
 }
 
@@ -75,7 +75,7 @@ impl Drop for Watch {
 }
 
 impl Stream {
-    pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, taken: Taken) -> Self {
+    pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, permit: Permit) -> Self {
         Self {
             etcd,
             asked,
@@ -83,7 +83,7 @@ impl Stream {
             waker: Arc::default(),
             watches: BTreeMap::new(),
             feeds: BTreeMap::new(),
-            taken,
+            permit,
             next_id: 0,
             last: i64::MIN,
             leaderless: 0,
@@ -182,7 +182,7 @@ impl Stream {
         }
         let id = self.choose_id(request.watch_id)?;
         let bytes = WATCH_BYTES + 2 * wanted.key.len() + wanted.range_end.len();
-        self.taken.add_fairly(bytes).map_err(error::exceeded)?;
+        self.permit.add_fairly(bytes).map_err(error::exceeded)?;
         let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         let has = |filter| request.filters.contains(&(filter as i32));
         let place = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
@@ -322,7 +322,7 @@ impl Stream {
 
     fn cancel(&mut self, id: i64, compact_revision: i64, why: &str) {
         let Some(watch) = self.watches.remove(&id) else { return };
-        self.taken.give_back(watch.bytes);
+        self.permit.release(watch.bytes);
         self.feeds.retain(|group, (_, watches)| {
             *watches -= usize::from(*group == watch.feed.group);
             *watches > 0

@@ -7,14 +7,8 @@ use axum::{
     http::header,
     response::{IntoResponse, Response},
 };
-use bytes::Bytes;
 use http_body_util::BodyExt;
-use roadstead_base::{
-    api_types::ErrorCode,
-    budget::{Counted, Taken},
-    call::Call,
-    response::NoAnswer,
-};
+use roadstead_base::{api_types::ErrorCode, call::Call, flow::Permit, response::NoAnswer};
 use roadstead_shard::Operation;
 use roadstead_spec::GroupId;
 use roadstead_spec::wire::body::Consistency;
@@ -52,44 +46,43 @@ pub(super) struct Group {
     pub(super) host: Arc<Host>,
     pub(super) id: GroupId,
     pub(super) visitor: Visitor,
-    /// What is taken, and how much that is. Once it was refused, it stays so.
-    spent: Mutex<Result<(Taken, usize), Unserved>>,
+    /// The request's permit and its bytes. After one refusal all further bytes are refused.
+    spent: Mutex<Result<(Permit, usize), Unserved>>,
     /// One call at a time: its answer is counted before the next is asked for.
     turn: tokio::sync::Mutex<()>,
 }
 
 impl Group {
     pub(super) fn new(host: Arc<Host>, id: GroupId, visitor: Visitor) -> Self {
-        let spent = Mutex::new(Ok((visitor.memory.taken(), 0)));
+        let spent = Mutex::new(Ok((visitor.memory.permit(), 0)));
         Self { host, id, visitor, spent, turn: tokio::sync::Mutex::new(()) }
     }
 
-    fn spent(&self) -> MutexGuard<'_, Result<(Taken, usize), Unserved>> {
+    fn spent(&self) -> MutexGuard<'_, Result<(Permit, usize), Unserved>> {
         self.spent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes memory until the request ends.
     pub(super) fn spend(&self, bytes: usize) -> Result<(), Unserved> {
         let mut spent = self.spent();
-        let (taken, sum) = spent.as_mut().map_err(|why| why.clone())?;
+        let (permit, sum) = spent.as_mut().map_err(|why| why.clone())?;
         *sum = sum.saturating_add(bytes);
         let granted = if *sum > REQUEST_BYTES_MAX {
             Err(Unserved::TooLarge)
         } else {
-            taken.add_fairly(bytes).map_err(|_| Unserved::Busy)
+            permit.add_fairly(bytes).map_err(|_| Unserved::Busy)
         };
         granted.inspect_err(|why| *spent = Err(why.clone()))
     }
 
     /// Gives all back: a subscription goes on with its next answer.
     pub(super) fn renew(&self) {
-        *self.spent() = Ok((self.visitor.memory.taken(), 0));
+        *self.spent() = Ok((self.visitor.memory.permit(), 0));
     }
 
     /// Takes memory until the result is dropped.
-    pub(super) fn hold(&self, bytes: usize) -> Result<Taken, Unserved> {
-        let mut taken = self.visitor.memory.taken();
-        taken.add_fairly(bytes).map(|()| taken).map_err(|_| Unserved::Busy)
+    pub(super) fn hold(&self, bytes: usize) -> Result<Permit, Unserved> {
+        self.visitor.memory.acquire(bytes).map_err(|_| Unserved::Busy)
     }
 
     pub(super) async fn call<T: DeserializeOwned, E: DeserializeOwned>(
@@ -146,8 +139,7 @@ impl Group {
         let text = serde_json::to_vec(answer)
             .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
         self.renew();
-        let held = Arc::new(self.hold(text.len())?);
-        let body = Bytes::from_owner(Counted::new(text, held));
+        let body = Arc::new(self.hold(text.len())?).attach(text);
         Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
     }
 }

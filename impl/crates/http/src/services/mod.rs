@@ -18,7 +18,7 @@ use super::{error::ApiError, routes::group_id};
 use axum::Router;
 use roadstead_base::{
     api_types::ErrorCode,
-    budget::{Budget, Taker},
+    flow::{Account, AtomicQuota},
     response::Rejection,
 };
 use roadstead_kv::LoginAnswer;
@@ -42,21 +42,21 @@ const MEMORY_BYTES_MAX: usize = 256 << 20;
 const STACK_BYTES: usize = 32 << 20;
 
 /// The memory that the requests to these interfaces share.
-pub fn memory() -> Budget {
-    Budget::new(MEMORY_BYTES_MAX)
+pub fn memory() -> AtomicQuota {
+    AtomicQuota::new(MEMORY_BYTES_MAX)
 }
 
 /// A connection. Each of its requests carries it, and so does the WebSocket that it may become.
 #[derive(Clone)]
 pub struct Visitor {
-    memory: Taker,
+    memory: Account,
     leaving: watch::Receiver<bool>,
     _slot: Arc<ConnectionSlot>,
 }
 
 impl Visitor {
     /// A connection with its account of that memory.
-    pub fn new(memory: Taker, slot: ConnectionSlot, leaving: watch::Receiver<bool>) -> Self {
+    pub fn new(memory: Account, slot: ConnectionSlot, leaving: watch::Receiver<bool>) -> Self {
         Self { memory, leaving, _slot: Arc::new(slot) }
     }
 }

@@ -6,7 +6,7 @@ use self::types::{About, Transaction, TransactionInput, Unspent};
 use super::{Group, group, limits::CountsFields};
 use async_graphql::{Context, ID, Object, Result, Schema};
 use futures_util::{Stream, stream};
-use roadstead_base::budget::Taken;
+use roadstead_base::flow::Permit;
 use roadstead_services::{
     ledger,
     ledger::{Id, Recorded, calls},
@@ -110,7 +110,7 @@ struct Feed {
     asset: Option<Id>,
     after: u64,
     page: VecDeque<Recorded>,
-    _held: Taken,
+    _held: Permit,
 }
 
 impl Feed {

@@ -1,0 +1,176 @@
+//! A quota that threads share: it limits the bytes that all of them hold together.
+//!
+//! Give each connection an [`AtomicQuota::account`]. Call [`Account::acquire`] before taking
+//! memory, and keep the [`Permit`] for as long as the memory. Where no permit can travel with the
+//! bytes, call [`AtomicQuota::charge`] and later [`AtomicQuota::release`].
+
+use crate::sync::{Arc, AtomicUsize, Relaxed};
+use bytes::Bytes;
+
+/// See the [module](self). Clones are the same quota.
+#[derive(Clone, Debug)]
+pub struct AtomicQuota {
+    used: Arc<AtomicUsize>,
+    max: usize,
+}
+
+/// One user of a quota, whose permits count together. Clones are the same account.
+#[derive(Clone, Debug)]
+pub struct Account {
+    quota: AtomicQuota,
+    held: Arc<AtomicUsize>,
+}
+
+/// Bytes that are charged to an account until this is dropped.
+#[derive(Debug)]
+pub struct Permit {
+    account: Account,
+    bytes: usize,
+}
+
+/// The quota has no room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Exceeded;
+
+impl AtomicQuota {
+    /// A quota of `max` bytes, all available.
+    pub fn new(max: usize) -> Self {
+        Self { used: Arc::new(AtomicUsize::new(0)), max }
+    }
+
+    /// A new account.
+    pub fn account(&self) -> Account {
+        Account { quota: self.clone(), held: Arc::new(AtomicUsize::new(0)) }
+    }
+
+    /// Bytes that are not charged.
+    pub fn available(&self) -> usize {
+        self.max.saturating_sub(self.used.load(Relaxed))
+    }
+
+    /// Counts bytes, also if they exceed the quota: so two threads never get the same room.
+    pub fn charge(&self, bytes: usize) -> Result<(), Exceeded> {
+        let before = self.used.fetch_add(bytes, Relaxed);
+        if before.saturating_add(bytes) > self.max { Err(Exceeded) } else { Ok(()) }
+    }
+
+    /// Stops counting bytes that were charged.
+    pub fn release(&self, bytes: usize) {
+        self.used.fetch_sub(bytes, Relaxed);
+    }
+}
+
+impl Account {
+    /// A permit for no bytes yet.
+    pub fn permit(&self) -> Permit {
+        Permit { account: self.clone(), bytes: 0 }
+    }
+
+    /// A permit for `bytes`, if [`Permit::add_fairly`] admits them.
+    pub fn acquire(&self, bytes: usize) -> Result<Permit, Exceeded> {
+        let mut permit = self.permit();
+        permit.add_fairly(bytes).map(|()| permit)
+    }
+}
+
+impl Permit {
+    /// Adds bytes that exist already. They count even if they exceed the quota.
+    pub fn add(&mut self, bytes: usize) -> Result<(), Exceeded> {
+        self.bytes += bytes;
+        self.account.held.fetch_add(bytes, Relaxed);
+        self.account.quota.charge(bytes)
+    }
+
+    /// Adds bytes unless the account would then hold more than stays available. So one account
+    /// leaves half of the quota, two leave a quarter, and a late, small request finds room.
+    pub fn add_fairly(&mut self, bytes: usize) -> Result<(), Exceeded> {
+        let Account { quota, held } = &self.account;
+        if held.load(Relaxed).saturating_add(bytes) > quota.available().saturating_sub(bytes) {
+            return Err(Exceeded);
+        }
+        self.add(bytes).inspect_err(|_| self.release(bytes))
+    }
+
+    /// Releases some of its bytes early.
+    pub fn release(&mut self, bytes: usize) {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        self.account.held.fetch_sub(bytes, Relaxed);
+        self.account.quota.release(bytes);
+    }
+
+    /// Keeps the permit for as long as `bytes` live: a response counts until it has left the node.
+    pub fn attach(self: Arc<Self>, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+        Bytes::from_owner(Attached { bytes, _permit: self })
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.release(self.bytes);
+    }
+}
+
+struct Attached<T> {
+    bytes: T,
+    _permit: Arc<Permit>,
+}
+
+impl<T: AsRef<[u8]>> AsRef<[u8]> for Attached<T> {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes.as_ref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_greedy_leave_room() {
+        let quota = AtomicQuota::new(1_000);
+        let mut greedy: Vec<Permit> = (0..4).map(|_| quota.account().permit()).collect();
+        for permit in &mut greedy {
+            while permit.add_fairly(1).is_ok() {}
+        }
+        assert_eq!(
+            greedy.iter().map(|permit| permit.bytes).collect::<Vec<_>>(),
+            [500, 250, 125, 62]
+        );
+        let mut late = quota.account().permit();
+        late.add_fairly(30).unwrap();
+        greedy[0].release(100);
+        late.add_fairly(50).unwrap();
+        drop((greedy, late));
+        assert_eq!(quota.used.load(Relaxed), 0);
+    }
+
+    #[test]
+    fn parts_of_one_account_count_together() {
+        let quota = AtomicQuota::new(1_000);
+        let greedy = quota.account();
+        let parts: Vec<Permit> = (0..10)
+            .map_while(|_| {
+                let mut part = greedy.permit();
+                part.add_fairly(100).ok().map(|()| part)
+            })
+            .collect();
+        assert_eq!(parts.len(), 5);
+        quota.account().permit().add_fairly(200).unwrap();
+        drop(parts);
+        assert_eq!((greedy.held.load(Relaxed), quota.used.load(Relaxed)), (0, 0));
+    }
+
+    #[test]
+    fn bytes_beyond_the_quota_count_until_they_are_dropped() {
+        let quota = AtomicQuota::new(10);
+        assert_eq!((quota.charge(4), quota.available()), (Ok(()), 6));
+        let mut permit = quota.account().permit();
+        assert_eq!((permit.add(6), permit.add(1)), (Ok(()), Err(Exceeded)));
+        let rest = Arc::new(permit).attach("answer").slice(3..);
+        quota.release(4);
+        assert_eq!((&rest[..], quota.available()), (&b"wer"[..], 3));
+        drop(rest);
+        assert_eq!(quota.available(), 10);
+    }
+}

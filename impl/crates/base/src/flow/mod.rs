@@ -1,0 +1,5 @@
+//! Flow control: how groups and connections share a node's memory, threads and time.
+
+mod atomic_quota;
+
+pub use atomic_quota::{Account, AtomicQuota, Exceeded, Permit};
