@@ -1,12 +1,11 @@
-//! A leader's answers to forwarded writes: by which lane.
+//! Chooses the lane for a leader's answers to forwarded writes.
 //!
 //! A small write may have a large answer, and a follower forwards thousands at once. Nobody
-//! acknowledges an answer, so what a group sends is counted per period.
+//! acknowledges an answer, so a group's quota is reset each period instead of being released.
 
 use super::timers::Millis;
-use roadstead_base::{response::Response, settings::Limits};
+use roadstead_base::{flow::Quota, response::Response, settings::Limits};
 use roadstead_spec::{GroupId, NodeId, wire::Lane};
-use std::collections::BTreeMap;
 
 const PERIOD_MS: u64 = 400;
 /// What a group may send in a period by the control lane, and into the last share of the bulk
@@ -15,19 +14,12 @@ pub(super) const PERIOD_BYTES: usize = 512 << 10;
 /// An answer of so many bytes is hardly longer than its write was, and is not counted.
 const SHORT_BYTES_MAX: usize = 256;
 
-/// Bytes of answers of one group to one node.
-#[derive(Debug, Default)]
-struct Sent {
-    control: usize,
-    bulk: usize,
-}
-
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
     /// When the period began; `None` before the first answer.
     since: Option<Millis>,
-    sent: BTreeMap<(NodeId, GroupId), Sent>,
+    sent: Quota<((NodeId, GroupId), Lane)>,
 }
 
 impl Answers {
@@ -45,18 +37,18 @@ impl Answers {
             return Some(Lane::Control);
         }
         if self.since.is_none_or(|since| now.since(since) >= PERIOD_MS) {
-            self.since = Some(now);
-            self.sent.clear();
+            *self = Self { since: Some(now), sent: Quota::default() };
         }
-        let sent = self.sent.entry(to).or_default();
-        if Lane::of_bytes(bytes) == Lane::Control && sent.control + bytes <= PERIOD_BYTES {
-            sent.control += bytes;
+        let sent = |lane| self.sent.usage((to, lane)).bytes;
+        if Lane::of_bytes(bytes) == Lane::Control && sent(Lane::Control) + bytes <= PERIOD_BYTES {
+            self.sent.charge((to, Lane::Control), bytes);
             return Some(Lane::Control);
         }
         // The last share of the queue is kept for entries, and for groups that have sent little.
-        let kept = if sent.bulk < PERIOD_BYTES { 0 } else { limits.group_share_of_peer_queue() };
+        let kept =
+            if sent(Lane::Bulk) < PERIOD_BYTES { 0 } else { limits.group_share_of_peer_queue() };
         (room > kept).then(|| {
-            sent.bulk += bytes;
+            self.sent.charge((to, Lane::Bulk), bytes);
             Lane::Bulk
         })
     }

@@ -1,10 +1,13 @@
-//! Writes that a follower passes on to the leader: how many, and by which lane.
+//! Admission of the writes that a follower forwards to the leader, and the choice of their lane.
 //!
-//! All groups share the connections to a peer, so everything here is counted per group. The rules
-//! are those of [appends](super::way): many small frames are bulk data, and no group fills a queue.
+//! All groups share the connections to a peer, so each group has its own quota. As with
+//! [appends](super::way), many small frames are bulk data, and no group fills a queue.
 
 use super::{io::ReplyTo, timers::Millis};
-use roadstead_base::settings::Limits;
+use roadstead_base::{
+    flow::{Quota, Usage},
+    settings::Limits,
+};
 use roadstead_spec::{GroupId, NodeId, wire::Lane};
 use std::collections::BTreeMap;
 
@@ -20,21 +23,11 @@ pub(crate) struct Forwarded {
     pub(crate) deadline: Millis,
 }
 
-/// The forwarded writes of one group.
-#[derive(Clone, Copy, Debug, Default)]
-struct Load {
-    writes: usize,
-    bytes: usize,
-    /// Those of the bytes that went by the control lane.
-    control_bytes: usize,
-}
-
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Forwards {
     by_number: BTreeMap<u64, Forwarded>,
-    /// Of groups that have any.
-    loads: BTreeMap<GroupId, Load>,
+    quota: Quota<(GroupId, Lane)>,
 }
 
 impl Forwards {
@@ -51,14 +44,16 @@ impl Forwards {
         bytes: usize,
         room: usize,
     ) -> Result<Lane, &'static str> {
-        let load = self.loads.get(&group).copied().unwrap_or_default();
-        if load.writes >= limits.group_writes || load.bytes + bytes > limits.group_write_bytes {
+        let control = self.quota.usage((group, Lane::Control));
+        let load = control + self.quota.usage((group, Lane::Bulk));
+        let max = Usage { items: limits.group_writes, bytes: limits.group_write_bytes };
+        if !load.admits(bytes, max) {
             return Err("too many forwarded writes of this group wait");
         }
         // The last share of the queue is kept for groups that have less than one under way.
         let share = limits.group_share_of_peer_queue();
         let kept = if load.bytes < share { 0 } else { share };
-        match Lane::of_bytes(load.control_bytes + bytes) {
+        match Lane::of_bytes(control.bytes + bytes) {
             Lane::Bulk if room <= kept => Err("the connection to the leader is behind"),
             lane => Ok(lane),
         }
@@ -66,23 +61,14 @@ impl Forwards {
 
     /// A write has left, under a number that is new.
     pub(crate) fn insert(&mut self, number: u64, write: Forwarded) {
-        let load = self.loads.entry(write.group).or_default();
-        load.writes += 1;
-        load.bytes += write.bytes;
-        load.control_bytes += write.control_bytes();
+        self.quota.charge((write.group, write.lane), write.bytes);
         self.by_number.insert(number, write);
     }
 
     /// Takes a write out; `None` if it has its outcome already.
     pub(crate) fn remove(&mut self, number: u64) -> Option<Forwarded> {
         let write = self.by_number.remove(&number)?;
-        let load = self.loads.get_mut(&write.group)?;
-        load.writes -= 1;
-        load.bytes -= write.bytes;
-        load.control_bytes -= write.control_bytes();
-        if load.writes == 0 {
-            self.loads.remove(&write.group);
-        }
+        self.quota.release((write.group, write.lane), write.bytes);
         Some(write)
     }
 
@@ -90,14 +76,5 @@ impl Forwards {
     pub(crate) fn find(&self, is_such: impl Fn(&Forwarded) -> bool) -> Vec<u64> {
         let found = self.by_number.iter().filter(|(_, write)| is_such(write));
         found.map(|(number, _)| *number).collect()
-    }
-}
-
-impl Forwarded {
-    const fn control_bytes(&self) -> usize {
-        match self.lane {
-            Lane::Control => self.bytes,
-            Lane::Bulk => 0,
-        }
     }
 }

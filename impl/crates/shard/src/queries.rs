@@ -1,5 +1,5 @@
-//! Queries that the applier has. They count for their group until it has answered, also when their
-//! client has gone: or each client that gives up and asks again would leave one more behind.
+//! Admission of queries. A query counts toward its group's quota until the applier has answered,
+//! also when its client has gone: otherwise each client that retries would leave one more behind.
 
 use super::{
     context::Context,
@@ -8,7 +8,10 @@ use super::{
     timers::Millis,
 };
 use roadstead_applier::{GroupKey, QueryId, Work};
-use roadstead_base::response::Rejection;
+use roadstead_base::{
+    flow::{Quota, Usage},
+    response::Rejection,
+};
 use roadstead_spec::Index;
 use roadstead_store::prefix::Local;
 use std::collections::BTreeMap;
@@ -27,8 +30,7 @@ pub(crate) struct Asked {
 #[derive(Debug, Default)]
 pub(crate) struct Queries {
     by_id: BTreeMap<QueryId, Asked>,
-    /// How many they are, and their bytes, of groups that have any.
-    loads: BTreeMap<Local, (usize, usize)>,
+    quota: Quota<Local>,
 }
 
 impl Queries {
@@ -39,11 +41,7 @@ impl Queries {
     /// Takes out a query that is answered.
     pub(crate) fn remove(&mut self, id: QueryId) -> Option<Asked> {
         let query = self.by_id.remove(&id)?;
-        let load = self.loads.get_mut(&query.local)?;
-        *load = (load.0 - 1, load.1 - query.bytes);
-        if load.0 == 0 {
-            self.loads.remove(&query.local);
-        }
+        self.quota.release(query.local, query.bytes);
         Some(query)
     }
 }
@@ -57,9 +55,10 @@ impl Context {
         bytes: usize,
     ) -> Option<Rejection> {
         let limits = &self.options.limits;
-        let running = self.queries.loads.get(&local).copied().unwrap_or_default();
-        let (count, taken) = (running.0 + pending.len(), running.1 + pending.bytes());
-        (count >= limits.group_reads || (count > 0 && taken + bytes > limits.group_write_bytes))
+        let max = Usage { items: limits.group_reads, bytes: limits.group_write_bytes };
+        let waiting = Usage { items: pending.len(), bytes: pending.bytes() };
+        let load = waiting + self.queries.quota.usage(local);
+        (load.items > 0 && !load.admits(bytes, max))
             .then_some(Rejection::Busy("too many reads wait"))
     }
 
@@ -67,8 +66,7 @@ impl Context {
     pub(crate) fn run_query(&mut self, key: GroupKey, query: PendingQuery) {
         let PendingQuery { bytes, reply, since, .. } = query;
         let (id, local) = (QueryId(self.number()), key.local);
-        let load = self.queries.loads.entry(local).or_default();
-        *load = (load.0 + 1, load.1 + bytes.len());
+        self.queries.quota.charge(local, bytes.len());
         self.queries.by_id.insert(id, Asked { local, bytes: bytes.len(), reply, since });
         self.out.job(key, Work::Query { id, min_applied: Index(0), query: bytes });
     }

@@ -1,13 +1,13 @@
-//! Which submissions go with the next round: a group's large entries are spread over several, so
-//! that the votes and small writes of all others wait for one short sync.
+//! Chooses the submissions of the next round. Each group has a quota of large submissions per
+//! round, so that the votes and small writes of other groups wait for one short sync only.
 
 use super::{
-    prefix::Local,
     registry::Change,
     submission::{Submission, Write},
 };
+use roadstead_base::flow::Quota;
 use roadstead_spec::wire::Lane;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// Most bytes of large submissions that one group writes in a round; a larger one goes alone.
 pub(crate) const GROUP_ROUND_BYTES_MAX: usize = 4 << 20;
@@ -17,40 +17,25 @@ pub(crate) const GROUP_ROUND_BYTES_MAX: usize = 4 << 20;
 /// keep their order. [`Change::Forgot`] is a step of all groups: an earlier term or vote that came
 /// behind it would undo it.
 pub(super) fn take(waiting: &mut Vec<Submission>, round: &mut Vec<Submission>) -> usize {
-    let mut large: BTreeMap<Local, Share> = BTreeMap::new();
-    let mut taken = 0;
+    let (mut large, mut deferred, mut taken) = (Quota::default(), BTreeSet::new(), 0);
     round.extend(waiting.extract_if(.., |submission| {
-        let weight = submission.weight();
+        let (local, weight) = (submission.local, submission.weight());
         let is_large = Lane::of_bytes(weight) == Lane::Bulk;
         let is_of_all = matches!(submission.write, Write::Registry(Change::Forgot { .. }));
-        let goes = match large.get(&submission.local) {
-            _ if is_of_all && large.values().any(|share| matches!(share, Share::Full)) => false,
-            Some(Share::Full) => false,
-            Some(Share::Taken(before)) => !is_large || before + weight <= GROUP_ROUND_BYTES_MAX,
-            None => true,
-        };
-        if !goes {
-            large.insert(submission.local, Share::Full);
-        } else {
-            taken += weight;
-            if is_large
-                && let Share::Taken(bytes) =
-                    large.entry(submission.local).or_insert(Share::Taken(0))
-            {
-                *bytes += weight;
-            }
+        let overtakes = if is_of_all { !deferred.is_empty() } else { deferred.contains(&local) };
+        let used = large.usage(local);
+        let fits = !is_large || used.items == 0 || used.bytes + weight <= GROUP_ROUND_BYTES_MAX;
+        if overtakes || !fits {
+            deferred.insert(local);
+            return false;
         }
-        goes
+        if is_large {
+            large.charge(local, weight);
+        }
+        taken += weight;
+        true
     }));
     taken
-}
-
-/// What a group has of a round.
-enum Share {
-    /// So many bytes of large submissions.
-    Taken(usize),
-    /// Something of it waits for the next round.
-    Full,
 }
 
 #[cfg(test)]
@@ -58,6 +43,7 @@ mod tests {
     use super::*;
     use crate::{
         Entry, EntryKind,
+        prefix::Local,
         submission::{Append, Write},
     };
     use bytes::Bytes;

@@ -1,5 +1,7 @@
 //! Flow control: how groups and connections share a node's memory, threads and time.
 
 mod atomic_quota;
+mod quota;
 
 pub use atomic_quota::{Account, AtomicQuota, Exceeded, Permit};
+pub use quota::{Quota, Usage};
