@@ -15,11 +15,14 @@ use super::{
     job::{Done, GroupKey, Outcome, StateEpoch, TransferId, Work},
     queries::{self, Query},
 };
-use roadstead_base::engine::{Batch, Engine, EngineError};
+use roadstead_base::{
+    engine::{Batch, Engine, EngineError},
+    flow::FairQueue,
+};
 use roadstead_spec::EntryId;
 use roadstead_store::prefix::Local;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -41,8 +44,8 @@ pub(super) struct Errands {
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
     held: BTreeMap<Local, Held>,
-    /// Slow groups that have something to do, in the order of their turn.
-    waiting: VecDeque<Local>,
+    /// Slow groups that have something to do.
+    pub(super) waiting: FairQueue<Local>,
     /// To be picked up.
     ready: Vec<Errand>,
 }
@@ -69,13 +72,6 @@ impl Errands {
     /// Whether a group works on other threads.
     pub(super) fn takes(&self, group: &Group) -> bool {
         self.has_threads && group.is_slow
-    }
-
-    /// Such a group has something to do.
-    pub(super) fn wake(&mut self, local: Local) {
-        if !self.waiting.contains(&local) {
-            self.waiting.push_back(local);
-        }
     }
 
     /// Whether the thread for long queries of other groups has nothing to do.
@@ -156,7 +152,7 @@ impl Applier {
             self.busy.push(local);
         }
         if !group.queries.is_empty() {
-            self.errands.wake(local);
+            self.errands.waiting.wake(local);
         }
         self.groups.insert(local, group);
         self.look_at_clock(local);
@@ -224,30 +220,25 @@ impl Applier {
             }
             Some(group) => {
                 group.queries.push_back(query);
-                self.errands.wake(key.local);
+                self.errands.waiting.wake(key.local);
             }
         }
     }
 
     /// Sends slow groups on their way, as far as threads are free.
     pub(super) fn lend_slow(&mut self) {
-        for _ in 0..self.errands.waiting.len() {
+        for _ in 0..self.errands.waiting.order().len() {
             if self.errands.away.values().filter(|away| away.is_slow).count() >= SLOW_THREADS {
                 return;
             }
-            let Some(local) = self.errands.waiting.pop_front() else { return };
+            let Some(local) = self.errands.waiting.pop() else { return };
             let Some(group) = self.groups.get(&local) else { continue };
             if group.is_busy() || (!group.queries.is_empty() && self.queries.answer_room > 0) {
                 self.lend(local, None);
             } else if !group.queries.is_empty() {
-                self.errands.waiting.push_back(local);
+                self.errands.waiting.wake(local);
             }
         }
-    }
-
-    /// Whether slow groups wait for a thread, or for room for their answers.
-    pub(super) fn has_slow_waiting(&self) -> bool {
-        !self.errands.waiting.is_empty()
     }
 
     /// Sends a group on its way. All that it has applied must be committed.

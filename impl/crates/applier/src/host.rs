@@ -202,7 +202,7 @@ impl Applier {
         for local in std::mem::take(&mut self.busy) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
             if self.errands.takes(group) {
-                self.errands.wake(local);
+                self.errands.waiting.wake(local);
                 continue;
             }
             let before = group.queued_cost();

@@ -39,7 +39,6 @@ mod sync;
 pub mod testing;
 mod thread;
 mod transaction;
-mod turns;
 
 use std::time::Duration;
 

@@ -8,9 +8,8 @@ use super::{
     group::Group,
     host::Applier,
     job::{Done, GroupKey, JobName, Outcome, QueryId},
-    turns::Turns,
 };
-use roadstead_base::engine::Read;
+use roadstead_base::{engine::Read, flow::FairQueue};
 use roadstead_store::prefix::Local;
 
 /// Queries without room for their answers are looked at again so soon.
@@ -32,16 +31,16 @@ pub(super) struct Query {
 
 /// All queries without an answer. The shard bounds those of each group.
 pub(super) struct Queries {
-    waiting: Turns<Query>,
+    waiting: FairQueue<Local, Query>,
     /// Those that take long; one after the other.
-    long: Turns<Query>,
+    long: FairQueue<Local, Query>,
     /// Bytes of answers that may still be given; an answer may go beyond it.
     pub(super) answer_room: usize,
 }
 
 impl Default for Queries {
     fn default() -> Self {
-        Self { waiting: Turns::default(), long: Turns::default(), answer_room: usize::MAX }
+        Self { waiting: FairQueue::default(), long: FairQueue::default(), answer_room: usize::MAX }
     }
 }
 
@@ -52,7 +51,7 @@ impl Queries {
 
     /// Takes out a group's queries.
     pub(super) fn take_of(&mut self, local: Local) -> Vec<Query> {
-        self.waiting.take_of(local).into_iter().chain(self.long.take_of(local)).collect()
+        self.waiting.remove(local).into_iter().chain(self.long.remove(local)).collect()
     }
 }
 
@@ -61,7 +60,8 @@ impl Applier {
     pub(super) fn queries_due(&self) -> Option<Duration> {
         let Queries { waiting, long, .. } = &self.queries;
         let may_lend = !long.is_empty() && self.errands.is_reader_free();
-        (!waiting.is_empty() || may_lend || self.has_slow_waiting()).then(|| self.now + WAIT)
+        (!waiting.is_empty() || may_lend || !self.errands.waiting.is_empty())
+            .then(|| self.now + WAIT)
     }
 
     /// Asks the queries whose entries are applied, as far as there is room for answers.
@@ -71,7 +71,7 @@ impl Applier {
             if self.queries.answer_room == 0 {
                 break;
             }
-            let Some(query) = waiting.next(|query| self.is_ready(query)) else { break };
+            let Some(query) = waiting.pop_if(|query| self.is_ready(query)) else { break };
             if self.errands.has_threads && self.takes_long(&query) {
                 self.queries.long.push(query.group.local, query);
             } else {
@@ -108,7 +108,7 @@ impl Applier {
             group.is_none_or(|group| !group.is_busy() && group.staging.is_none())
         };
         let mut long = take(&mut self.queries.long);
-        while let Some(query) = long.next(|query| may_go(self, query)) {
+        while let Some(query) = long.pop_if(|query| may_go(self, query)) {
             let Query { group: key, id, since, .. } = query;
             match self.groups.get(&key.local).filter(|_| self.is_expired(since)) {
                 Some(&Group { applied, .. }) => self.answer(key, Outcome::Behind { id, applied }),

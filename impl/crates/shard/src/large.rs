@@ -6,6 +6,7 @@
 //! nobody else is busy lets in all of them at once.
 
 use super::{context::Context, io::Request, timers::Millis};
+use roadstead_base::flow::FairQueue;
 use roadstead_spec::wire::Lane;
 use roadstead_store::prefix::Local;
 use std::collections::VecDeque;
@@ -30,8 +31,8 @@ const RETURN_MS: u64 = 20;
 /// Whose turn it is; see the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct LargeWrites {
-    /// Groups whose large writes wait, in the order in which they are let in.
-    waiting: VecDeque<Local>,
+    /// Groups whose large writes wait.
+    waiting: FairQueue<Local>,
     /// Bytes that were let in during this turn and whose outcome is open.
     under_way: usize,
     /// Bytes that were let in during this turn, and when it began.
@@ -66,15 +67,13 @@ impl LargeWrites {
 
     /// Something large of this group waits.
     pub(crate) fn wait(&mut self, local: Local) {
-        if !self.waiting.contains(&local) {
-            self.waiting.push_back(local);
-        }
+        self.waiting.wake(local);
     }
 
     /// The next group that may let in something: at least one write, and more while
     /// [`Self::goes_on`].
     pub(crate) fn next(&mut self, now: Millis) -> Option<Local> {
-        let first = *self.waiting.front()?;
+        let first = *self.waiting.order().front()?;
         if self.round_ends() <= now {
             (self.under_way, self.rests_until) = (0, now);
         }
@@ -83,7 +82,7 @@ impl LargeWrites {
             Some(last) if self.under_way == 0 => self.rest_ends(last) <= now,
             Some(_) => self.has_room(),
         };
-        if goes { self.waiting.pop_front() } else { None }
+        if goes { self.waiting.pop() } else { None }
     }
 
     /// Whether the group that was let in may go on.
@@ -112,7 +111,7 @@ impl LargeWrites {
 
     /// When [`Self::next`] should be asked again, if nothing ends before.
     pub(crate) fn due(&self, now: Millis) -> Millis {
-        match self.waiting.front() {
+        match self.waiting.order().front() {
             Some(first) if self.under_way == 0 => {
                 self.others_were_busy(now, *first).map_or(now, |last| self.rest_ends(last))
             }
