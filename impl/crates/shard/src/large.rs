@@ -1,53 +1,48 @@
-//! Large writes of clients take turns with everything else.
+//! Admission of large writes, by a [`DutyCycle`] and round robin among their groups.
 //!
-//! What limits a node is its disk, its processors or its network, and nobody knows which of them
-//! first. So what is shared is time: while other groups are busy, a megabyte of large writes
-//! is let in, and when they are done, the others have their time without any. A node on which
-//! nobody else is busy lets in all of them at once.
+//! While other groups are busy, a burst of one megabyte is admitted, and a pause follows when it is
+//! done. If no other group is busy, all large writes are admitted at once.
+//!
+//! The pause is long because a value is written four times: into journal and table, of log and of
+//! state. Only the first is over when its outcome is known; the rest falls into the pause.
 
 use super::{context::Context, io::Request, timers::Millis};
-use roadstead_base::flow::FairQueue;
+use roadstead_base::flow::{DutyCycle, FairQueue};
 use roadstead_spec::wire::Lane;
 use roadstead_store::prefix::Local;
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
-/// Bytes that are let in before the others have their turn; one larger write goes alone.
-const TURN_BYTES: usize = 1 << 20;
-/// The others get this many times as long. A value is written four times: into journal and table of
-/// log and of state. Only the first is over when its outcome is known, and the rest takes from the
-/// time of the others.
-const RESTS: u64 = 9;
-/// A turn and the rest behind it last so long at most, well within the timeout of a request. A
-/// write of a group without a quorum has no outcome, and a group that was alone had no turns.
-const ROUND_MAX_MS: u64 = 3_000;
+/// Bytes of a burst; a larger write is a burst of its own.
+const BURST_BYTES: usize = 1 << 20;
+/// A burst and its pause last so long at most, well within the timeout of a request. A write of a
+/// group without a quorum has no outcome, and a group that was alone had a burst of any size.
+const PERIOD_MAX_MS: u64 = 3_000;
 /// Another group that was busy within this time counts: under load a request takes long.
 const BUSY_MS: u64 = 1_000;
-/// The turn of the others ends early when they have had nothing to do for so long. Clients that
-/// wait for a disk which still writes large values are quiet, too: this is longer than that.
+/// A pause ends early when the other groups have been idle for so long. Clients that wait for a
+/// disk which still writes large values are idle, too: this is longer than that.
 const QUIET_MS: u64 = 200;
-/// But not before they have had this time to come back.
+/// But not before their clients have had this time to come back.
 const RETURN_MS: u64 = 20;
 
-/// Whose turn it is; see the [module](self).
+/// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct LargeWrites {
     /// Groups whose large writes wait.
     waiting: FairQueue<Local>,
-    /// Bytes that were let in during this turn and whose outcome is open.
+    /// Bytes of this burst, and those of them that have no outcome yet.
+    admitted: usize,
     under_way: usize,
-    /// Bytes that were let in during this turn, and when it began.
-    let_in: usize,
-    begun: Millis,
-    /// The turn of the others: from the end of the last one, until then at the latest.
+    cycle: DutyCycle<Duration>,
+    /// When the last burst ended.
     ended: Millis,
-    rests_until: Millis,
     /// The group that was busy last, and the last other one, with the moments.
     busy: Option<(Local, Millis)>,
     other: Option<(Local, Millis)>,
 }
 
 impl LargeWrites {
-    /// Whether a write of so many bytes takes turns.
+    /// Whether a write of so many bytes needs admission here.
     pub(crate) fn is_large(bytes: usize) -> bool {
         Lane::of_bytes(bytes) == Lane::Bulk
     }
@@ -70,33 +65,35 @@ impl LargeWrites {
         self.waiting.wake(local);
     }
 
-    /// The next group that may let in something: at least one write, and more while
+    /// The next group whose writes are admitted: at least one write, and more while
     /// [`Self::goes_on`].
     pub(crate) fn next(&mut self, now: Millis) -> Option<Local> {
         let first = *self.waiting.order().front()?;
-        if self.round_ends() <= now {
-            (self.under_way, self.rests_until) = (0, now);
+        if self.next_burst() <= now {
+            self.under_way = 0;
         }
         let goes = match self.others_were_busy(now, first) {
             None => true,
-            Some(last) if self.under_way == 0 => self.rest_ends(last) <= now,
+            Some(last) if self.under_way == 0 => self.pause_ends(last) <= now,
             Some(_) => self.has_room(),
         };
         if goes { self.waiting.pop() } else { None }
     }
 
-    /// Whether the group that was let in may go on.
+    /// Whether the group that was admitted may go on.
     pub(crate) fn goes_on(&self, now: Millis, local: Local) -> bool {
         self.has_room() || self.others_were_busy(now, local).is_none()
     }
 
-    /// A write of so many bytes is let in.
+    /// A write of so many bytes is admitted.
     pub(crate) fn begin(&mut self, now: Millis, bytes: usize) {
         if self.under_way == 0 {
-            (self.begun, self.let_in) = (now, 0);
+            let period_max = Duration::from_millis(PERIOD_MAX_MS);
+            self.cycle = DutyCycle::begin(Duration::from_millis(now.0), period_max);
+            self.admitted = 0;
         }
         self.under_way += bytes;
-        self.let_in += bytes;
+        self.admitted += bytes;
     }
 
     /// The outcome of a write of so many bytes is known, or nobody waits for it any more.
@@ -104,7 +101,8 @@ impl LargeWrites {
         if Self::is_large(bytes) && self.under_way > 0 {
             self.under_way = self.under_way.saturating_sub(bytes);
             if self.under_way == 0 {
-                (self.ended, self.rests_until) = (now, now.plus(RESTS * now.since(self.begun)));
+                self.cycle.end(Duration::from_millis(now.0));
+                self.ended = now;
             }
         }
     }
@@ -113,25 +111,25 @@ impl LargeWrites {
     pub(crate) fn due(&self, now: Millis) -> Millis {
         match self.waiting.order().front() {
             Some(first) if self.under_way == 0 => {
-                self.others_were_busy(now, *first).map_or(now, |last| self.rest_ends(last))
+                self.others_were_busy(now, *first).map_or(now, |last| self.pause_ends(last))
             }
-            Some(_) => self.round_ends(),
+            Some(_) => self.next_burst(),
             None => Millis::NEVER,
         }
     }
 
     fn has_room(&self) -> bool {
-        self.let_in < TURN_BYTES
+        self.admitted < BURST_BYTES
     }
 
-    /// The end of the others' turn, if they were busy last at this moment.
-    fn rest_ends(&self, last: Millis) -> Millis {
+    /// When the pause ends, if the other groups were last busy at `last`.
+    fn pause_ends(&self, last: Millis) -> Millis {
         let unused = last.plus(QUIET_MS).max(self.ended.plus(RETURN_MS));
-        self.rests_until.min(unused).min(self.round_ends())
+        unused.min(self.next_burst())
     }
 
-    fn round_ends(&self) -> Millis {
-        self.begun.plus(ROUND_MAX_MS)
+    fn next_burst(&self) -> Millis {
+        Millis(self.cycle.next_burst().as_millis() as u64)
     }
 
     /// When another group than this one was busy last, if that is not long ago.
@@ -141,7 +139,7 @@ impl LargeWrites {
     }
 }
 
-/// It is a group's turn: its large writes arrive, as far as that reaches.
+/// Moves a group's large writes to `arrived`, as far as the burst reaches.
 pub(crate) fn let_in(
     ctx: &mut Context,
     local: Local,
@@ -165,7 +163,7 @@ mod tests {
     use super::*;
 
     const FLOOD: Local = Local(1);
-    const WRITE: usize = TURN_BYTES / 4;
+    const WRITE: usize = BURST_BYTES / 4;
 
     /// Lets in what may go now, of any number of writes that wait; how many went.
     fn let_in(large: &mut LargeWrites, now: u64, of: Local) -> usize {
@@ -229,15 +227,15 @@ mod tests {
             let mut large = LargeWrites::default();
             large.note_busy(Millis(0), Local(2));
             assert_eq!(let_in(&mut large, 0, FLOOD), 4);
-            for now in (100..ROUND_MAX_MS).step_by(100) {
+            for now in (100..PERIOD_MAX_MS).step_by(100) {
                 if now == ends {
                     large.end(Millis(now), 4 * WRITE);
                 }
                 large.note_busy(Millis(now), Local(2));
                 assert_eq!(let_in(&mut large, now, FLOOD), 0, "at {now}");
             }
-            assert_eq!(large.due(Millis(ROUND_MAX_MS - 1)), Millis(ROUND_MAX_MS));
-            assert_eq!(let_in(&mut large, ROUND_MAX_MS, FLOOD), 4);
+            assert_eq!(large.due(Millis(PERIOD_MAX_MS - 1)), Millis(PERIOD_MAX_MS));
+            assert_eq!(let_in(&mut large, PERIOD_MAX_MS, FLOOD), 4);
         }
     }
 

@@ -1,4 +1,6 @@
-//! On which lane a group's entries travel to one peer, and how many at a time.
+//! The window of one group to one peer: it limits the bytes of appends in flight, and chooses
+//! their lane. Ask [`Way::is_full`] and [`Way::fitting`] before an append, call [`Way::send`] when
+//! it leaves, and [`Way::acknowledged`] or [`Way::lost`] when the peer has answered.
 //!
 //! Small appends go with the votes and heartbeats. Once something large is on its way, everything
 //! follows it on the bulk lane until all of it has arrived: an entry that overtook others would be

@@ -1,9 +1,12 @@
-//! Flow control: how groups and connections share a node's memory, threads and time.
+//! Flow control: quotas limit what is held, fair queues decide who is next, and duty cycles limit
+//! the share of time. The fourth mechanism, a window per peer, belongs to the shard.
 
-mod atomic_quota;
-mod fair_queue;
-mod quota;
+pub mod atomic_quota;
+pub mod duty_cycle;
+pub mod fair_queue;
+pub mod quota;
 
 pub use atomic_quota::{Account, AtomicQuota, Exceeded, Permit};
+pub use duty_cycle::DutyCycle;
 pub use fair_queue::FairQueue;
 pub use quota::{Quota, Usage};

@@ -1,12 +1,12 @@
-//! Large requests of many clients are read in turns, so that they do not fill the node's link.
+//! Admission of large requests, by a [`DutyCycle`], so that they do not fill the node's link.
 //!
-//! What is not read is not sent: TCP pushes back. Nobody knows how fast the link is, so what is
-//! shared is time, as in the shard (decision 21): one upload is read, then none for a multiple of
-//! the time that it took. That holds only while many are open and another group is busy.
+//! What is not read is not sent: TCP applies backpressure. While many uploads are open and another
+//! group is busy, one upload is read, and a pause follows.
 //!
-//! Groups take turns, and of each the newest goes first. With more uploads than can be served, the
-//! oldest is one whose client is about to give up (Maurer, "Fail at Scale", 2015: adaptive LIFO).
+//! Groups are served round robin, and of each the newest upload first. Under overload the oldest is
+//! one whose client is about to give up (Maurer, "Fail at Scale", 2015: adaptive LIFO).
 
+use roadstead_base::flow::DutyCycle;
 use roadstead_spec::GroupId;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 use tokio::{
@@ -17,12 +17,10 @@ use tokio::{
 /// A request is an upload if so many of its bytes are still to come. Less than that fits into the
 /// buffers of the socket, whether it is read or not.
 pub(crate) const UPLOAD_BYTES_MIN: usize = 256 << 10;
-/// Uploads take turns once so many bytes are being read.
+/// The duty cycle applies once so many bytes are being read.
 const OPEN_BYTES_MAX: usize = 4 << 20;
-/// Uploads get one part in so many of the time.
-const SHARE: u32 = 10;
-/// An upload counts for so long at most: a client that stalls does not stop the others.
-const COUNTED_MAX: Duration = Duration::from_millis(200);
+/// An upload and its pause last so long at most: a client that stalls does not stop the others.
+const PERIOD_MAX: Duration = Duration::from_secs(2);
 
 /// The uploads of all clients of a port.
 #[derive(Debug, Default)]
@@ -39,15 +37,8 @@ struct State {
     /// At most one per connection.
     waiting: BTreeMap<Name, Rc<Notify>>,
     numbers: u64,
-    last: Option<Turn>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Turn {
-    of: Name,
-    begun: Instant,
-    /// When the next one may begin.
-    over: Instant,
+    /// The upload that the duty cycle admitted last.
+    last: Option<(Name, DutyCycle<Instant>)>,
 }
 
 /// An upload waits or is being read until this is dropped.
@@ -96,10 +87,10 @@ impl State {
             if self.next().is_some_and(|(next, _)| *next != name) {
                 return Err(None);
             }
-            if let Some(last) = self.last.filter(|last| now < last.over) {
-                return Err(Some(last.over));
+            if let Some((_, cycle)) = self.last.filter(|(_, cycle)| now < cycle.next_burst()) {
+                return Err(Some(cycle.next_burst()));
             }
-            self.last = Some(Turn { of: name, begun: now, over: now + SHARE * COUNTED_MAX });
+            self.last = Some((name, DutyCycle::begin(now, PERIOD_MAX)));
         }
         self.open_bytes += bytes;
         self.leave(name);
@@ -108,8 +99,8 @@ impl State {
 
     fn end(&mut self, now: Instant, name: Name, bytes: usize) {
         self.open_bytes -= bytes;
-        if let Some(last) = self.last.as_mut().filter(|last| last.of == name) {
-            last.over = last.over.min(last.begun + SHARE * (now - last.begun));
+        if let Some((_, cycle)) = self.last.as_mut().filter(|(last, _)| *last == name) {
+            cycle.end(now);
         }
         self.leave(name);
     }
@@ -121,9 +112,9 @@ impl State {
         }
     }
 
-    /// The newest upload of the group below the one that had the last turn, or of the highest.
+    /// The newest upload of the group below the one that was served last, or of the highest.
     fn next(&self) -> Option<(&Name, &Rc<Notify>)> {
-        let below = self.last.and_then(|last| self.waiting.range(..(last.of.0, 0)).next_back());
+        let below = self.last.and_then(|(last, _)| self.waiting.range(..(last.0, 0)).next_back());
         below.or_else(|| self.waiting.last_key_value())
     }
 }
@@ -164,7 +155,7 @@ mod tests {
         let (mut state, _) = ten_uploads(start, GroupId::new(2));
         (1..=4).for_each(|number| state.end(start, (FLOOD, number), BYTES));
         state.end(start + took, (FLOOD, 5), BYTES);
-        let over = start + SHARE * took;
+        let over = start + 10 * took;
         assert_eq!(state.begin(start + took, (FLOOD, 10), BYTES), Err(Some(over)));
         assert_eq!(state.begin(over, (FLOOD, 6), BYTES), Err(None));
         assert_eq!(state.begin(over, (FLOOD, 10), BYTES), Ok(()));
@@ -178,7 +169,7 @@ mod tests {
             let (mut state, _) = ten_uploads(start, other);
             let (name, _) = state.enter(other.unwrap());
             state.enter(FLOOD);
-            assert_eq!(state.begin(start + SHARE * COUNTED_MAX, name, BYTES), Ok(()));
+            assert_eq!(state.begin(start + PERIOD_MAX, name, BYTES), Ok(()));
         }
     }
 }
