@@ -115,7 +115,7 @@ impl Applier {
             return Ok(());
         };
         let reading = Reading { key, epoch, request, view: self.engine.snapshot() };
-        if self.errands.has_threads {
+        if self.background.has_threads {
             self.readings.push(reading);
         } else {
             self.done.push(reading.run());

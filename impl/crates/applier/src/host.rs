@@ -8,10 +8,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
     TURN_COST_MAX,
+    background::Background,
     clock::Clock,
     data,
     digest::Reading,
-    errands::Errands,
     failure::Failure,
     group::{Buffers, Group},
     job::{Done, GroupKey, Job, JobName, Outcome, StateEpoch, Work},
@@ -44,7 +44,7 @@ pub struct Applier {
     /// Groups with queued entries, in the order of their turn.
     pub(super) busy: Vec<Local>,
     pub(super) queries: Queries,
-    pub(super) errands: Errands,
+    pub(super) background: Background,
     /// For another thread, if there are threads.
     pub(super) readings: Vec<Reading>,
     checkpoints: usize,
@@ -75,7 +75,7 @@ impl Applier {
             now: Duration::ZERO,
             busy: Vec::new(),
             queries: Queries::default(),
-            errands: Errands::default(),
+            background: Background::default(),
             readings: Vec::new(),
             checkpoints: 0,
             clock: Clock::default(),
@@ -201,8 +201,8 @@ impl Applier {
         let (mut left_out, mut go_on, mut spent) = (Vec::new(), Vec::new(), 0);
         for local in std::mem::take(&mut self.busy) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
-            if self.errands.takes(group) {
-                self.errands.waiting.wake(local);
+            if self.background.takes(group) {
+                self.background.waiting.wake(local);
                 continue;
             }
             let before = group.queued_cost();
@@ -317,7 +317,8 @@ impl Applier {
             return;
         }
         let here = self.groups.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
-        let away = self.errands.away.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+        let away =
+            self.background.away.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
         let durable: Vec<_> = here
             .chain(away)
             .filter_map(|(key, applied, reported)| {
@@ -334,7 +335,7 @@ impl Applier {
             Waiter::Checkpoint(durable) => Done::Checkpoint { durable },
             Waiter::Destroyed(key) => Done::Group(key, Outcome::Destroyed),
             Waiter::Staged(key, transfer, epoch) => {
-                if let Some(away) = self.errands.away.get_mut(&key.local) {
+                if let Some(away) = self.background.away.get_mut(&key.local) {
                     away.staged.push((key, transfer, epoch));
                     return None;
                 }

@@ -18,11 +18,11 @@
 //! epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
 //! database's commit switches to it, and the old one is then deleted.
 
+mod background;
 mod chunk;
 mod clock;
 mod data;
 mod digest;
-mod errands;
 mod executed;
 mod failure;
 mod group;

@@ -1,4 +1,5 @@
-//! Queries: those that are quickly answered between applies, and the others as [`super::errands`].
+//! Answers queries, round robin among groups: short ones between applies, long ones as
+//! [background jobs](super::background).
 
 use bytes::Bytes;
 use roadstead_spec::Index;
@@ -59,8 +60,8 @@ impl Applier {
     /// When to look again.
     pub(super) fn queries_due(&self) -> Option<Duration> {
         let Queries { waiting, long, .. } = &self.queries;
-        let may_lend = !long.is_empty() && self.errands.is_reader_free();
-        (!waiting.is_empty() || may_lend || !self.errands.waiting.is_empty())
+        let may_lend = !long.is_empty() && self.background.is_reader_free();
+        (!waiting.is_empty() || may_lend || !self.background.waiting.is_empty())
             .then(|| self.now + WAIT)
     }
 
@@ -72,7 +73,7 @@ impl Applier {
                 break;
             }
             let Some(query) = waiting.pop_if(|query| self.is_ready(query)) else { break };
-            if self.errands.has_threads && self.takes_long(&query) {
+            if self.background.has_threads && self.takes_long(&query) {
                 self.queries.long.push(query.group.local, query);
             } else {
                 self.ask(&query);
@@ -86,7 +87,7 @@ impl Applier {
 
     fn is_ready(&self, query: &Query) -> bool {
         let local = query.group.local;
-        !self.errands.away.contains_key(&local)
+        !self.background.away.contains_key(&local)
             && self.groups.get(&local).is_none_or(|group| {
                 group.failure().is_some() || group.applied.index >= query.behind
             })
@@ -97,9 +98,9 @@ impl Applier {
         group.is_some_and(|group| group.takes_long(&query.query, &*self.engine))
     }
 
-    /// Sends the next long query on its way, if none is.
+    /// Starts the next long query, if none runs.
     fn lend_reader(&mut self) {
-        if !self.errands.is_reader_free() || self.queries.answer_room == 0 {
+        if !self.background.is_reader_free() || self.queries.answer_room == 0 {
             return;
         }
         // Entries go first, and so do the chunks of a snapshot.

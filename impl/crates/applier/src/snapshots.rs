@@ -48,7 +48,7 @@ impl Applier {
     }
 
     pub(super) fn snapshot_read(&mut self, key: GroupKey, transfer: TransferId, sequence: u64) {
-        let is_away = self.errands.away.get(&key.local).is_some_and(|away| away.key == key);
+        let is_away = self.background.away.get(&key.local).is_some_and(|away| away.key == key);
         if !is_away && let Err(failed) = self.running(key, JobName::Snapshot(transfer)) {
             self.done.push(failed);
             return;

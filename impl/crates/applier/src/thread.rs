@@ -1,5 +1,5 @@
 //! The applier on a thread of its own, with a second one that syncs, so that applies go on while
-//! the disk works, and more for [`super::errands`] and for digests.
+//! the disk works, and more for [background jobs](super::background) and for digests.
 
 use std::{
     io,
@@ -13,8 +13,8 @@ use std::{
 
 use super::{
     SLOW_THREADS,
+    background::{BackgroundJob, Returned, SLICE},
     digest::Reading,
-    errands::{Errand, Returned, SLICE},
     host::Applier,
     job::{Done, Job},
     sync::{SyncTicket, Synced},
@@ -84,8 +84,9 @@ impl ApplierThread {
         let syncer = Builder::new()
             .name("state-sync".to_owned())
             .spawn(move || sync_all(&tickets, &from_syncer))?;
-        let (to_reader, readers) = errand_threads("long-queries", 1, || (), &inbox)?;
-        let (to_slow, slow) = errand_threads("slow-machines", SLOW_THREADS, give_way, &inbox)?;
+        let (to_reader, readers) = background_threads("long-queries", 1, || (), &inbox)?;
+        let (to_slow, slow) =
+            background_threads("slow-machines", SLOW_THREADS, lower_priority, &inbox)?;
         let ((to_digests, readings), digested) = (sync_channel(READINGS_MAX), inbox.clone());
         let digests = Builder::new().name("comparisons".to_owned()).spawn(move || {
             let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
@@ -155,20 +156,20 @@ impl ApplierSender {
 }
 
 /// Threads that share a queue with a place for each. They end when the applier does.
-fn errand_threads(
+fn background_threads(
     name: &str,
     count: usize,
     prepare: fn(),
     inbox: &SyncSender<Input>,
-) -> io::Result<(SyncSender<Errand>, Vec<JoinHandle<()>>)> {
-    let (sender, errands) = sync_channel::<Errand>(count);
-    let errands = Arc::new(Mutex::new(errands));
+) -> io::Result<(SyncSender<BackgroundJob>, Vec<JoinHandle<()>>)> {
+    let (sender, jobs) = sync_channel::<BackgroundJob>(count);
+    let jobs = Arc::new(Mutex::new(jobs));
     let spawn = |_| {
-        let (errands, inbox) = (Arc::clone(&errands), inbox.clone());
+        let (jobs, inbox) = (Arc::clone(&jobs), inbox.clone());
         Builder::new().name(name.to_owned()).spawn(move || {
             prepare();
-            let _ = std::iter::from_fn(|| errands.lock().ok()?.recv().ok())
-                .try_for_each(|errand| inbox.send(Input::Returned(Box::new(errand.run(SLICE)))));
+            let _ = std::iter::from_fn(|| jobs.lock().ok()?.recv().ok())
+                .try_for_each(|job| inbox.send(Input::Returned(Box::new(job.run(SLICE)))));
         })
     };
     Ok((sender, (0..count).map(spawn).collect::<io::Result<_>>()?))
@@ -176,7 +177,7 @@ fn errand_threads(
 
 /// Lowers this thread's priority, so that it gets a third of what others get of a busy processor.
 /// Only on Linux threads have priorities of their own. If it fails they share equally.
-fn give_way() {
+fn lower_priority() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 5);
 }
@@ -195,8 +196,8 @@ struct Main {
     applier: Applier,
     jobs: Receiver<Input>,
     to_syncer: SyncSender<SyncTicket>,
-    to_reader: SyncSender<Errand>,
-    to_slow: SyncSender<Errand>,
+    to_reader: SyncSender<BackgroundJob>,
+    to_slow: SyncSender<BackgroundJob>,
     to_digests: SyncSender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
@@ -228,9 +229,9 @@ impl Main {
                 // The syncer ends after us only.
                 let _ = self.to_syncer.send(ticket);
             }
-            while let Some(errand) = self.applier.errand() {
-                let threads = if errand.is_slow() { &self.to_slow } else { &self.to_reader };
-                let _ = threads.send(errand);
+            while let Some(job) = self.applier.background_job() {
+                let threads = if job.is_slow() { &self.to_slow } else { &self.to_reader };
+                let _ = threads.send(job);
             }
         }
         Ok(())

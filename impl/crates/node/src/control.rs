@@ -392,7 +392,7 @@ impl EventLoop {
             }
             // If it is refused its caller hears it from the reply, which is dropped with it.
             Data::Folder(folder) => {
-                let _ = self.parts.errands.run(move || {
+                let _ = self.parts.background.run(move || {
                     let _ = reply.send(folder_bytes(&folder));
                 });
             }

@@ -27,7 +27,7 @@ impl EventLoop {
     pub(super) fn keep(&self, dump: Dump) {
         let Some(dumps) = self.parts.dumps.clone() else { return };
         let reason = dump.reason.clone();
-        if !self.parts.errands.run_before_the_end(move || write(&dumps, &dump)) {
+        if !self.parts.background.run_before_the_end(move || write(&dumps, &dump)) {
             tracing::error!(
                 %reason,
                 "the last records are not written: too much else waits for the disk"

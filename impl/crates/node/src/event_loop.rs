@@ -7,7 +7,7 @@ use super::{
     handle::Command,
     open::{self, millis},
     options::{NodeOptions, StartError},
-    threads::{Errands, LogReads},
+    threads::{Background, LogReads},
     workers::{Applying, Durability},
 };
 use crate::Fatal;
@@ -64,13 +64,13 @@ pub(crate) struct Parts {
     pub(crate) durability: Durability,
     pub(crate) applying: Applying,
     pub(crate) log_reads: LogReads,
-    pub(crate) errands: Errands,
-    /// Each reads a whole state, so other errands do not wait for them.
-    pub(crate) digests: Errands,
+    pub(crate) background: Background,
+    /// Each reads a whole state, so other background jobs do not wait for them.
+    pub(crate) digests: Background,
     /// For what they answer to the loop itself.
     pub(crate) internal: mpsc::UnboundedSender<Internal>,
     pub(crate) state: Arc<dyn roadstead_base::engine::Engine>,
-    /// For errands.
+    /// For background jobs.
     pub(crate) reader: LogReader,
     pub(crate) port: Port,
     pub(crate) options: NodeOptions,

@@ -43,7 +43,7 @@ impl EventLoop {
         };
         let reader = self.parts.reader.clone();
         // If it is refused its caller hears it from the reply, which is dropped with it.
-        let _ = self.parts.errands.run(move || {
+        let _ = self.parts.background.run(move || {
             let entries = if count == 0 {
                 Ok(Vec::new())
             } else {

@@ -7,7 +7,7 @@ use super::{
     files,
     handle::{COMMANDS_MAX, Handle},
     options::{Data, GroupError, GroupOptions, NodeOptions, StartError, founding},
-    threads::{Errands, LogReads},
+    threads::{Background, LogReads},
     workers::{Applying, Durability},
 };
 use rand::{TryRng, rngs::SysRng};
@@ -109,11 +109,11 @@ pub async fn open(
 
     let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
         .map_err(|source| StartError::System { what: "the thread that reads the logs", source })?;
-    let errands = |name| {
-        Errands::start(name)
-            .map_err(|source| StartError::System { what: "a thread for errands", source })
+    let background = |name| {
+        Background::start(name)
+            .map_err(|source| StartError::System { what: "a thread for background jobs", source })
     };
-    let (errands, digests) = (errands("errands")?, errands("digests")?);
+    let (background, digests) = (background("background")?, background("digests")?);
 
     let seed = seed();
     let port_options =
@@ -134,7 +134,7 @@ pub async fn open(
         durability,
         applying,
         log_reads,
-        errands,
+        background,
         digests,
         internal: internal_sender,
         state: store.state,

@@ -54,7 +54,7 @@ impl EventLoop {
             answer.map_err(|why| failed(&why))
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
-        let _ = self.parts.errands.run(move || drop(reply.send(answer())));
+        let _ = self.parts.background.run(move || drop(reply.send(answer())));
     }
 }
 

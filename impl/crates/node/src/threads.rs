@@ -18,8 +18,8 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// Reads of logs that wait for their thread; further ones wait with the event loop.
 const LOG_READS_MAX: usize = 256;
-/// Errands that wait for their thread; further ones are refused.
-const ERRANDS_MAX: usize = 16;
+/// Background jobs that wait for their thread; further ones are refused.
+const BACKGROUND_JOBS_MAX: usize = 16;
 
 /// A thread that works off a bounded queue in order. Dropping it waits for what is under way,
 /// and forgets what is queued, except for what `outlasts` the node.
@@ -106,29 +106,30 @@ impl LogReads {
     }
 }
 
-/// What somebody asks the node's disk now and then, and no group waits for: pages of a log for
-/// people, the size of the data folder, last records.
-pub(crate) struct Errands(Worker<Errand>);
+/// A thread for occasional disk work that no group waits for: log pages for the admin API, the size
+/// of the data folder, the last records of a failed group.
+pub(crate) struct Background(Worker<BackgroundJob>);
 
-struct Errand {
+struct BackgroundJob {
     work: Box<dyn FnOnce() + Send>,
     /// What it leaves is of use when the node has ended.
     outlasts: bool,
 }
 
-impl Errands {
+impl Background {
     pub(crate) fn start(name: &str) -> io::Result<Self> {
-        Worker::spawn(name, ERRANDS_MAX, |it: &Errand| it.outlasts, |it| (it.work)()).map(Self)
+        Worker::spawn(name, BACKGROUND_JOBS_MAX, |it: &BackgroundJob| it.outlasts, |it| (it.work)())
+            .map(Self)
     }
 
     /// Does it soon; false if too many wait already: then it is dropped.
     pub(crate) fn run(&self, work: impl FnOnce() + Send + 'static) -> bool {
-        self.0.try_send(Errand { work: Box::new(work), outlasts: false }).is_ok()
+        self.0.try_send(BackgroundJob { work: Box::new(work), outlasts: false }).is_ok()
     }
 
     /// The same, and a node that ends waits for it.
     pub(crate) fn run_before_the_end(&self, work: impl FnOnce() + Send + 'static) -> bool {
-        self.0.try_send(Errand { work: Box::new(work), outlasts: true }).is_ok()
+        self.0.try_send(BackgroundJob { work: Box::new(work), outlasts: true }).is_ok()
     }
 }
 
@@ -138,41 +139,43 @@ mod tests {
     use std::sync::mpsc::channel;
 
     /// Goal: a disk that hangs costs a bounded queue, and the end waits for no more than what is
-    /// under way. Method: the first errand hangs.
+    /// under way. Method: the first job hangs.
     #[test]
-    fn errands_are_bounded_and_forgotten_at_the_end() {
-        let errands = Errands::start("errands").unwrap();
+    fn background_jobs_are_bounded_and_forgotten_at_the_end() {
+        let background = Background::start("background").unwrap();
         let (begun, begins) = channel();
         let (disk, hangs) = channel::<()>();
-        assert!(errands.run(move || {
+        assert!(background.run(move || {
             begun.send(()).unwrap();
             let _ = hangs.recv();
         }));
         begins.recv().unwrap();
         let (done, never) = channel();
-        let taken = (0..ERRANDS_MAX * 2)
+        let taken = (0..BACKGROUND_JOBS_MAX * 2)
             .take_while(|_| {
-                errands.run({
+                background.run({
                     let done = done.clone();
                     move || done.send(()).unwrap()
                 })
             })
             .count();
-        assert_eq!(taken, ERRANDS_MAX);
-        errands.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
-        drop((disk, errands, done));
+        assert_eq!(taken, BACKGROUND_JOBS_MAX);
+        background.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
+        drop((disk, background, done));
         assert!(never.recv().is_err(), "what was queued is forgotten");
     }
 
     /// Goal: the last records of a failed group are written though the node is stopped at once.
     #[test]
     fn the_end_waits_for_what_outlasts_the_node() {
-        let errands = Errands::start("errands").unwrap();
+        let background = Background::start("background").unwrap();
         let ((disk, hangs), (done, written)) = (channel::<()>(), channel());
-        assert!(errands.run(move || hangs.recv().unwrap_or_default()));
-        assert!(errands.run(|| ()) && errands.run_before_the_end(move || done.send(()).unwrap()));
-        errands.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
-        drop((disk, errands));
+        assert!(background.run(move || hangs.recv().unwrap_or_default()));
+        assert!(
+            background.run(|| ()) && background.run_before_the_end(move || done.send(()).unwrap())
+        );
+        background.0.ending.store(true, Relaxed); // as its drop does, which waits for the disk
+        drop((disk, background));
         assert_eq!(written.try_recv(), Ok(()));
     }
 }

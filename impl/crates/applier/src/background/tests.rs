@@ -1,5 +1,5 @@
-//! The tests take the place of the threads. Their slices have no length, so an errand is one query
-//! and one entry at most.
+//! The tests take the place of the threads. Their slices have no length, so a background job is one
+//! query and one entry at most.
 
 use super::*;
 use crate::{Job, QueryId};
@@ -126,11 +126,11 @@ impl Node {
         done.into_iter().filter_map(outcome).collect()
     }
 
-    /// Every thread runs so many errands.
+    /// Every thread runs so many background jobs.
     fn slices(&mut self, count: usize) -> Vec<String> {
         let slice = |_| {
-            while let Some(errand) = self.0.errand() {
-                self.0.returned(errand.run(Duration::ZERO)).unwrap();
+            while let Some(job) = self.0.background_job() {
+                self.0.returned(job.run(Duration::ZERO)).unwrap();
             }
             words(self.ask(0, []))
         };

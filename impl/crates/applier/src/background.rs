@@ -1,9 +1,8 @@
-//! Work that other groups must not wait for: a query that takes long, and all that a slow machine
-//! does.
+//! Background jobs: long queries, and all work of slow state machines, run on other threads so
+//! that other groups do not wait for them.
 //!
-//! The group goes to another thread, machine and all, so that nobody can change what it reads.
-//! Meanwhile its jobs wait, and no other group's. What it writes comes back with it and is
-//! committed here.
+//! The group moves to that thread with its machine, so that nothing changes what it reads. Only its
+//! own jobs wait meanwhile. Its writes come back with it and are committed here.
 
 #[cfg(test)]
 mod tests;
@@ -38,8 +37,8 @@ const WAITING_QUERIES_MAX: usize = 1024;
 const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(super) struct Errands {
-    /// Whether anybody calls [`Applier::errand`]. Otherwise all is done on the applier's thread.
+pub(super) struct Background {
+    /// Whether anybody calls [`Applier::background_job`]. Otherwise all is done on the applier's thread.
     pub(super) has_threads: bool,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
@@ -47,7 +46,7 @@ pub(super) struct Errands {
     /// Slow groups that have something to do.
     pub(super) waiting: FairQueue<Local>,
     /// To be picked up.
-    ready: Vec<Errand>,
+    ready: Vec<BackgroundJob>,
 }
 
 #[derive(Default)]
@@ -68,7 +67,7 @@ pub(super) struct Away {
     is_slow: bool,
 }
 
-impl Errands {
+impl Background {
     /// Whether a group works on other threads.
     pub(super) fn takes(&self, group: &Group) -> bool {
         self.has_threads && group.is_slow
@@ -81,7 +80,7 @@ impl Errands {
 }
 
 /// A group with what it has to do.
-pub(super) struct Errand {
+pub(super) struct BackgroundJob {
     group: Group,
     /// A long query of a group that is not slow.
     long: Option<Query>,
@@ -91,14 +90,14 @@ pub(super) struct Errand {
     traced: bool,
 }
 
-/// An [`Errand`] that is done.
+/// A [`BackgroundJob`] that is done.
 pub(super) struct Returned {
     group: Group,
     batch: Batch,
     done: Vec<Done>,
 }
 
-impl Errand {
+impl BackgroundJob {
     pub(super) const fn is_slow(&self) -> bool {
         self.group.is_slow
     }
@@ -125,22 +124,22 @@ impl Errand {
 }
 
 impl Applier {
-    /// Errands are left to whoever calls [`Applier::errand`] after each turn.
+    /// From now on the caller runs each [`Applier::background_job`], after each turn.
     pub(super) fn lending(mut self) -> Self {
-        self.errands.has_threads = true;
+        self.background.has_threads = true;
         self
     }
 
     /// Something to be run on another thread and then given to [`Applier::returned`].
-    pub(super) fn errand(&mut self) -> Option<Errand> {
-        self.errands.ready.pop()
+    pub(super) fn background_job(&mut self) -> Option<BackgroundJob> {
+        self.background.ready.pop()
     }
 
     /// The group is back: its jobs go on, and their answers come with the next turn.
     pub(super) fn returned(&mut self, returned: Returned) -> Result<(), EngineError> {
         let Returned { mut group, batch, done } = returned;
         let local = group.key.local;
-        let away = self.errands.away.remove(&local);
+        let away = self.background.away.remove(&local);
         group.reported = away.as_ref().map_or(group.reported, |away| away.reported);
         self.batch.changes.extend(batch.changes);
         self.commit()?;
@@ -152,7 +151,7 @@ impl Applier {
             self.busy.push(local);
         }
         if !group.queries.is_empty() {
-            self.errands.waiting.wake(local);
+            self.background.waiting.wake(local);
         }
         self.groups.insert(local, group);
         self.look_at_clock(local);
@@ -160,7 +159,7 @@ impl Applier {
             let outcome = self.staged(key, transfer, epoch);
             self.answer(key, outcome);
         }
-        let held = self.errands.held.remove(&local).unwrap_or_default();
+        let held = self.background.held.remove(&local).unwrap_or_default();
         held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
     }
 
@@ -172,8 +171,8 @@ impl Applier {
     /// Whether a job must wait: behind others, for its group, or for what a slow group has left to
     /// do, which the job would otherwise have done here.
     pub(super) fn must_wait(&self, local: Local, work: &Work) -> bool {
-        let held = self.errands.held.get(&local);
-        let slow = || self.groups.get(&local).filter(|group| self.errands.takes(group));
+        let held = self.background.held.get(&local);
+        let slow = || self.groups.get(&local).filter(|group| self.background.takes(group));
         match work {
             // A view that is open needs nothing of its group.
             Work::SnapshotRead { transfer: view, .. } | Work::SnapshotClose { transfer: view } => {
@@ -182,7 +181,7 @@ impl Applier {
                     |it| matches!(it.1, Work::SnapshotOpen { transfer, .. } if transfer == *view),
                 )
             }
-            _ if held.is_some() || self.errands.away.contains_key(&local) => true,
+            _ if held.is_some() || self.background.away.contains_key(&local) => true,
             Work::SnapshotOpen { .. }
             | Work::Install { .. }
             | Work::Digest(_)
@@ -196,10 +195,10 @@ impl Applier {
 
     /// Keeps a job until its group comes back the next time.
     pub(super) fn hold(&mut self, key: GroupKey, work: Work, since: Duration) {
-        let away = self.errands.away.get(&key.local).map(|it| (it.is_slow, it.applied));
+        let away = self.background.away.get(&key.local).map(|it| (it.is_slow, it.applied));
         let group = away.or_else(|| self.groups.get(&key.local).map(|it| (it.is_slow, it.applied)));
         let is_expired = self.is_expired(since);
-        let held = self.errands.held.entry(key.local).or_default();
+        let held = self.background.held.entry(key.local).or_default();
         if let (&Work::Query { id, .. }, Some((true, applied))) = (&work, group) {
             if is_expired || held.queries >= WAITING_QUERIES_MAX {
                 return self.answer(key, Outcome::Behind { id, applied });
@@ -212,7 +211,11 @@ impl Applier {
     /// Queues a query. A slow group keeps its own, so that none is ever answered on this thread.
     pub(super) fn queue_query(&mut self, query: Query) {
         let (key, is_expired) = (query.group, self.is_expired(query.since));
-        match self.groups.get_mut(&key.local).filter(|it| it.key == key && self.errands.takes(it)) {
+        match self
+            .groups
+            .get_mut(&key.local)
+            .filter(|it| it.key == key && self.background.takes(it))
+        {
             None => self.queries.push(query),
             Some(group) if is_expired || group.queries.len() >= WAITING_QUERIES_MAX => {
                 let applied = group.applied;
@@ -220,39 +223,39 @@ impl Applier {
             }
             Some(group) => {
                 group.queries.push_back(query);
-                self.errands.waiting.wake(key.local);
+                self.background.waiting.wake(key.local);
             }
         }
     }
 
-    /// Sends slow groups on their way, as far as threads are free.
+    /// Starts background jobs for slow groups, round robin, while threads are free.
     pub(super) fn lend_slow(&mut self) {
-        for _ in 0..self.errands.waiting.order().len() {
-            if self.errands.away.values().filter(|away| away.is_slow).count() >= SLOW_THREADS {
+        for _ in 0..self.background.waiting.order().len() {
+            if self.background.away.values().filter(|away| away.is_slow).count() >= SLOW_THREADS {
                 return;
             }
-            let Some(local) = self.errands.waiting.pop() else { return };
+            let Some(local) = self.background.waiting.pop() else { return };
             let Some(group) = self.groups.get(&local) else { continue };
             if group.is_busy() || (!group.queries.is_empty() && self.queries.answer_room > 0) {
                 self.lend(local, None);
             } else if !group.queries.is_empty() {
-                self.errands.waiting.wake(local);
+                self.background.waiting.wake(local);
             }
         }
     }
 
-    /// Sends a group on its way. All that it has applied must be committed.
+    /// Moves a group into a background job. All that it has applied must be committed.
     pub(super) fn lend(&mut self, local: Local, long: Option<Query>) {
         // If it is not here any more, that is the answer.
         let Some(group) = self.groups.remove(&local) else {
             return long.iter().for_each(|query| self.ask(query));
         };
         let Group { key, applied, reported, is_slow, .. } = group;
-        self.errands
+        self.background
             .away
             .insert(local, Away { key, applied, reported, staged: Vec::new(), is_slow });
         let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
         let (engine, traced) = (self.engine.clone(), self.buffers.traced);
-        self.errands.ready.push(Errand { group, long, room, engine, traced });
+        self.background.ready.push(BackgroundJob { group, long, room, engine, traced });
     }
 }
