@@ -83,9 +83,11 @@ pub trait StateWrite: StateRead {
     fn delete(&mut self, key: Bytes);
 }
 
-/// Concludes something from the bytes of a command or query. It is called on the node's one event
-/// loop, so it must only look at them.
-pub type Tells = fn(&[u8]) -> bool;
+/// A test of the bytes of a command or query. It runs on the node's event loop, so it must be quick.
+pub type Predicate = fn(&[u8]) -> bool;
+
+/// Another name of [`Predicate`].
+pub type Tells = Predicate;
 
 /// Says in one line what a command does; `None` if it is malformed.
 pub type Describes = fn(&[u8]) -> Option<String>;
@@ -138,15 +140,15 @@ pub trait StateMachine: Send + 'static {
         Ok(())
     }
 
-    /// Tells commands that make room on the disk, since they delete more than they write. While the
-    /// disk runs full they are taken from the node's reserve, and all others are refused.
-    fn makes_room(&self) -> Tells {
+    /// Returns a predicate for commands that free disk space: they delete more than they write.
+    /// While the disk is nearly full they may use the node's reserve, and all others are refused.
+    fn makes_room(&self) -> Predicate {
         |_| false
     }
 
-    /// Tells commands and queries that only nodes may make: those that say who asks, if a node has
-    /// found out. From clients of the port they are refused. By default clients may ask everything.
-    fn is_for_nodes(&self) -> Tells {
+    /// Returns a predicate for commands and queries that only nodes may send, such as those that
+    /// name a user whom a node has authenticated. Clients of the port are refused. Default: none.
+    fn is_for_nodes(&self) -> Predicate {
         |_| false
     }
 

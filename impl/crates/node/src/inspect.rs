@@ -7,7 +7,7 @@ use roadstead_applier::StateEpoch;
 use roadstead_base::{
     api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
     hex,
-    state_machine::{Describes, Tells},
+    state_machine::{Describes, Predicate},
 };
 use roadstead_kv as kv;
 use roadstead_services as service;
@@ -37,7 +37,7 @@ impl EventLoop {
         let record = self.parts.registry.group(group);
         let machine = record.and_then(|record| self.parts.options.services.make(&record.service));
         let describes = machine.map(|machine| machine.describes());
-        let is_secret: Tells = match record {
+        let is_secret: Predicate = match record {
             Some(record) if record.service == service::DEFAULT => kv::holds_secrets,
             _ => |_| false,
         };
@@ -95,7 +95,7 @@ fn log_entry(
     entry: &store::Entry,
     index: u64,
     describes: Option<Describes>,
-    is_secret: Tells,
+    is_secret: Predicate,
 ) -> LogEntry {
     let numbered = Numbered::from_bytes(&entry.payload)
         .ok()

@@ -19,7 +19,7 @@
 //! What lies behind the first bad batch is either the rest of a torn write or what was synced after
 //! it. The rest of a torn write holds bytes that clients chose, perhaps whole batches. So only a
 //! batch that names the store's current start counts as synced later: that number is random, and
-//! leaves the node towards its peers alone, cut to its half.
+//! clients cannot know it. Only peers see it, and only half of its bits.
 
 use super::{advice::REPLACE, meta, witness::Mark};
 use std::{

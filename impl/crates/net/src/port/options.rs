@@ -1,4 +1,4 @@
-//! What a port is reported: who we are, who the peers are, how long and how much.
+//! Options of the port: this node's identity, its peers, timeouts and limits.
 
 use crate::tls::NodeTls;
 use roadstead_spec::{
