@@ -53,10 +53,9 @@ pub use job::{
 };
 #[doc(hidden)]
 pub use machine::panic_text;
+pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
-pub use thread::{
-    ANSWER_BYTES_MAX, ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX,
-};
+pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};
 #[doc(hidden)]
 pub use transaction::read_state;
 

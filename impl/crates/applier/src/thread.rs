@@ -19,15 +19,11 @@ use super::{
     job::{Done, Job},
     sync::{SyncTicket, Synced},
 };
-use roadstead_base::{engine::EngineError, flow::AtomicQuota};
+use roadstead_base::{engine::EngineError, flow::AtomicQuota, memory::APPLIER_ANSWERS_BYTES_MAX};
 
 /// Messages that wait for the applier; each holds the jobs of one turn of a shard. A full queue
 /// refuses more: the shard keeps count of its jobs in flight and stops taking writes long before.
 pub const QUEUED_BATCHES_MAX: usize = 1024;
-/// Bytes of answers to queries that nobody has taken yet, and one answer more: beyond it queries
-/// wait, and applies go on. So a client that asks for much and does not read costs at most that,
-/// and the answers of others wait behind at most that.
-pub const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// Jobs of one turn, after which answers leave and queries are asked. One message may exceed it.
 pub const TURN_JOBS_MAX: usize = 1024;
 /// Slices that wait to be read, each with a view; one more goes without a digest.
@@ -92,7 +88,7 @@ impl ApplierThread {
             let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
             readings.into_iter().try_for_each(read);
         })?;
-        let answers = AtomicQuota::new(ANSWER_BYTES_MAX);
+        let answers = AtomicQuota::new(APPLIER_ANSWERS_BYTES_MAX);
         let applier = applier.lending();
         let main = Main {
             applier,

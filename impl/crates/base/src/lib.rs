@@ -1,5 +1,5 @@
 //! Types that the crates of a node share: what a state machine implements, what a request is
-//! answered with, settings, keys. Nothing here opens a socket or starts a thread.
+//! answered with, settings, keys, flow control. Nothing here opens a socket or starts a thread.
 
 pub mod api_types;
 pub mod call;
@@ -10,6 +10,7 @@ pub mod frame;
 pub mod hex;
 pub mod histogram;
 pub mod keys;
+pub mod memory;
 pub mod response;
 pub mod settings;
 pub mod signing;

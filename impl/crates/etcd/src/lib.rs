@@ -37,7 +37,10 @@ mod users;
 mod watch;
 
 use self::{keyspace::Keyspace, shared::Shared};
-use roadstead_base::flow::AtomicQuota;
+use roadstead_base::{
+    flow::AtomicQuota,
+    memory::{ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX},
+};
 use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
 
@@ -125,10 +128,10 @@ impl Etcd {
         let cluster = options.cluster;
         let etcd = Self(Arc::new(Shared {
             handle,
-            calls: AtomicQuota::new(memory::CALLS_BYTES_MAX),
+            calls: AtomicQuota::new(ETCD_CALLS_BYTES_MAX),
             passwords: passwords::Passwords::default(),
             feeds: watch::Feeds::default(),
-            watches: AtomicQuota::new(memory::WATCHES_BYTES_MAX),
+            watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,
             reach: reach::Reach::default(),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,

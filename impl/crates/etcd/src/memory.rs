@@ -13,18 +13,9 @@ use tonic::{Status, codegen::StdError};
 use super::error;
 use bytes::Bytes;
 use roadstead_base::flow::{Account, Exceeded, Permit};
-use roadstead_kv::ANSWER_BYTES_MAX;
-
-/// Bytes of messages that are not whole yet, and of large answers that are not sent yet, over all
-/// connections of the node. One answer of the largest size leaves as much to others, while these
-/// have 64 MiB at most.
-pub(super) const CALLS_BYTES_MAX: usize = 2 * ANSWER_BYTES_MAX + (64 << 20);
 
 /// Answers up to this size are not counted: a call takes about as much in any case.
 const SMALL_ANSWER_BYTES: usize = 4 << 10;
-
-/// Bytes of all watches of the node: some 250,000 of them.
-pub(super) const WATCHES_BYTES_MAX: usize = 256 << 20;
 
 /// A connection's accounts with the node's quotas. Each of its requests carries them.
 #[derive(Clone, Debug)]
@@ -119,14 +110,15 @@ impl HttpBody for Holding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_base::flow::AtomicQuota;
+    use roadstead_base::{flow::AtomicQuota, memory::ETCD_CALLS_BYTES_MAX};
+    use roadstead_kv::ANSWER_BYTES_MAX;
     use tonic::Code;
 
     /// Goal: an answer counts until its bytes have left, however early the transport takes the
     /// body. Method: the body is read to its end and dropped; the bytes stay.
     #[test]
     fn an_answer_counts_until_its_bytes_are_gone() {
-        let client = AtomicQuota::new(CALLS_BYTES_MAX).account();
+        let client = AtomicQuota::new(ETCD_CALLS_BYTES_MAX).account();
         let held = admit_answer(&client, ANSWER_BYTES_MAX).unwrap().unwrap();
         let mut body =
             Holding { body: tonic::body::Body::new(axum::body::Body::from("answer")), held };
@@ -145,7 +137,7 @@ mod tests {
 
     #[test]
     fn what_is_taken_comes_back() {
-        let client = AtomicQuota::new(CALLS_BYTES_MAX).account();
+        let client = AtomicQuota::new(ETCD_CALLS_BYTES_MAX).account();
         assert!(admit_answer(&client, SMALL_ANSWER_BYTES).unwrap().is_none());
         let first = admit_answer(&client, ANSWER_BYTES_MAX).unwrap();
         let mut message = client.permit();

@@ -12,7 +12,10 @@ use super::{
 };
 use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
-use roadstead_base::{flow::AtomicQuota, response::Response, state_machine::StateMachine};
+use roadstead_base::{
+    flow::AtomicQuota, memory::CLIENT_ANSWERS_BYTES_MAX, response::Response,
+    state_machine::StateMachine,
+};
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_shard::{
     Input, LogRead, Millis, Shard,
@@ -52,9 +55,6 @@ const BATCH_MAX: usize = 256;
 /// Bytes of bulk data that one turn takes at most, and one event more: heartbeats, votes and small
 /// requests of the other groups wait for no longer than that.
 const TURN_BULK_BYTES_MAX: usize = 1 << 20;
-
-/// Bytes of answers that may wait for native clients, over all of them.
-const CLIENT_ANSWERS_BYTES_MAX: usize = 512 << 20;
 
 /// Everything that a loop is made of.
 pub(crate) struct Parts {

@@ -13,7 +13,7 @@ use hyper_util::{
     server::conn::auto,
     service::TowerToHyperService,
 };
-use roadstead_base::flow::AtomicQuota;
+use roadstead_base::{flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
 use roadstead_config::Browsers;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
@@ -144,7 +144,7 @@ struct Visited {
     front: Front,
     remote: Remote,
     visitor: Visitor,
-    /// What it takes of the memory of all calls.
+    /// Its accounts with the quotas of etcd's API.
     #[cfg(feature = "etcd")]
     share: etcd::Share,
 }
@@ -180,7 +180,7 @@ impl Front {
         Self {
             access: Rc::new(Access { token: options.admin_token.take(), demands, browsers, users }),
             routes: TowerToHyperService::new(routes),
-            memory: services::memory(),
+            memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
             #[cfg(feature = "etcd")]
             grpc: etcd::Services::new(&etcd),
         }

@@ -1,4 +1,4 @@
-//! fjall 3 as an [`Engine`]: a thin adapter. It decides sizes, and when commits wait.
+//! fjall 3 as an [`Engine`]: a thin adapter. It decides when commits wait.
 //!
 //! A node has two databases, each with a journal of its own: the log database (Meta, Log), synced
 //! once per round, and the state database (State), synced only before a log is compacted. What
@@ -19,6 +19,10 @@ use fjall::{
     PersistMode, Readable, Snapshot,
 };
 use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
+use roadstead_base::memory::{
+    LOG_BLOCK_CACHE_BYTES, LOG_MEMTABLE_BYTES, META_MEMTABLE_BYTES, SEALED_MEMTABLES_MAX,
+    STATE_BLOCK_CACHE_BYTES, STATE_MEMTABLE_BYTES,
+};
 use std::{
     error::Error,
     fmt, io,
@@ -37,26 +41,6 @@ pub enum Kind {
     State,
 }
 
-// Sizes for about 100 MB per node. A memtable lives twice while it is flushed (active and sealed);
-// the block cache is filled by reads only. fjall stores a memtable's size with its keyspace: a
-// number here must never exceed the one with which a folder was made.
-
-/// Log memtable: three seconds of 100,000 writes of 100 B per second; what the followers ask for is
-/// nearly always still in it.
-const LOG_MEMTABLE_BYTES: u64 = 32 << 20;
-/// Meta memtable: a version of the batch number per round, about 100 B, so a flush each ten seconds
-/// at full speed.
-const META_MEMTABLE_BYTES: u64 = 8 << 20;
-/// State memtable: with the log's the two large ones.
-const STATE_MEMTABLE_BYTES: u64 = 32 << 20;
-/// Full memtables of a keyspace that wait for their flush, beside the active one. At four fjall
-/// would make commits wait itself, but would not notice that its worker has failed.
-const SEALED_MAX: usize = 3;
-/// Cache of the log database: reads are sequential and rare (slow peers), so only index blocks
-/// profit.
-const LOG_CACHE_BYTES: u64 = 4 << 20;
-/// Cache of the state database: reads of services.
-const STATE_CACHE_BYTES: u64 = 32 << 20;
 /// Values from this size on lie in files of their own, so that compactions do not copy them again
 /// and again: with values of 1 MB they took most of a node's processor time.
 const LARGE_VALUE_BYTES: u32 = 32 << 10;
@@ -100,8 +84,8 @@ impl FjallEngine {
     pub fn open(place: &Path, kind: Kind) -> Result<Self, EngineError> {
         let opened = (|| {
             let (cache, files) = match kind {
-                Kind::Log => (LOG_CACHE_BYTES, LOG_FILES),
-                Kind::State => (STATE_CACHE_BYTES, STATE_FILES),
+                Kind::Log => (LOG_BLOCK_CACHE_BYTES, LOG_FILES),
+                Kind::State => (STATE_BLOCK_CACHE_BYTES, STATE_FILES),
             };
             let builder = Database::builder(place).cache_size(cache).max_cached_files(Some(files));
             let database =
@@ -136,7 +120,7 @@ impl FjallEngine {
     fn make_room(&self) -> Result<(), fjall::Error> {
         for (keyspace, bytes_max) in self.spaces.with_sizes() {
             while keyspace.tree.active_memtable().size() > bytes_max {
-                if keyspace.sealed_memtable_count() < SEALED_MAX {
+                if keyspace.sealed_memtable_count() < SEALED_MEMTABLES_MAX {
                     keyspace.rotate_memtable()?;
                 } else {
                     self.database.persist(PersistMode::Buffer)?; // fails if the worker has
@@ -297,7 +281,9 @@ impl FjallEngine {
         if !is_of_use || self.spaces.all().map(in_memory).sum::<u64>() > spare {
             return Ok(());
         }
-        for keyspace in self.spaces.all().filter(|it| it.sealed_memtable_count() < SEALED_MAX) {
+        for keyspace in
+            self.spaces.all().filter(|it| it.sealed_memtable_count() < SEALED_MEMTABLES_MAX)
+        {
             keyspace.rotate_memtable()?;
         }
         let begun = Instant::now();
@@ -476,8 +462,10 @@ mod tests {
                 })
             });
             let active = || meta.tree.active_memtable().size();
-            let is_full =
-                || meta.sealed_memtable_count() == SEALED_MAX && active() > META_MEMTABLE_BYTES;
+            let is_full = || {
+                meta.sealed_memtable_count() == SEALED_MEMTABLES_MAX
+                    && active() > META_MEMTABLE_BYTES
+            };
             until("full memtables", &|| is_full() || commits.is_finished());
             let waited = engine.flush_wait();
             until("a longer wait", &|| engine.flush_wait() > waited + FLUSH_LOOK * 10);

@@ -17,10 +17,7 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-/// Bytes that may wait for the storage thread before the [`Backlog`] is full. What one turn of the
-/// event loop submits may go beyond: after a step a persist cannot be refused, so the bound is kept
-/// by asking before stepping.
-pub const QUEUE_BYTES_MAX: usize = 64 << 20;
+pub use roadstead_base::memory::DISK_QUEUE_BYTES_MAX as QUEUE_BYTES_MAX;
 
 /// How much waits for the storage thread. To be asked *before* clients' writes and peers' entries
 /// are stepped.

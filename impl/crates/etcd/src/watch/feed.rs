@@ -11,6 +11,7 @@ use super::{
     message::Events,
     places::{Place, Places, Waker, Wanted},
 };
+use roadstead_base::memory::WATCH_CACHE_BYTES_MAX;
 use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
 use roadstead_spec::{
     GroupId,
@@ -24,9 +25,7 @@ use std::{
 use tokio::sync::Notify;
 use tonic::Status;
 
-/// Bytes of recent changes that all feeds of a node keep together, and that one keeps at least: a
-/// watch that is further behind reads the store.
-const RECENT_BYTES_MAX: usize = 16 << 20;
+/// Bytes of recent changes that one feed may keep, however many feeds there are.
 const FEED_BYTES_MIN: usize = 64 << 10;
 /// Memory of the batches that one step of a watch takes, and the rest of the last one. Most clients
 /// refuse a response of more than 4 MiB.
@@ -132,7 +131,7 @@ impl Feeds {
     /// Bytes that each feed may keep.
     fn share(&self) -> usize {
         let feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner).len();
-        (RECENT_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN)
+        (WATCH_CACHE_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN)
     }
 }
 

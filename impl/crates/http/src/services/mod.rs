@@ -16,11 +16,7 @@ mod group;
 use self::group::Group;
 use super::{error::ApiError, routes::group_id};
 use axum::Router;
-use roadstead_base::{
-    api_types::ErrorCode,
-    flow::{Account, AtomicQuota},
-    response::Rejection,
-};
+use roadstead_base::{api_types::ErrorCode, flow::Account, response::Rejection};
 use roadstead_kv::LoginAnswer;
 use roadstead_net::{access::Credentials, port::ConnectionSlot};
 use roadstead_node::{Handle, NodeOptions};
@@ -36,15 +32,8 @@ use tokio::{
     sync::{oneshot, watch},
 };
 
-/// Bytes that all requests, answers and subscriptions of a node take.
-const MEMORY_BYTES_MAX: usize = 256 << 20;
 /// Parsers of nested texts call themselves.
 const STACK_BYTES: usize = 32 << 20;
-
-/// The memory that the requests to these interfaces share.
-pub fn memory() -> AtomicQuota {
-    AtomicQuota::new(MEMORY_BYTES_MAX)
-}
 
 /// A connection. Each of its requests carries it, and so does the WebSocket that it may become.
 #[derive(Clone)]
@@ -55,7 +44,7 @@ pub struct Visitor {
 }
 
 impl Visitor {
-    /// A connection with its account of that memory.
+    /// A connection with its account with the quota of these interfaces.
     pub fn new(memory: Account, slot: ConnectionSlot, leaving: watch::Receiver<bool>) -> Self {
         Self { memory, leaving, _slot: Arc::new(slot) }
     }

@@ -103,7 +103,7 @@ impl Default for PortLimits {
         Self {
             client_frames: Limits::default(),
             peer_queue_bytes: 32 << 20,
-            client_queue_bytes: 16 << 20,
+            client_queue_bytes: roadstead_base::memory::CLIENT_QUEUE_BYTES,
             connections_max: 4096,
             requests_per_client_max: 4096,
         }

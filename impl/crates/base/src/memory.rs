@@ -1,0 +1,109 @@
+//! The fixed limits on a node's memory, and the [`bound`] that follows from them and [`Limits`].
+
+use crate::settings::Limits;
+
+/// Entries that wait for the storage thread. One turn of the event loop may exceed it: a persist
+/// cannot be refused after a step, so the shard asks before it steps.
+pub const DISK_QUEUE_BYTES_MAX: usize = 64 << 20;
+/// Answers to queries that the shard has not taken from the applier yet, and one answer more.
+/// Beyond it queries wait, and applies go on.
+pub const APPLIER_ANSWERS_BYTES_MAX: usize = 8 << 20;
+
+// fjall stores a memtable's size with its keyspace: a size here must never exceed the one with
+// which a data folder was made.
+
+/// Three seconds of 100,000 writes of 100 B per second, so followers are nearly always fed from it.
+pub const LOG_MEMTABLE_BYTES: u64 = 32 << 20;
+/// A round writes about 100 B here, so it is flushed every ten seconds at full speed.
+pub const META_MEMTABLE_BYTES: u64 = 8 << 20;
+/// The memtable of all state machines.
+pub const STATE_MEMTABLE_BYTES: u64 = 32 << 20;
+/// Full memtables of a keyspace that wait for their flush, beside the active one. At four fjall
+/// would make commits wait itself, but would not notice that its worker has failed.
+pub const SEALED_MEMTABLES_MAX: usize = 3;
+/// Block cache of the log database: reads are sequential and rare, so only index blocks profit.
+pub const LOG_BLOCK_CACHE_BYTES: u64 = 4 << 20;
+/// Block cache of the state database.
+pub const STATE_BLOCK_CACHE_BYTES: u64 = 32 << 20;
+
+/// Unread answers of one native client, by default.
+pub const CLIENT_QUEUE_BYTES: usize = 16 << 20;
+/// Unread answers of all native clients.
+pub const CLIENT_ANSWERS_BYTES_MAX: usize = 512 << 20;
+/// Incomplete messages and unsent large answers of all clients of etcd's API. It is twice the
+/// largest answer and 64 MiB, since a connection may take only as much as it leaves to others.
+pub const ETCD_CALLS_BYTES_MAX: usize = 1_088 << 20;
+/// All watches: some 250,000 of them.
+pub const WATCHES_BYTES_MAX: usize = 256 << 20;
+/// Recent changes of all watched groups. A watch that is further behind reads the store.
+pub const WATCH_CACHE_BYTES_MAX: usize = 16 << 20;
+/// All requests, answers and subscriptions of JSON-RPC and GraphQL.
+pub const HTTP_SERVICES_BYTES_MAX: usize = 256 << 20;
+
+/// Bytes that a node may hold under the heaviest load, without its state machines' own memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bound {
+    /// Queues to peers, disk and state machines, and the log cache.
+    pub replication: u64,
+    /// Block caches, and all memtables of a disk that is behind with its flushes.
+    pub databases: u64,
+    /// Requests, answers and watches, over all clients.
+    pub clients: u64,
+    /// More for each group: its waiting writes and queries.
+    pub per_group: u64,
+    /// More for each client that does not read, until it is closed.
+    pub per_connection: u64,
+}
+
+/// The bound of a node with these limits and this many peers.
+pub fn bound(limits: &Limits, peers: u64) -> Bound {
+    let sum = |parts: &[usize]| parts.iter().map(|&bytes| bytes as u64).sum::<u64>();
+    // Each of the two lanes has a queue, an entry beyond it, and an entry that is being read.
+    let lane = sum(&[limits.peer_queue_bytes, 2 * limits.max_entry_bytes]);
+    let queues = sum(&[limits.apply_queue_bytes, DISK_QUEUE_BYTES_MAX, APPLIER_ANSWERS_BYTES_MAX]);
+    let memtables = LOG_MEMTABLE_BYTES + META_MEMTABLE_BYTES + STATE_MEMTABLE_BYTES;
+    let caches = LOG_BLOCK_CACHE_BYTES + STATE_BLOCK_CACHE_BYTES;
+    let etcd = sum(&[ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX, WATCH_CACHE_BYTES_MAX]);
+    let peer = 2 * lane + limits.snapshot_window_bytes as u64;
+    Bound {
+        replication: peers * peer + queues + limits.log_cache_bytes as u64,
+        databases: (1 + SEALED_MEMTABLES_MAX as u64) * memtables + caches,
+        clients: etcd + sum(&[CLIENT_ANSWERS_BYTES_MAX, HTTP_SERVICES_BYTES_MAX]),
+        per_group: 2 * limits.group_write_bytes as u64,
+        per_connection: CLIENT_QUEUE_BYTES as u64,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Operators size their machines by these figures: a change of a limit must show here.
+    #[test]
+    fn the_bound_of_a_node_with_two_peers_and_the_defaults() {
+        let expected = Bound {
+            replication: 458 << 20,
+            databases: 324 << 20,
+            clients: 2_128 << 20,
+            per_group: 128 << 20,
+            per_connection: 16 << 20,
+        };
+        assert_eq!(bound(&Limits::default(), 2), expected);
+    }
+
+    #[test]
+    fn the_bound_follows_limits_and_peers() {
+        let limits = Limits {
+            peer_queue_bytes: 1,
+            max_entry_bytes: 10,
+            snapshot_window_bytes: 100,
+            apply_queue_bytes: 1_000,
+            log_cache_bytes: 10_000,
+            group_write_bytes: 7,
+            ..Limits::default()
+        };
+        let (alone, of_five) = (bound(&limits, 0), bound(&limits, 4));
+        assert_eq!((alone.replication, alone.per_group), ((72 << 20) + 11_000, 14));
+        assert_eq!(of_five, Bound { replication: alone.replication + 4 * 142, ..alone });
+    }
+}
