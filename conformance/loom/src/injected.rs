@@ -35,8 +35,8 @@ thread_local! {
     static CLOCK: Cell<Clock> = const { Cell::new(Clock::Passes) };
 }
 
-/// From now on the one line of `function` in `impl/crates/{file}` that contains `what` is wrong, for
-/// what this test explores.
+/// From now on the one line of `function` in `impl/crates/{file}` that contains `what` is wrong,
+/// for what this test explores.
 pub fn inject(bug: Bug, file: &'static str, function: &str, what: &str) {
     let path = format!("{}/../../impl/crates/{file}", env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));

@@ -18,6 +18,7 @@ use std::{
 #[expect(dead_code, reason = "not all of it is asked")]
 mod atomic_quota;
 #[path = "../../../impl/crates/net/src/port/slots.rs"]
+#[expect(dead_code, reason = "not all of it is asked")]
 mod slots;
 mod store;
 mod sync;

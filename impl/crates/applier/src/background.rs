@@ -38,7 +38,7 @@ const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Background {
-    /// Whether anybody calls [`Applier::background_job`]. Otherwise all is done on the applier's thread.
+    /// Whether anybody calls [`Applier::background_job`]. If not, the applier does all work.
     pub(super) has_threads: bool,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.

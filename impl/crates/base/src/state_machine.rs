@@ -83,7 +83,7 @@ pub trait StateWrite: StateRead {
     fn delete(&mut self, key: Bytes);
 }
 
-/// A test of the bytes of a command or query. It runs on the node's event loop, so it must be quick.
+/// A test of the bytes of a command or query. It must be quick: it runs on the event loop.
 pub type Predicate = fn(&[u8]) -> bool;
 
 /// Another name of [`Predicate`].

@@ -2,13 +2,11 @@
 //! with a message of megabytes that arrives slowly, or an answer that is read slowly. A call that
 //! finds no room is refused with "too many requests".
 
-use hyper::body::{Body as HttpBody, Frame, SizeHint};
-use std::{
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, ready},
-};
-use tonic::{Status, codegen::StdError};
+use futures_util::StreamExt;
+use http_body_util::{BodyExt, BodyStream, StreamBody};
+use hyper::body::Body as HttpBody;
+use std::sync::Arc;
+use tonic::{body::Body, codegen::StdError};
 
 use super::error;
 use bytes::Bytes;
@@ -27,7 +25,7 @@ pub struct Share {
     pub is_admin: bool,
 }
 
-/// The permit for a large answer. It travels with the response, and then with the bytes of its body.
+/// The permit for a large answer. It travels with the response, and then with its bytes.
 pub(super) fn admit_answer(
     account: &Account,
     bytes: usize,
@@ -35,76 +33,24 @@ pub(super) fn admit_answer(
     (bytes > SMALL_ANSWER_BYTES).then(|| account.acquire(bytes).map(Arc::new)).transpose()
 }
 
-/// A request's body while its message arrives.
-pub(super) struct Counted<B> {
-    body: B,
-    permit: Permit,
-}
-
-impl<B> Counted<B> {
-    pub(super) fn new(body: B, account: &Account) -> Self {
-        Self { body, permit: account.permit() }
-    }
-}
-
-impl<B: HttpBody + Unpin> HttpBody for Counted<B>
-where
-    B::Data: AsRef<[u8]>,
-    B::Error: Into<StdError>,
-{
-    type Data = B::Data;
-    type Error = StdError;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<B::Data>, StdError>>> {
-        let Some(frame) = ready!(Pin::new(&mut self.body).poll_frame(context)) else {
-            return Poll::Ready(None);
-        };
+/// A request's body that charges its bytes to `permit` as they arrive, and fails without room.
+pub(super) fn counted(
+    body: impl HttpBody<Data = Bytes, Error: Into<StdError>>,
+    mut permit: Permit,
+) -> impl HttpBody<Data = Bytes, Error = StdError> {
+    StreamBody::new(BodyStream::new(body).map(move |frame| {
         let frame = frame.map_err(Into::into)?;
         if let Some(data) = frame.data_ref() {
-            self.permit.add_fairly(data.as_ref().len()).map_err(error::exceeded)?;
+            permit.add_fairly(data.len()).map_err(error::exceeded)?;
         }
-        Poll::Ready(Some(Ok(frame)))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
+        Ok(frame)
+    }))
 }
 
 /// A response's body whose bytes count until they have left. HTTP/2 takes a body long before it may
 /// send it, so the permit goes with the bytes themselves.
-pub(super) struct Holding {
-    pub(super) body: tonic::body::Body,
-    pub(super) held: Arc<Permit>,
-}
-
-impl HttpBody for Holding {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        let count = |bytes| self.held.clone().attach(bytes);
-        Poll::Ready(frame.map(|frame| Ok(frame?.map_data(count))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
+pub(super) fn holding(body: Body, permit: Arc<Permit>) -> Body {
+    Body::new(body.map_frame(move |frame| frame.map_data(|bytes| permit.clone().attach(bytes))))
 }
 
 #[cfg(test)]
@@ -112,7 +58,11 @@ mod tests {
     use super::*;
     use roadstead_base::{flow::AtomicQuota, memory::ETCD_CALLS_BYTES_MAX};
     use roadstead_kv::ANSWER_BYTES_MAX;
-    use tonic::Code;
+    use std::{
+        pin::Pin,
+        task::{Context, Poll},
+    };
+    use tonic::{Code, Status};
 
     /// Goal: an answer counts until its bytes have left, however early the transport takes the
     /// body. Method: the body is read to its end and dropped; the bytes stay.
@@ -120,8 +70,7 @@ mod tests {
     fn an_answer_counts_until_its_bytes_are_gone() {
         let client = AtomicQuota::new(ETCD_CALLS_BYTES_MAX).account();
         let held = admit_answer(&client, ANSWER_BYTES_MAX).unwrap().unwrap();
-        let mut body =
-            Holding { body: tonic::body::Body::new(axum::body::Body::from("answer")), held };
+        let mut body = holding(Body::new(axum::body::Body::from("answer")), held);
         let mut context = Context::from_waker(std::task::Waker::noop());
         let Poll::Ready(Some(Ok(frame))) = Pin::new(&mut body).poll_frame(&mut context) else {
             panic!("no frame")
@@ -133,6 +82,18 @@ mod tests {
         assert_eq!(bytes, "answer");
         drop(bytes);
         assert!(admit_answer(&client, ANSWER_BYTES_MAX).is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_request_counts_while_it_arrives_and_is_refused_without_room() {
+        let quota = AtomicQuota::new(12);
+        let request = |text| counted(axum::body::Body::from(text), quota.account().permit());
+        let mut first = Box::pin(request("first"));
+        assert_eq!(first.frame().await.unwrap().unwrap().into_data().unwrap(), "first");
+        let refused = request("second").collect().await.unwrap_err();
+        assert_eq!(Status::from_error(refused).code(), Code::ResourceExhausted);
+        drop(first);
+        assert_eq!(request("second").collect().await.unwrap().to_bytes(), "second");
     }
 
     #[test]

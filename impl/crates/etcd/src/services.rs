@@ -4,7 +4,7 @@ use super::{
     Etcd, SERVED,
     asked::name_client,
     error,
-    memory::{Counted, Holding, Share},
+    memory::{self, Share},
     watch,
 };
 use axum::http::{Request, Response, header};
@@ -97,7 +97,7 @@ impl Services {
             }
             "etcdserverpb.Lease" => self.0.lease.clone().call(request).await,
             _ => {
-                let request = request.map(|body| Counted::new(body, &calls));
+                let request = request.map(|body| memory::counted(body, calls.permit()));
                 return self.call_counted(service, request).await;
             }
         };
@@ -106,10 +106,9 @@ impl Services {
     }
 
     /// Carries out a call with one message each way.
-    async fn call_counted<B>(self, service: &str, request: Request<Counted<B>>) -> Response<Body>
+    async fn call_counted<B>(self, service: &str, request: Request<B>) -> Response<Body>
     where
-        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
-        B::Error: Into<StdError> + Send,
+        B: HttpBody<Data = Bytes, Error = StdError> + Send + 'static,
     {
         let response = match service {
             "etcdserverpb.KV" => self.0.kv.clone().call(request).await,
@@ -123,7 +122,7 @@ impl Services {
         let Ok(mut response) = response;
         match (response.extensions_mut().remove::<Arc<Permit>>(), oversized(&response)) {
             (_, Some(status)) => status.into_http(),
-            (Some(held), None) => response.map(|body| Body::new(Holding { body, held })),
+            (Some(held), None) => response.map(|body| memory::holding(body, held)),
             (None, None) => response,
         }
     }

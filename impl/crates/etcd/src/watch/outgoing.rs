@@ -4,18 +4,14 @@
 
 use axum::http::HeaderMap;
 use bytes::{BufMut, Bytes};
-use hyper::body::{Body, Frame};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use prost_reflect::prost::Message;
 use roadstead_base::flow::{Account, Permit};
 use roadstead_proto::etcdserverpb as pb;
-use std::{
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
-use tonic::Status;
+use tonic::{Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
 /// Responses are sent when they have this many bytes together.
 const GATHERED_BYTES: usize = 64 << 10;
@@ -29,18 +25,18 @@ pub(super) struct Over;
 
 /// The stream's end of a response.
 pub(super) struct Outgoing {
-    frames: mpsc::Sender<Frame<Bytes>>,
+    frames: mpsc::Sender<Result<Frame<Bytes>, Status>>,
     gathered: Vec<u8>,
     account: Account,
 }
 
 /// The connection's end.
-pub(super) struct Frames(mpsc::Receiver<Frame<Bytes>>);
+type Frames = StreamBody<ReceiverStream<Result<Frame<Bytes>, Status>>>;
 
 /// A response whose bytes are charged to `account`.
 pub(super) fn channel(account: Account) -> (Outgoing, Frames) {
     let (frames, body) = mpsc::channel(1);
-    (Outgoing { frames, gathered: Vec::new(), account }, Frames(body))
+    (Outgoing { frames, gathered: Vec::new(), account }, StreamBody::new(body.into()))
 }
 
 impl Outgoing {
@@ -84,36 +80,28 @@ impl Outgoing {
         // The bytes exist, so they count in any case. It is the next step that waits for room.
         let _ = permit.add(bytes.capacity());
         let counted = Arc::new(permit).attach(bytes);
-        self.frames.send(Frame::data(counted)).await.map_err(|_| Over)
+        self.frames.send(Ok(Frame::data(counted))).await.map_err(|_| Over)
     }
 
     /// Ends the call with an error.
     pub(super) async fn end(&mut self, why: &Status) -> Over {
         let mut trailers = HeaderMap::new();
         if self.flush().await.is_ok() && why.add_header(&mut trailers).is_ok() {
-            let _ = self.frames.send(Frame::trailers(trailers)).await;
+            let _ = self.frames.send(Ok(Frame::trailers(trailers))).await;
         }
         Over
-    }
-}
-
-impl Body for Frames {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        self.0.poll_recv(context).map(|frame| frame.map(Ok))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http_body_util::BodyExt;
     use roadstead_base::flow::AtomicQuota;
-    use std::{pin::pin, task::Waker};
+    use std::{
+        pin::pin,
+        task::{Context, Waker},
+    };
 
     fn has_room(out: &Outgoing) -> bool {
         pin!(out.room()).poll(&mut Context::from_waker(Waker::noop())).is_ready()
@@ -128,7 +116,7 @@ mod tests {
             (channel(connection.clone()), channel(connection));
         out.push(&pb::WatchResponse::default(), &[vec![0; 4 * STEP_BYTES].into()]);
         assert!(out.flush().await.is_ok());
-        let in_transport = frames.0.recv().await;
+        let in_transport = frames.frame().await;
         assert!(!has_room(&out) && !has_room(&beside));
         assert!(has_room(&channel(quota.account()).0), "another connection goes on");
         drop(in_transport);

@@ -44,7 +44,7 @@ pub struct Visitor {
 }
 
 impl Visitor {
-    /// A connection with its account with the quota of these interfaces.
+    /// A connection whose requests are charged to `memory`.
     pub fn new(memory: Account, slot: ConnectionSlot, leaving: watch::Receiver<bool>) -> Self {
         Self { memory, leaving, _slot: Arc::new(slot) }
     }
