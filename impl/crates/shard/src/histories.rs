@@ -7,7 +7,7 @@ use super::{
     replica::Replica,
 };
 use bytes::Bytes;
-use roadstead_base::response::{Rejection, Response};
+use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, GroupId, Index, NodeId, Term,
     history::{History, Opening, Rank, Summary, Verdict},
@@ -140,9 +140,7 @@ impl Replica {
                     tracing::error!(%group, "{}", self.explain_dispute(from));
                 }
                 ctx.out.lifecycle.push(Lifecycle::Removed(group)); // ends its watches
-                for query in self.reads.take_all() {
-                    ctx.reply(group, query.reply, Response::Rejected(DISPUTED));
-                }
+                self.intake.reject_reads(ctx, &DISPUTED);
             }
             Verdict::Yields => {
                 // First of all, so that it does not lead again after a crash.

@@ -11,6 +11,7 @@
 mod answers;
 mod campaigns;
 mod certified;
+mod classifier;
 mod comparisons;
 mod context;
 mod ending;
@@ -18,8 +19,8 @@ mod forwards;
 mod frames;
 mod handover;
 mod histories;
+mod intake;
 mod io;
-mod judge;
 mod large;
 mod legacy;
 mod lives;

@@ -14,7 +14,7 @@ use super::{
     replica::{Payloads, Replica},
     timers::Millis,
 };
-use roadstead_base::response::{Rejection, Response};
+use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     raft::{Config, Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
@@ -294,10 +294,7 @@ impl Replica {
         );
         self.removed = Some(Removed { since: ctx.now, successor });
         ctx.out.lifecycle.push(super::Lifecycle::Removed(self.group));
-        for query in self.reads.take_all() {
-            let rejection = Rejection::NotLeader { leader: successor };
-            ctx.reply(self.group, query.reply, Response::Rejected(rejection));
-        }
+        self.intake.reject_reads(ctx, &Rejection::NotLeader { leader: successor });
     }
 
     fn tell_if_removed(&self, ctx: &mut Context, peer: NodeId) {

@@ -4,11 +4,11 @@
 use super::{
     context::Context,
     histories::Histories,
+    intake::Intake,
     io::{LogRead, ReadFor, Request},
-    judge::Judge,
     members::Removed,
     note,
-    pending::{PendingReads, PendingWrite, PendingWrites},
+    pending::{PendingWrite, PendingWrites},
     progress::{Progress, weight},
     send::Sends,
     tail::Tail,
@@ -34,7 +34,7 @@ use roadstead_store::{
 };
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     mem::discriminant,
 };
 
@@ -65,16 +65,9 @@ pub(crate) struct Replica {
     pub(crate) tail: Tail,
     /// Of the whole log, on disk and on its way there.
     pub(crate) size: LogSize,
-    pub(crate) judge: Judge,
+    pub(crate) intake: Intake,
     pub(crate) apply: Progress,
     pub(crate) writes: PendingWrites,
-    /// Of writes whose outcome is open, those that have not begun included.
-    pub(crate) write_bytes: usize,
-    pub(crate) reads: PendingReads,
-    /// Writes that arrived in this turn.
-    pub(crate) arrived: Vec<Request>,
-    /// Large writes that wait for their turn.
-    pub(crate) large: VecDeque<Request>,
     pub(crate) sends: Sends,
     pub(crate) transfers: Transfers,
     pub(crate) epoch: StateEpoch,
@@ -158,11 +151,7 @@ impl Replica {
 
     /// Whether somebody waits for an outcome.
     pub(crate) fn is_busy(&self) -> bool {
-        !self.arrived.is_empty()
-            || !self.large.is_empty()
-            || !self.writes.is_empty()
-            || !self.reads.is_empty()
-            || self.outbox.pending() > 0
+        !self.intake.is_empty() || !self.writes.is_empty() || self.outbox.pending() > 0
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -186,8 +175,8 @@ impl Replica {
                     self.submit(ctx, Ticket::NONE, submission::Write::Compact { through });
                 }
                 Action::ReadReady { id, index } => {
-                    self.reads.confirm(id, index);
-                    self.run_reads(ctx);
+                    self.intake.reads.confirm(id, index);
+                    self.intake.run_reads(ctx, self.apply.given);
                 }
                 Action::Refuse { what, leader } => self.refused(ctx, what, leader, &mut payloads),
                 Action::SendSnapshot { to, at } => self.begin_transfer(ctx, to, at),
@@ -362,15 +351,8 @@ impl Replica {
         why: &str,
     ) {
         for write in writes {
-            self.write_over(ctx, write.bytes);
-            ctx.reply(self.group, write.reply, Response::Unknown { why: why.into() });
+            self.intake.unknown(ctx, write.reply, write.bytes, why);
         }
-    }
-
-    /// A write that had begun has an outcome, or nobody waits for it any more.
-    pub(crate) fn write_over(&mut self, ctx: &mut Context, bytes: usize) {
-        self.write_bytes = self.write_bytes.saturating_sub(bytes);
-        ctx.large.end(ctx.now, bytes);
     }
 
     fn installed(&mut self, ctx: &mut Context, at: EntryId) {
@@ -436,7 +418,7 @@ impl Replica {
 
     fn give(&mut self, ctx: &mut Context, entries: Vec<Entry>) {
         self.apply.give(ctx, self.key, entries, self.writes.first());
-        self.run_reads(ctx);
+        self.intake.run_reads(ctx, self.apply.given);
     }
 
     /// The state machine goes on from a snapshot.
@@ -459,11 +441,9 @@ impl Replica {
         }
         for (index, answer) in answers {
             let Some(write) = self.writes.take_at(index) else { continue };
-            self.write_over(ctx, write.bytes);
-            ctx.counters.writes += 1;
-            ctx.latencies.writes.record(ctx.lasted(write.since));
             let term = self.term_at(index).unwrap_or(self.state.hard.term);
-            ctx.reply(self.group, write.reply, Response::Committed { index, term, answer });
+            let response = Response::Committed { index, term, answer };
+            self.intake.committed(ctx, write.reply, write.bytes, write.since, response);
         }
         self.step(ctx, Event::Applied { through: through.index }, Payloads::None);
         self.evict(ctx);
@@ -500,12 +480,12 @@ impl Replica {
             Refused::Propose => {
                 if let Payloads::Proposed(requests) = payloads {
                     for request in requests.drain(..) {
-                        self.refuse_write(ctx, request, Rejection::NotLeader { leader });
+                        self.intake.refuse(ctx, &request, Rejection::NotLeader { leader });
                     }
                 }
             }
             Refused::Read(id) => {
-                for query in self.reads.refuse(id) {
+                for query in self.intake.reads.refuse(id) {
                     ctx.reply(
                         self.group,
                         query.reply,

@@ -5,11 +5,8 @@ use super::{
     context::{Context, encoded},
     forwards::Forwarded,
     histories::DISPUTED,
+    intake::{EXPIRED, STOPPED, machine_request},
     io::{Operation, ReplyTo, Request},
-    judge::Judge,
-    large::{LargeWrites, let_in},
-    pending::PendingQuery,
-    progress::Progress,
     replica::{Payloads, Replica},
 };
 use bytes::Bytes;
@@ -18,51 +15,10 @@ use roadstead_spec::{
     GroupId, NodeId,
     raft::Event,
     wire::{
-        ENTRY_BYTES_MAX, FEATURE_NUMBERS,
+        FEATURE_NUMBERS,
         body::{Consistency, Forward},
     },
 };
-
-/// Why a group takes no write of so many bytes. `waiting`: how many writes of it have no outcome
-/// yet, and their bytes.
-pub(crate) fn overloaded(
-    ctx: &Context,
-    apply: &Progress,
-    waiting: (usize, usize),
-    bytes: usize,
-    is_congested: bool,
-) -> Option<Rejection> {
-    let limits = &ctx.options.limits;
-    let why = if waiting.0 >= limits.group_writes || waiting.1 + bytes > limits.group_write_bytes {
-        "too many writes of this group wait"
-    } else if !ctx.backlog.takes_write(bytes, waiting.1) || is_congested {
-        "the disk is behind"
-    } else if apply.is_behind(ctx) {
-        "the state machine is behind"
-    } else {
-        return None;
-    };
-    Some(Rejection::Busy(why))
-}
-
-/// Why a group takes no such request, whatever state it is in.
-pub(crate) fn unfit(ctx: &Context, judge: Judge, request: &Request) -> Option<Rejection> {
-    let (bytes, limits) = (request.operation.for_machine(), &ctx.options.limits);
-    let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
-    match request.operation {
-        _ if is_client
-            && judge.is_for_nodes(bytes)
-            && !ctx.certified.covers(request.reply, bytes) =>
-        {
-            Some(Rejection::Malformed("only nodes may ask this".to_owned()))
-        }
-        Operation::Query { .. } => None,
-        _ if bytes.len() > limits.max_entry_bytes || request.bytes() > ENTRY_BYTES_MAX as usize => {
-            Some(Rejection::too_large(limits))
-        }
-        Operation::Write(_) | Operation::Numbered(_) => None,
-    }
-}
 
 impl Replica {
     /// Takes a request in, or answers it at once.
@@ -78,7 +34,7 @@ impl Replica {
         if !is_stale && let Some(rejection) = self.cut_off(ctx) {
             return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
         }
-        let unfit = unfit(ctx, self.judge, &request).or_else(|| self.too_new(ctx, &request));
+        let unfit = self.intake.invalid(ctx, &request).or_else(|| self.too_new(ctx, &request));
         let is_old = |member| {
             ctx.legacy.speaks_legacy(member) || ctx.heirs.may_lack(member, FEATURE_NUMBERS)
         };
@@ -96,41 +52,13 @@ impl Replica {
             Operation::Query { .. } if is_stale && self.apply.applied < self.state.hard.held => {
                 Some(Rejection::Busy("this member has joined or lost data, and has not caught up"))
             }
-            Operation::Query { bytes, .. } => {
-                ctx.too_many_reads(self.local, &self.reads, bytes.len())
-            }
+            Operation::Query { bytes, .. } => self.intake.read_backpressure(ctx, bytes.len()),
             _ if !self.leads() => return self.forward(ctx, request),
             write => self
                 .lacks_space_for(ctx, write.for_machine())
                 .or_else(|| self.overloaded(ctx, request.bytes())),
         };
-        if let Some(rejection) = rejection {
-            ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
-            ctx.counters.no_space += u64::from(matches!(rejection, Rejection::NoSpace { .. }));
-            return ctx.reply(self.group, request.reply, Response::Rejected(rejection));
-        }
-        ctx.large.note_busy(ctx.now, self.local);
-        match request {
-            Request {
-                operation: Operation::Write(ref payload) | Operation::Numbered(ref payload),
-                ..
-            } => {
-                self.write_bytes += payload.len();
-                if LargeWrites::is_large(payload.len()) {
-                    self.large.push_back(request);
-                    ctx.large.wait(self.local);
-                } else {
-                    self.arrived.push(request);
-                }
-            }
-            Request { operation: Operation::Query { bytes, consistency }, deadline, reply } => {
-                let query = PendingQuery { bytes, reply, since: ctx.now, deadline };
-                match consistency {
-                    Consistency::Linearizable => self.reads.arrive(query),
-                    Consistency::Stale => ctx.run_query(self.key, query),
-                }
-            }
-        }
+        self.intake.admit(ctx, request, rejection);
     }
 
     /// Refuses a command that a member's release does not know.
@@ -138,7 +66,7 @@ impl Replica {
         if matches!(request.operation, Operation::Query { .. }) {
             return None;
         }
-        let required = self.judge.required_features(request.operation.for_machine());
+        let required = self.intake.classifier.required_features(request.operation.for_machine());
         if required == 0 {
             return None;
         }
@@ -166,23 +94,23 @@ impl Replica {
     /// Why a write cannot be taken in now. Everything that waits is bounded here; what is in the
     /// log already is never refused.
     fn overloaded(&self, ctx: &Context, bytes: usize) -> Option<Rejection> {
-        let waiting = self.arrived.len() + self.large.len() + self.writes.len();
-        overloaded(ctx, &self.apply, (waiting, self.write_bytes), bytes, self.outbox.is_congested())
+        let (taken, is_congested) = (self.writes.len(), self.outbox.is_congested());
+        self.intake.write_backpressure(ctx, &self.apply, taken, bytes, is_congested)
     }
 
     /// Steps what arrived in this turn: one proposal and one read for all of it.
     pub(crate) fn flush_arrived(&mut self, ctx: &mut Context) {
-        if !self.arrived.is_empty() {
-            let mut arrived = std::mem::take(&mut self.arrived);
+        if !self.intake.arrived.is_empty() {
+            let mut arrived = std::mem::take(&mut self.intake.arrived);
             let count = arrived.len() as u32;
             self.step(ctx, Event::Propose { count }, Payloads::Proposed(&mut arrived));
             for request in arrived.drain(..) {
                 // Neither appended nor refused: the outbox is halted.
-                self.refuse_write(ctx, request, Rejection::NotLeader { leader: None });
+                self.intake.refuse(ctx, &request, Rejection::NotLeader { leader: None });
             }
-            self.arrived = arrived;
+            self.intake.arrived = arrived;
         }
-        if self.reads.has_arrived() {
+        if self.intake.reads.has_arrived() {
             self.ask_reads(ctx);
         }
     }
@@ -198,44 +126,24 @@ impl Replica {
         if !self.leads() || !roadstead_spec::lease::may_propose(applied, self.state.hard.term) {
             return;
         }
-        let timeout = ctx.options.timers.request_timeout.as_millis() as u64;
-        let deadline = ctx.now.plus(timeout);
         for command in commands {
-            let operation = Operation::Write(command);
-            self.request(ctx, Request { operation, deadline, reply: ReplyTo::Nobody });
+            let request = machine_request(ctx, command);
+            self.request(ctx, request);
         }
         self.flush_arrived(ctx);
     }
 
     /// It is this group's turn to write something large.
     pub(crate) fn let_in_large(&mut self, ctx: &mut Context) {
-        let_in(ctx, self.local, &mut self.large, &mut self.arrived);
+        self.intake.admit_large(ctx);
         self.flush_arrived(ctx);
-    }
-
-    /// Answers a write that is not in the log.
-    pub(crate) fn refuse_write(
-        &mut self,
-        ctx: &mut Context,
-        request: Request,
-        rejection: Rejection,
-    ) {
-        self.write_over(ctx, request.bytes());
-        ctx.reply(self.group, request.reply, Response::Rejected(rejection));
     }
 
     /// Has everything that waits for a confirmation confirmed.
     fn ask_reads(&mut self, ctx: &mut Context) {
         let id = ctx.read_id();
-        self.reads.ask(id);
+        self.intake.reads.ask(id);
         self.step(ctx, Event::Read { id }, Payloads::None);
-    }
-
-    /// Runs the reads whose index is given to the applier.
-    pub(crate) fn run_reads(&mut self, ctx: &mut Context) {
-        for query in self.reads.take_ready(self.apply.given) {
-            ctx.run_query(self.key, query);
-        }
     }
 
     /// Sends a write of one of our clients to the leader. What was forwarded once is not forwarded
@@ -296,22 +204,11 @@ impl Replica {
     pub(crate) fn expire(&mut self, ctx: &mut Context) {
         if !self.writes.is_empty() {
             let expired = self.writes.take_expired(ctx.now);
-            self.settle_unknown(
-                ctx,
-                expired,
-                "no outcome before the deadline; the write may still be committed",
-            );
+            self.settle_unknown(ctx, expired, EXPIRED);
         }
-        while let Some(late) = self.large.iter().position(|request| request.deadline <= ctx.now) {
-            let Some(request) = self.large.remove(late) else { break };
-            self.write_bytes = self.write_bytes.saturating_sub(request.bytes());
-            ctx.reply(self.group, request.reply, Response::Rejected(Rejection::DeadlineExceeded));
-        }
-        for query in self.reads.take_expired(ctx.now) {
-            ctx.reply(self.group, query.reply, Response::Rejected(Rejection::DeadlineExceeded));
-        }
+        self.intake.expire(ctx);
         let heartbeat_ms = ctx.options.timers.heartbeat.as_millis() as u64;
-        if self.reads.repeats(ctx.now, heartbeat_ms, self.state.leader()) {
+        if self.intake.reads.repeats(ctx.now, heartbeat_ms, self.state.leader()) {
             self.ask_reads(ctx);
         }
         self.flush_arrived(ctx);
@@ -320,14 +217,8 @@ impl Replica {
     /// Answers everybody who waits: the group stops.
     pub(crate) fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
         let writes = self.writes.take_all();
-        self.settle_unknown(ctx, writes, "the group stopped on this node");
-        let arrived =
-            self.arrived.drain(..).chain(self.large.drain(..)).map(|request| request.reply);
-        let replies: Vec<_> =
-            arrived.chain(self.reads.take_all().into_iter().map(|query| query.reply)).collect();
-        for reply in replies {
-            ctx.reply(self.group, reply, Response::Rejected(rejection.clone()));
-        }
+        self.settle_unknown(ctx, writes, STOPPED);
+        self.intake.dismiss(ctx, rejection);
     }
 
     /// The connection to `peer` for bulk data broke.

@@ -1,13 +1,14 @@
 //! A group's life on this node: opening, running, failed, being removed.
 
 use super::{
+    classifier::Classifier,
     context::Context,
     histories::Histories,
+    intake::Intake,
     io::Lifecycle,
-    judge::Judge,
     member::Member,
     pbft,
-    pending::{PendingReads, PendingWrites},
+    pending::PendingWrites,
     progress::Progress,
     replica::{Payloads, Replica},
     send::Sends,
@@ -24,7 +25,6 @@ use roadstead_spec::{
     trace::Fact,
 };
 use roadstead_store::{GroupRecord, LogSize, Protocol, RESET, Recovered};
-use std::collections::VecDeque;
 
 /// What a group is opened with.
 pub struct OpenGroup {
@@ -57,7 +57,7 @@ pub(crate) struct Opening {
     pub(crate) recovered: Recovered,
     pub(crate) size: LogSize,
     pub(crate) epoch: StateEpoch,
-    pub(crate) judge: Judge,
+    pub(crate) classifier: Classifier,
 }
 
 /// A running group. Nobody else asks which protocol it has.
@@ -122,9 +122,9 @@ impl Slot {
         let key = GroupKey { local: record.local, incarnation: record.incarnation };
         let phase = match (recovered, machine) {
             (Ok(recovered), Ok(machine)) => {
-                let judge = Judge::of(&*machine);
+                let classifier = Classifier::of(&*machine);
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });
-                Phase::Opening(Box::new(Opening { recovered, size, epoch, judge }))
+                Phase::Opening(Box::new(Opening { recovered, size, epoch, classifier }))
             }
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };
@@ -236,7 +236,7 @@ fn replica(
         recovered: Recovered { hard, base, runs, last, configs, history, .. },
         size,
         epoch,
-        judge,
+        classifier,
     } = opening;
     let params = params(ctx, &record.members)?;
     let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
@@ -251,13 +251,9 @@ fn replica(
         outbox: Outbox::new(applied.index),
         tail: Tail::behind(state.log.last()),
         size,
-        judge,
+        intake: Intake::new(record.group, key, classifier),
         apply: Progress::from(applied),
         writes: PendingWrites::default(),
-        write_bytes: 0,
-        reads: PendingReads::default(),
-        arrived: Vec::new(),
-        large: VecDeque::new(),
         sends: Sends::default(),
         transfers: Transfers::default(),
         epoch,

@@ -83,7 +83,7 @@ impl Replica {
     /// appends would not be committed. What makes room is taken from the first half of the reserve;
     /// without it a disk that is full of the groups' own data would stay so.
     pub(crate) fn lacks_space_for(&self, ctx: &Context, command: &[u8]) -> Option<Rejection> {
-        if ctx.space.room == Room::Tight && self.judge.makes_room(command) {
+        if ctx.space.room == Room::Tight && self.intake.classifier.makes_room(command) {
             self.lacks_quorum(ctx)
         } else {
             self.lacks_space(ctx)

@@ -127,12 +127,10 @@ impl Replica {
         status.applied = self.apply.applied.index.0;
         status.snapshot = self.snapshot.index.0;
         status.queues = Queues {
-            writes: (self.arrived.len() + self.large.len() + self.writes.len()) as u64,
-            write_bytes: self.write_bytes as u64,
-            reads: self.reads.len() as u64,
             mailbox: self.sends.len() as u64,
             persist: self.outbox.pending() as u64,
             apply: state.commit.0.saturating_sub(self.apply.applied.index.0),
+            ..self.intake.queues(self.writes.len())
         };
         if let Some(leader) = state.as_leader() {
             status.progress = leader

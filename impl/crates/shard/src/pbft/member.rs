@@ -23,10 +23,8 @@ use roadstead_store::entry::Entry;
 impl Replica {
     /// Whether somebody waits for something.
     pub(super) fn is_waited_for(&self) -> bool {
-        !self.arrived.is_empty()
-            || !self.large.is_empty()
+        !self.intake.is_empty()
             || !self.requests.is_empty()
-            || !self.reads.is_empty()
             || self.outbox.pending() > 0
             || self.state.log.last() != self.state.log.committed()
     }
@@ -214,12 +212,10 @@ impl Member for Replica {
         status.applied = self.apply.applied.index.0;
         status.snapshot = self.checkpoints.stable.as_ref().map_or(0, |stable| stable.at.index.0);
         status.queues = Queues {
-            writes: (self.arrived.len() + self.large.len() + self.requests.len()) as u64,
-            write_bytes: self.write_bytes as u64,
-            reads: self.reads.len() as u64,
             mailbox: self.gathered.len() as u64,
             persist: self.outbox.pending() as u64,
             apply: commit.0.saturating_sub(self.apply.applied.index.0),
+            ..self.intake.queues(self.requests.len())
         };
         status.equivocations = self.equivocations();
         status.unavailable = self.unavailable(ctx);

@@ -30,8 +30,7 @@ mod tests;
 mod votes;
 
 use super::{
-    context::Context, io::Request, judge::Judge, pending::PendingReads, progress::Progress,
-    slot::Opening, tail::Tail, timers::Millis,
+    context::Context, intake::Intake, progress::Progress, slot::Opening, tail::Tail, timers::Millis,
 };
 use bytes::Bytes;
 use catch_up::CatchUp;
@@ -70,7 +69,7 @@ struct Peer {
 pub(crate) struct Replica {
     group: GroupId,
     key: GroupKey,
-    judge: Judge,
+    intake: Intake,
     params: Params,
     state: State,
     outbox: Outbox<Message>,
@@ -110,13 +109,6 @@ pub(crate) struct Replica {
     /// The newest bundle of each member that the log has.
     in_log: BTreeMap<NodeId, (u64, u64)>,
     requests: Requests,
-    /// Writes that arrived and are in no bundle yet.
-    arrived: Vec<Request>,
-    /// Large ones among them that wait for their turn.
-    large: VecDeque<Request>,
-    /// Bytes of writes whose outcome is open.
-    write_bytes: usize,
-    reads: PendingReads,
     gathered: Gathered,
     peers: BTreeMap<NodeId, Peer>,
     catch_up: CatchUp,
@@ -135,7 +127,7 @@ impl Replica {
         opening: Opening,
         applied: EntryId,
     ) -> Result<Self, String> {
-        let Opening { recovered, size, judge, epoch } = opening;
+        let Opening { recovered, size, classifier, epoch } = opening;
         let Recovered { hard, base, runs, last, kept, .. } = recovered;
         let node = ctx.options.node;
         let keys = ctx.options.keys.as_ref().ok_or(
@@ -175,7 +167,7 @@ impl Replica {
         let mut replica = Self {
             group: record.group,
             key,
-            judge,
+            intake: Intake::new(record.group, key, classifier),
             params,
             state,
             outbox: Outbox::new(applied.index),
@@ -202,10 +194,6 @@ impl Replica {
             bulk_through: Index(0),
             in_log,
             requests: Requests::default(),
-            arrived: Vec::new(),
-            large: VecDeque::new(),
-            write_bytes: 0,
-            reads: PendingReads::default(),
             gathered: Gathered::default(),
             peers: BTreeMap::new(),
             catch_up: CatchUp::default(),

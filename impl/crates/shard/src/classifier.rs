@@ -1,18 +1,18 @@
-//! What a group's state machine concludes from the bytes of a request.
+//! Classifies requests by their bytes, with the predicates that a group's state machine provides.
 
 use roadstead_base::state_machine::{StateMachine, Tells};
 use std::panic::catch_unwind;
 
-/// Asks the functions of a state machine. They come from its author, and only the group that asks
-/// may suffer from them: one that panics has answered with the careful answer.
+/// The predicates are the embedder's code and run on the event loop. So that one group cannot stop
+/// the others, a panic is caught and counts as the most restrictive answer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Judge {
+pub(crate) struct Classifier {
     makes_room: Tells,
     is_for_nodes: Tells,
     required_features: fn(&[u8]) -> u64,
 }
 
-impl Judge {
+impl Classifier {
     pub(crate) fn of(machine: &dyn StateMachine) -> Self {
         Self {
             makes_room: machine.makes_room(),

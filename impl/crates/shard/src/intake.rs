@@ -1,0 +1,230 @@
+//! Admission of client requests, for groups of both protocols.
+//!
+//! A group's [`Intake`] holds a request from its arrival until the protocol takes it over, and
+//! counts a write against the group's quota until it has an outcome. The protocol decides whether
+//! to reject a request, with the checks here and its own, and then calls [`Intake::admit`]. Each
+//! write that it takes out of [`Intake::arrived`] must come back once, to [`Intake::committed`],
+//! [`Intake::unknown`] or [`Intake::refuse`].
+
+use crate::{
+    classifier::Classifier,
+    context::Context,
+    io::{Operation, ReplyTo, Request},
+    large::{LargeWrites, let_in},
+    pending::{PendingQuery, PendingReads},
+    progress::Progress,
+    timers::Millis,
+};
+use bytes::Bytes;
+use roadstead_applier::GroupKey;
+use roadstead_base::{
+    api_types::Queues,
+    response::{Rejection, Response},
+};
+use roadstead_spec::{
+    GroupId, Index,
+    wire::{ENTRY_BYTES_MAX, body::Consistency},
+};
+use std::collections::VecDeque;
+
+/// Why the outcome of a write is unknown: its deadline has passed.
+pub(crate) const EXPIRED: &str = "no outcome before the deadline; the write may still be committed";
+/// Why the outcome of a write is unknown: its group no longer runs.
+pub(crate) const STOPPED: &str = "the group stopped on this node";
+
+/// The admitted requests of one group.
+pub(crate) struct Intake {
+    group: GroupId,
+    key: GroupKey,
+    pub(crate) classifier: Classifier,
+    /// Writes that the protocol may take now.
+    pub(crate) arrived: Vec<Request>,
+    /// Large writes that wait for [`Self::admit_large`].
+    large: VecDeque<Request>,
+    /// Bytes of all writes without an outcome, including those that the protocol has taken.
+    write_bytes: usize,
+    pub(crate) reads: PendingReads,
+}
+
+impl Intake {
+    pub(crate) fn new(group: GroupId, key: GroupKey, classifier: Classifier) -> Self {
+        let (arrived, large, reads) = Default::default();
+        Self { group, key, classifier, arrived, large, write_bytes: 0, reads }
+    }
+
+    /// Whether no request waits here.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.arrived.is_empty() && self.large.is_empty() && self.reads.is_empty()
+    }
+
+    /// The requests' part of a status. `taken`: writes without an outcome that the protocol holds.
+    pub(crate) fn queues(&self, taken: usize) -> Queues {
+        Queues {
+            writes: (self.arrived.len() + self.large.len() + taken) as u64,
+            write_bytes: self.write_bytes as u64,
+            reads: self.reads.len() as u64,
+            ..Queues::default()
+        }
+    }
+
+    /// Rejects a request that the group accepts in no state.
+    pub(crate) fn invalid(&self, ctx: &Context, request: &Request) -> Option<Rejection> {
+        let (bytes, limits) = (request.operation.for_machine(), &ctx.options.limits);
+        let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
+        if is_client
+            && self.classifier.is_for_nodes(bytes)
+            && !ctx.certified.covers(request.reply, bytes)
+        {
+            return Some(Rejection::Malformed("only nodes may ask this".to_owned()));
+        }
+        let is_write = !matches!(request.operation, Operation::Query { .. });
+        let is_too_large =
+            bytes.len() > limits.max_entry_bytes || request.bytes() > ENTRY_BYTES_MAX as usize;
+        (is_write && is_too_large).then(|| Rejection::too_large(limits))
+    }
+
+    /// Rejects a write of `bytes` while the group's quota is used up, or the disk or the state
+    /// machine is behind. `taken`: writes without an outcome that the protocol holds.
+    pub(crate) fn write_backpressure(
+        &self,
+        ctx: &Context,
+        apply: &Progress,
+        taken: usize,
+        bytes: usize,
+        is_congested: bool,
+    ) -> Option<Rejection> {
+        let limits = &ctx.options.limits;
+        let why = if self.arrived.len() + self.large.len() + taken >= limits.group_writes
+            || self.write_bytes + bytes > limits.group_write_bytes
+        {
+            "too many writes of this group wait"
+        } else if !ctx.backlog.takes_write(bytes, self.write_bytes) || is_congested {
+            "the disk is behind"
+        } else if apply.is_behind(ctx) {
+            "the state machine is behind"
+        } else {
+            return None;
+        };
+        Some(Rejection::Busy(why))
+    }
+
+    /// Rejects a query of `bytes` while the group's quota of reads is used up.
+    pub(crate) fn read_backpressure(&self, ctx: &Context, bytes: usize) -> Option<Rejection> {
+        ctx.too_many_reads(self.key.local, &self.reads, bytes)
+    }
+
+    /// Queues a request, or answers it with `rejection` if there is one. A stale read runs at once.
+    pub(crate) fn admit(
+        &mut self,
+        ctx: &mut Context,
+        request: Request,
+        rejection: Option<Rejection>,
+    ) {
+        if let Some(rejection) = rejection {
+            ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
+            ctx.counters.no_space += u64::from(matches!(rejection, Rejection::NoSpace { .. }));
+            return self.reject(ctx, request.reply, rejection);
+        }
+        ctx.large.note_busy(ctx.now, self.key.local);
+        if let Request { operation: Operation::Query { bytes, consistency }, deadline, reply } =
+            request
+        {
+            let query = PendingQuery { bytes, reply, since: ctx.now, deadline };
+            return match consistency {
+                Consistency::Linearizable => self.reads.arrive(query),
+                Consistency::Stale => ctx.run_query(self.key, query),
+            };
+        }
+        self.write_bytes += request.bytes();
+        if LargeWrites::is_large(request.bytes()) {
+            self.large.push_back(request);
+            ctx.large.wait(self.key.local);
+        } else {
+            self.arrived.push(request);
+        }
+    }
+
+    /// Moves large writes to [`Self::arrived`], as far as the group's share of the time reaches.
+    pub(crate) fn admit_large(&mut self, ctx: &mut Context) {
+        let_in(ctx, self.key.local, &mut self.large, &mut self.arrived);
+    }
+
+    /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.
+    pub(crate) fn run_reads(&mut self, ctx: &mut Context, given: Index) {
+        for query in self.reads.take_ready(given) {
+            ctx.run_query(self.key, query);
+        }
+    }
+
+    /// Answers a write of `bytes` that is applied. The protocol took it at `since`.
+    pub(crate) fn committed(
+        &mut self,
+        ctx: &mut Context,
+        reply: ReplyTo,
+        bytes: usize,
+        since: Millis,
+        response: Response,
+    ) {
+        ctx.counters.writes += 1;
+        ctx.latencies.writes.record(ctx.lasted(since));
+        self.finish(ctx, reply, bytes, response);
+    }
+
+    /// Answers a write of `bytes` whose outcome this node cannot learn.
+    pub(crate) fn unknown(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, why: &str) {
+        self.finish(ctx, reply, bytes, Response::Unknown { why: why.into() });
+    }
+
+    /// Answers a write that had arrived and is in no log.
+    pub(crate) fn refuse(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
+        self.finish(ctx, request.reply, request.bytes(), Response::Rejected(rejection));
+    }
+
+    fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, response: Response) {
+        self.write_bytes = self.write_bytes.saturating_sub(bytes);
+        ctx.large.end(ctx.now, bytes);
+        ctx.reply(self.group, reply, response);
+    }
+
+    /// Answers a request that holds no part of a quota.
+    pub(crate) fn reject(&self, ctx: &mut Context, reply: ReplyTo, rejection: Rejection) {
+        ctx.reply(self.group, reply, Response::Rejected(rejection));
+    }
+
+    /// Rejects all reads that wait.
+    pub(crate) fn reject_reads(&mut self, ctx: &mut Context, rejection: &Rejection) {
+        for query in self.reads.take_all() {
+            self.reject(ctx, query.reply, rejection.clone());
+        }
+    }
+
+    /// Rejects the large writes and the reads whose deadline has passed. A protocol that leaves
+    /// writes in [`Self::arrived`] passes the late ones to [`Self::refuse`] first.
+    pub(crate) fn expire(&mut self, ctx: &mut Context) {
+        while let Some(late) = self.large.iter().position(|request| request.deadline <= ctx.now) {
+            let Some(request) = self.large.remove(late) else { break };
+            self.write_bytes = self.write_bytes.saturating_sub(request.bytes());
+            self.reject(ctx, request.reply, Rejection::DeadlineExceeded);
+        }
+        for query in self.reads.take_expired(ctx.now) {
+            self.reject(ctx, query.reply, Rejection::DeadlineExceeded);
+        }
+    }
+
+    /// Rejects everything that waits here: the group stops.
+    pub(crate) fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
+        for request in std::mem::take(&mut self.arrived) {
+            self.refuse(ctx, &request, rejection.clone());
+        }
+        for request in std::mem::take(&mut self.large) {
+            self.reject(ctx, request.reply, rejection.clone());
+        }
+        self.reject_reads(ctx, rejection);
+    }
+}
+
+/// The request for a command that the state machine has proposed. Nobody waits for its outcome.
+pub(crate) fn machine_request(ctx: &Context, command: Bytes) -> Request {
+    let deadline = ctx.now.plus(ctx.options.timers.request_timeout.as_millis() as u64);
+    Request { operation: Operation::Write(command), deadline, reply: ReplyTo::Nobody }
+}
