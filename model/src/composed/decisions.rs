@@ -21,8 +21,8 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// As production decides (`impl/crates/shard/src/frames.rs`, `impl/crates/shard/src/send.rs`,
-    /// `impl/crates/store/src/rounds.rs`).
+    /// As production decides (`impl/crates/shard/src/frames.rs`,
+    /// `impl/crates/shard/src/raft/replication.rs`, `impl/crates/store/src/rounds.rs`).
     pub const PRODUCTION: Self = Self {
         names: |version, group| match version {
             Version::Extended => Some(group),

@@ -5,20 +5,19 @@
 //! ```
 //!
 //! That is a *round*; rounds over all keys of a state are a *pass*. Nothing enters the log. Each
-//! member judges for itself ([`roadstead_spec::corruption`]), so a corrupt leader is outvoted like
+//! member decides for itself ([`roadstead_spec::corruption`]), so a corrupt leader is outvoted like
 //! any other. A frame that is lost costs its round.
 //!
 //! PBFT groups compare at their checkpoints; only their alarms are here.
 
 mod alarms;
-mod rounds;
 
 pub(super) use alarms::outvoted;
 
 use super::{
     Shard,
     context::Context,
-    replica::Replica,
+    raft::rounds::{Participant, Rounds},
     slot::{Phase, Running, Slot},
     timers::Millis,
 };
@@ -30,7 +29,6 @@ use roadstead_spec::{
     wire::{ExtendedHeader, WireError, body::Comparison},
 };
 use roadstead_store::prefix::Local;
-use rounds::Rounds;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Election timeouts between two passes over a state that changes.
@@ -41,20 +39,16 @@ const READ_RATE: u64 = 2 << 10;
 
 /// Milliseconds between two comparisons of a whole state of so many bytes.
 pub(super) fn pause(ctx: &Context, state_bytes: u64) -> u64 {
-    (PASS_EVERY * election_timeout(ctx)).max(state_bytes / READ_RATE)
-}
-
-fn election_timeout(ctx: &Context) -> u64 {
-    ctx.options.timers.election_timeout.as_millis() as u64
+    (PASS_EVERY * ctx.election_ms()).max(state_bytes / READ_RATE)
 }
 
 /// The comparisons of a node's groups.
 #[derive(Default)]
 pub(super) struct Comparisons {
     groups: BTreeMap<GroupKey, Compared>,
-    /// Groups that this node leads and whose round is due. They take turns, one per tick.
+    /// Groups that this node leads and whose round is due. Round robin, one per tick.
     due: VecDeque<GroupKey>,
-    /// Until then this node begins no round: it pays for what it has read.
+    /// Until then this node begins no round: this keeps it to [`READ_RATE`].
     rests_until: Millis,
     next_look: Millis,
 }
@@ -76,7 +70,7 @@ impl Shard {
     /// Once per tick.
     pub(super) fn compare(&mut self) {
         if self.ctx.now >= self.comparisons.next_look {
-            self.comparisons.next_look = self.ctx.now.plus(election_timeout(&self.ctx));
+            self.comparisons.next_look = self.ctx.now.plus(self.ctx.election_ms());
             self.look_at_comparisons();
         }
         if self.ctx.now >= self.comparisons.rests_until
@@ -88,9 +82,8 @@ impl Shard {
     }
 
     fn look_at_comparisons(&mut self) {
-        let slots = &self.slots;
         self.comparisons.groups.retain(|key, _| {
-            let slot = slots.get(key.local.0 as usize).and_then(Option::as_ref);
+            let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
             slot.is_some_and(|slot| slot.key == *key && !has_gone(slot))
         });
         for place in 0..self.slots.len() {
@@ -113,7 +106,7 @@ impl Shard {
         local: Local,
     ) -> Result<(), WireError> {
         let (_, message) = Comparison::decode(header, body)?;
-        self.with_rounds(local, |rounds, replica, ctx| rounds.hear(replica, ctx, from, message));
+        self.with_rounds(local, |rounds, own, ctx| rounds.hear(own, ctx, from, message));
         Ok(())
     }
 
@@ -121,7 +114,7 @@ impl Shard {
     pub(super) fn digested(&mut self, key: GroupKey, round: u64, digest: Option<SliceDigest>) {
         let rest = digest.as_ref().map_or(0, |digest| digest.cost / READ_RATE);
         self.comparisons.rests_until = self.comparisons.rests_until.max(self.ctx.now).plus(rest);
-        self.with_rounds(key.local, |rounds, replica, ctx| rounds.own(replica, ctx, round, digest));
+        self.with_rounds(key.local, |rounds, own, ctx| rounds.digested(own, ctx, round, digest));
     }
 
     /// The applier says that a group's data is marked as corrupt: just now, or before this start.
@@ -139,20 +132,20 @@ impl Shard {
     fn with_rounds(
         &mut self,
         local: Local,
-        act: impl FnOnce(&mut Rounds, &mut Replica, &mut Context),
+        act: impl FnOnce(&mut Rounds, &mut Participant<'_>, &mut Context),
     ) {
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         let Phase::Running(Running::Raft(replica)) = &mut slot.phase else { return };
-        if replica.removed.is_some() {
+        if replica.membership.is_removed() {
             return;
         }
         let compared = self.comparisons.groups.entry(slot.key).or_default();
-        act(&mut compared.rounds, replica, &mut self.ctx);
-        compared.alarms.keep_members(replica.config());
+        act(&mut compared.rounds, &mut replica.participant(), &mut self.ctx);
+        compared.alarms.keep_members(replica.core.config());
         for finding in compared.rounds.take_findings() {
             compared.alarms.follow(&self.ctx, &slot.record, &finding);
         }
-        if !compared.is_queued && compared.rounds.is_due(replica, &self.ctx) {
+        if !compared.is_queued && compared.rounds.is_due(&replica.participant(), &self.ctx) {
             compared.is_queued = true;
             self.comparisons.due.push_back(slot.key);
         }

@@ -3,21 +3,25 @@
 use super::{
     answers,
     answers::Answers,
-    campaigns::{Campaigns, Pace},
     certified::Certified,
+    features::Features,
     forwards::Forwards,
-    handover::Heirs,
     io::{Outputs, ReplyTo},
     large::LargeWrites,
     legacy::Links,
+    pace::Pace,
     queries::Queries,
+    raft::{election::Campaigns, leadership::TransferTargets},
     space::Space,
     timers::{Millis, Timers},
 };
 use crate::trace::Keeper;
 use rand::{RngExt, rngs::StdRng};
 use roadstead_base::settings;
-use roadstead_base::{keys::Keyring, response::Response};
+use roadstead_base::{
+    keys::Keyring,
+    response::{Rejection, Response},
+};
 use roadstead_spec::{
     GroupId, NodeId,
     outbox::Action,
@@ -105,7 +109,10 @@ pub(crate) struct Context {
     pub(crate) timers: Timers,
     pub(crate) campaigns: Campaigns,
     pub(crate) pace: Pace,
-    pub(crate) heirs: Heirs,
+    pub(crate) features: Features,
+    pub(crate) targets: TransferTargets,
+    /// This node is shutting down, and takes over no group.
+    pub(crate) is_stopping: bool,
     pub(crate) large: LargeWrites,
     /// Whether somebody wants to know what groups have applied.
     pub(crate) tells_applied: bool,
@@ -158,7 +165,9 @@ impl Context {
             timers: Timers::default(),
             campaigns: Campaigns::default(),
             pace: Pace::default(),
-            heirs: Heirs::default(),
+            features: Features::default(),
+            targets: TransferTargets::default(),
+            is_stopping: false,
             large: LargeWrites::default(),
             tells_applied: false,
             counters: Counters::default(),
@@ -182,6 +191,16 @@ impl Context {
             rng,
             numbers: 0,
         }
+    }
+
+    /// The configured election timeout.
+    pub(crate) fn election_ms(&self) -> u64 {
+        self.options.timers.election_timeout.as_millis() as u64
+    }
+
+    /// The configured heartbeat interval.
+    pub(crate) fn heartbeat_ms(&self) -> u64 {
+        self.options.timers.heartbeat.as_millis() as u64
     }
 
     /// How long something has lasted that began at `since`, for [`Latencies`].
@@ -228,6 +247,18 @@ impl Context {
     /// A number that the seed decides.
     pub(crate) fn random(&mut self, range: RangeInclusive<u64>) -> u64 {
         self.rng.random_range(range)
+    }
+
+    /// Answers a forwarded request, unless it has its outcome already.
+    pub(crate) fn settle_forwarded(&mut self, number: u64, response: Response) {
+        if let Some(forwarded) = self.forwarded.remove(number) {
+            self.reply(forwarded.group, forwarded.reply, response);
+        }
+    }
+
+    /// Answers a request that had no effect.
+    pub(crate) fn reject(&mut self, group: GroupId, reply: ReplyTo, rejection: Rejection) {
+        self.reply(group, reply, Response::Rejected(rejection));
     }
 
     /// Answers a request.

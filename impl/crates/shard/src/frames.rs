@@ -1,35 +1,26 @@
-//! Frames in: whose they are, and what they say. Nothing that a stranger sends can do more than be
-//! counted and answered.
+//! Routes incoming frames to their group, and decodes those of clients. A frame that is malformed
+//! or names an unknown group is only counted, and perhaps answered.
 
 use super::{
     Shard,
-    context::{Context, encoded},
+    context::encoded,
     io::{Operation, ReplyTo, Request},
-    note::received,
-    replica::{Payloads, Replica},
     slot::Phase,
-    transfer::Arrived,
 };
-use roadstead_applier::{Chunk, TransferId};
 use roadstead_base::{
     frame::{ConnId, Frame},
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, Index, NodeId, Term,
+    GroupId, Incarnation, NodeId, Term,
     dispatch::Unroutable,
-    history::Summary,
-    raft::{Event, Message},
     trace::Dispatched,
     wire::{
         self, ExtendedHeader, Lane, MessageType, WireError,
-        body::{
-            self, ClientRequest, Forward, ForwardResponse, NoSpace, NotTaken, RaftBody, Route,
-            SnapshotAnswer, SnapshotChunk,
-        },
+        body::{self, ClientRequest, Forward, ForwardResponse, NotTaken, Route},
     },
 };
-use roadstead_store::{Backlog, prefix::Local};
+use roadstead_store::prefix::Local;
 
 impl Shard {
     pub(super) fn peer_frame(&mut self, peer: NodeId, frame: Frame) {
@@ -53,7 +44,7 @@ impl Shard {
         }
         let local = match self.registry.route(header.group, incarnation, self.ctx.now.0) {
             Ok(&local) => local,
-            Err(unroutable) => return self.unroutable(peer, &header, incarnation, &unroutable),
+            Err(why) => return self.unroutable(peer, &header, incarnation, why),
         };
         self.ctx.counters.frames_received += 1;
         let decoded = match header.message_type {
@@ -101,29 +92,24 @@ impl Shard {
         }
     }
 
-    /// The frame's group is not here. The sender is reported, and the connection with all its other
+    /// The frame's group is not here. The sender is told, and the connection with all its other
     /// groups lives on.
     fn unroutable(
         &mut self,
         peer: NodeId,
         header: &ExtendedHeader,
-        incarnation: roadstead_spec::Incarnation,
-        unroutable: &Unroutable,
+        incarnation: Incarnation,
+        why: Unroutable,
     ) {
-        self.ctx.records.dispatched(|| Dispatched::Refuse {
-            from: peer,
-            group: header.group,
-            incarnation,
-            why: *unroutable,
-        });
-        match unroutable {
+        let group = header.group;
+        self.ctx.records.dispatched(|| Dispatched::Refuse { from: peer, group, incarnation, why });
+        match why {
             Unroutable::NoSuchGroup(_) => self.ctx.counters.no_such_group += 1,
             Unroutable::WrongIncarnation { .. } => self.ctx.counters.wrong_incarnation += 1,
         }
-        self.tell_if_superseded(peer, header.group, incarnation);
+        self.tell_if_superseded(peer, group, incarnation);
         if self.ctx.links.contains(&peer) {
-            let route =
-                Route { from: self.ctx.options.node, to: peer, group: header.group, incarnation };
+            let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
             let answer = NotTaken { refused: header.message_type, index: header.index };
             encoded(answer.encode_no_such_group(&route, self.ctx.out.peer(peer, Lane::Control)));
         }
@@ -136,7 +122,7 @@ impl Shard {
         };
         let Ok(&local) = self.registry.route_any(header.group, self.ctx.now.0) else { return };
         if header.message_type == MessageType::Busy {
-            self.with_raft(local, |replica, ctx| replica.declined(ctx, peer, refused));
+            self.with_raft(local, |replica, ctx| replica.on_refused(ctx, peer, refused));
         } else {
             self.with(local, |member, _| member.absent_at(peer));
             self.invite(peer, local);
@@ -152,17 +138,11 @@ impl Shard {
         local: Local,
     ) -> Result<(), WireError> {
         let (incarnation, forward) = Forward::decode(header, &frame.body)?;
-        let request = Request {
-            operation: Operation::write(forward.numbered, frame.body.slice_ref(forward.command)),
-            deadline: self.ctx.now.plus(forward.timeout_ms.into()),
-            reply: ReplyTo::Peer {
-                node: peer,
-                boot: forward.origin_boot,
-                request: forward.request,
-                incarnation,
-            },
-        };
-        self.request_at(header.group, local, request);
+        let Forward { origin_boot: boot, request, timeout_ms, command, numbered } = forward;
+        let operation = Operation::write(numbered, frame.body.slice_ref(command));
+        let deadline = self.ctx.now.plus(timeout_ms.into());
+        let reply = ReplyTo::Peer { node: peer, boot, request, incarnation };
+        self.request_at(header.group, local, Request { operation, deadline, reply });
         Ok(())
     }
 
@@ -172,14 +152,9 @@ impl Shard {
         frame: &Frame,
     ) -> Result<(), WireError> {
         let (_, response) = ForwardResponse::decode(header, &frame.body)?;
-        if response.origin_boot == self.ctx.options.boot
-            && let Some(forwarded) = self.ctx.forwarded.remove(response.request)
-        {
-            self.ctx.reply(
-                forwarded.group,
-                forwarded.reply,
-                Response::from_wire(response.outcome, &frame.body),
-            );
+        if response.origin_boot == self.ctx.options.boot {
+            let outcome = Response::from_wire(response.outcome, &frame.body);
+            self.ctx.settle_forwarded(response.request, outcome);
         }
         Ok(())
     }
@@ -188,49 +163,37 @@ impl Shard {
         let wire::Header::Extended(header) = frame.header else {
             return self.legacy_request(conn, None, &frame);
         };
-        let reply = ReplyTo::Client { conn, request: header.index };
+        let (group, reply) = (header.group, ReplyTo::Client { conn, request: header.index });
         if frame.body.is_empty() {
             // The port leaves out what is larger than a client may send; a request has some bytes.
-            return self.ctx.reply(
-                header.group,
-                reply,
-                Response::Rejected(Rejection::too_large(&self.ctx.options.limits)),
-            );
+            return self.ctx.reject(group, reply, Rejection::too_large(&self.ctx.options.limits));
         }
         let request = match ClientRequest::decode(&header, &frame.body) {
             Ok(request) => request,
             Err(error) => {
                 self.ctx.counters.malformed += 1;
-                return self.ctx.reply(
-                    header.group,
-                    reply,
-                    Response::Rejected(Rejection::Malformed(error.to_string())),
-                );
+                return self.ctx.reject(group, reply, Rejection::Malformed(error.to_string()));
             }
         };
         let operation = match request.operation {
             body::Operation::Write(command) => Operation::Write(frame.body.slice_ref(command)),
             // The log of group 0 must remain one that the legacy header can carry.
-            body::Operation::Numbered(_) if header.group == GroupId::DEFAULT => {
-                return self.ctx.reply(
-                    header.group,
-                    reply,
-                    Response::Rejected(Rejection::Unnumbered),
-                );
+            body::Operation::Numbered(_) if group == GroupId::DEFAULT => {
+                return self.ctx.reject(group, reply, Rejection::Unnumbered);
             }
             body::Operation::Numbered(command) => {
                 Operation::Numbered(frame.body.slice_ref(command))
             }
             body::Operation::Floor => {
-                let floor = self.floor(header.group).unwrap_or_else(Response::Rejected);
-                return self.ctx.reply(header.group, reply, floor);
+                let floor = self.floor(group).unwrap_or_else(Response::Rejected);
+                return self.ctx.reply(group, reply, floor);
             }
             body::Operation::Query { bytes, consistency } => {
                 Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
             }
         };
         let deadline = self.ctx.now.plus(request.timeout_ms.into());
-        self.request(header.group, Request { operation, deadline, reply });
+        self.request(group, Request { operation, deadline, reply });
     }
 
     /// How far a group is committed, as this node knows it.
@@ -241,95 +204,5 @@ impl Shard {
         let commit = slot.running().map(|running| running.member().extent().commit);
         let applied = commit.ok_or_else(|| slot.rejection())?;
         Ok(Response::Answered { applied, term: Term(0), answer: Default::default() })
-    }
-}
-
-impl Replica {
-    pub(crate) fn frame(
-        &mut self,
-        ctx: &mut Context,
-        from: NodeId,
-        header: &ExtendedHeader,
-        frame: &Frame,
-    ) -> Result<(), WireError> {
-        match header.message_type {
-            MessageType::InstallSnapshot if !self.talks_to(ctx, from) => Ok(()),
-            MessageType::InstallSnapshot => {
-                let (_, chunk, configs) = SnapshotChunk::decode(header, &frame.body)?;
-                if !self.has_compared(ctx, from, chunk.term) {
-                    return Ok(()); // it is sent again, behind a heartbeat
-                }
-                let items = frame.body.slice_ref(chunk.items);
-                let transfer = TransferId { sender: from, number: chunk.transfer };
-                let (term, at) = (chunk.term, chunk.at);
-                let chunk = Chunk::new(transfer, chunk.sequence, items, chunk.done);
-                self.chunk_received(ctx, from, Arrived { term, at, configs, transfer, chunk });
-                Ok(())
-            }
-            MessageType::InstallSnapshotResponse => {
-                let (_, answer) = SnapshotAnswer::decode(header, &frame.body)?;
-                self.snapshot_answer(ctx, from, answer);
-                Ok(())
-            }
-            MessageType::NoSpace => {
-                let (_, complaint) = NoSpace::decode(header, &frame.body)?;
-                ctx.complained(from, complaint);
-                Ok(())
-            }
-            MessageType::Diverged => {
-                let (_, summary) = Summary::decode(header, &frame.body)?;
-                self.diverged(ctx, from, &summary);
-                Ok(())
-            }
-            _ => self.message(ctx, from, header, frame),
-        }
-    }
-
-    fn message(
-        &mut self,
-        ctx: &mut Context,
-        from: NodeId,
-        header: &ExtendedHeader,
-        frame: &Frame,
-    ) -> Result<(), WireError> {
-        let body = RaftBody::decode(header, &frame.body, &wire::Limits::default())?;
-        let spans: Vec<_> = body.payloads(&frame.body).collect();
-        self.note_whole(ctx, || received(from, &body.message, &spans, &frame.body, false));
-        let brings_entries =
-            matches!(&body.message, Message::AppendEntries { slice, .. } if !slice.is_empty());
-        if self.outbox.is_congested() || (brings_entries && ctx.backlog == Backlog::Full) {
-            ctx.counters.dropped += 1; // as a network may; the disk is far behind
-            return Ok(());
-        }
-        if !self.shares_history(ctx, from, &body.message, body.summary) {
-            return Ok(());
-        }
-        self.follow_message(ctx, from, &body.message);
-        if !self.talks_to(ctx, from) {
-            return Ok(());
-        }
-        self.present_at(from);
-        if matches!(body.message, Message::Recovery { .. }) {
-            self.out_of_order.insert(from);
-        }
-        let first = match &body.message {
-            Message::AppendEntries { slice, .. } => slice.prev.index.next(),
-            _ => Index(0),
-        };
-        if self.leaves_out(ctx, &body.message, &spans) {
-            ctx.counters.dropped += 1;
-            return Ok(());
-        }
-        if matches!(body.message, Message::TimeoutNow { .. }) && self.declines(ctx, from, header) {
-            return Ok(());
-        }
-        let heartbeat =
-            matches!(&body.message, Message::AppendEntries { slice, .. } if slice.is_empty());
-        let event = Event::Receive { from, message: body.message };
-        self.step(ctx, event, Payloads::Received { first, spans: &spans, body: &frame.body });
-        if heartbeat {
-            self.complain(ctx, from);
-        }
-        Ok(())
     }
 }

@@ -188,7 +188,7 @@ impl Intake {
 
     /// Answers a request that holds no part of a quota.
     pub(crate) fn reject(&self, ctx: &mut Context, reply: ReplyTo, rejection: Rejection) {
-        ctx.reply(self.group, reply, Response::Rejected(rejection));
+        ctx.reject(self.group, reply, rejection);
     }
 
     /// Rejects all reads that wait.

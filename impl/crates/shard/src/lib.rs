@@ -9,32 +9,27 @@
 //! nothing. With the same inputs, moments and seed it gives the same outputs.
 
 mod answers;
-mod campaigns;
 mod certified;
 mod classifier;
 mod comparisons;
 mod context;
-mod ending;
+mod features;
 mod forwards;
 mod frames;
-mod handover;
-mod histories;
 mod intake;
 mod io;
 mod large;
 mod legacy;
-mod lives;
+mod lifecycle;
 mod member;
-mod members;
-mod note;
+mod pace;
 pub mod pbft;
 mod pending;
 mod progress;
 mod queries;
+mod raft;
 mod relay;
-mod replica;
-mod requests;
-mod send;
+mod shutdown;
 mod slot;
 mod space;
 mod status;
@@ -43,23 +38,20 @@ mod tail;
 mod tests;
 mod timers;
 pub mod trace;
-mod transfer;
 mod way;
 
 pub use context::{Counters, Latencies, ShardOptions};
-pub use handover::NotPassedOn;
 pub use io::{
     Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo, Request,
 };
 pub use member::Extent;
-pub use members::NotChanged;
+pub use raft::{leadership::NotPassedOn, membership::NotChanged};
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
 pub use timers::Millis;
 
 use crate::trace::Dump;
 use context::Context;
-use ending::{Clients, Ending};
 use forwards::Forwarded;
 use member::Member;
 use queries::Asked;
@@ -75,6 +67,7 @@ use roadstead_spec::{
 use roadstead_store::{
     Backlog, Protocol, entry::Entry, prefix::Local, space::Room, submission::Completion,
 };
+use shutdown::{Clients, Shutdown};
 use slot::{Phase, Running, Slot};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -94,8 +87,8 @@ pub struct Shard {
     checkpoint: Checkpoint,
     comparisons: comparisons::Comparisons,
     clients: Clients,
-    ending: Ending,
-    /// Lives of groups that this node has recovered.
+    shutdown: Shutdown,
+    /// Incarnations of groups that this node has recovered.
     superseded: BTreeSet<(GroupId, Incarnation)>,
     /// What peers get when they connect.
     addresses: Vec<(NodeId, Address)>,
@@ -134,7 +127,7 @@ impl Shard {
             checkpoint: Checkpoint::default(),
             comparisons: Default::default(),
             clients: Clients::default(),
-            ending: Ending::No,
+            shutdown: Shutdown::No,
             superseded: BTreeSet::new(),
             addresses: Vec::new(),
             announcement_due: Millis(0),
@@ -153,15 +146,10 @@ impl Shard {
         let (group, incarnation, local) =
             (open.record.group, open.record.incarnation, open.record.local);
         let registered = self.registry.register(group, incarnation, local, now.0);
-        self.ctx.records.dispatched(|| Dispatched::Register {
-            group,
-            incarnation,
-            refused: registered.err(),
-        });
+        let refused = registered.err();
+        self.ctx.records.dispatched(|| Dispatched::Register { group, incarnation, refused });
         registered?;
-        if open.record.group == GroupId::DEFAULT {
-            self.ctx.legacy.later_life = open.record.generation > 1;
-        }
+        self.ctx.legacy.opened(group, open.record.generation);
         if open.record.protocol.liars(open.record.members.len()) > 0 {
             self.ctx.may_lie.extend(&open.record.members);
         }
@@ -184,10 +172,8 @@ impl Shard {
         let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
         self.registry.bury(group, incarnation);
         self.ctx.records.dispatched(|| Dispatched::Remove { group, incarnation });
-        if group == GroupId::DEFAULT {
-            self.ctx.legacy.view = None;
-        }
-        if let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) {
+        self.ctx.legacy.follow(group, None);
+        if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
             slot.remove(&mut self.ctx);
         }
     }
@@ -238,7 +224,7 @@ impl Shard {
         if now >= self.announcement_due || self.ctx.counted.len() > self.announced {
             self.announce_to_all();
         }
-        self.go_on_ending();
+        self.poll_shutdown();
         self.maybe_checkpoint();
         self.legacy_flush();
         self.ctx.out.trace = self.ctx.records.take();
@@ -259,7 +245,7 @@ impl Shard {
 
     /// When [`Shard::turn`] must be called at the latest, even if nothing arrives.
     pub fn next_deadline(&self) -> Millis {
-        let due = self.ctx.timers.next().min(self.next_tick).min(self.ending_due());
+        let due = self.ctx.timers.next().min(self.next_tick).min(self.shutdown_due());
         due.min(self.ctx.large.due(self.ctx.now))
     }
 
@@ -281,12 +267,7 @@ impl Shard {
 
     /// Whether nobody waits for anything.
     fn is_quiet(&self) -> bool {
-        let busy = |slot: &Slot| {
-            matches!(
-                &slot.phase,
-                Phase::Running(running) if running.member().is_busy()
-            )
-        };
+        let busy = |slot: &Slot| matches!(&slot.phase, Phase::Running(it) if it.member().is_busy());
         self.ctx.queries.is_empty()
             && self.ctx.forwarded.is_empty()
             && !self.slots.iter().flatten().any(|slot| busy(slot))
@@ -311,7 +292,7 @@ impl Shard {
     pub fn take_snapshot(&mut self, group: GroupId) -> Result<(), Rejection> {
         let &local =
             self.registry.route_any(group, self.ctx.now.0).map_err(|_| Rejection::NoSuchGroup)?;
-        if let Some(slot) = self.slots.get(local.0 as usize).and_then(Option::as_ref)
+        if let Some(Some(slot)) = self.slots.get(local.0 as usize)
             && !matches!(slot.phase, Phase::Running(_))
         {
             return Err(slot.rejection());
@@ -331,16 +312,18 @@ impl Shard {
             }
             Input::Local { group, request } => self.request(group, request),
             Input::Linked(linked) => self.ctx.records.linked(linked),
-            Input::Introduced { peer, features } => self.ctx.heirs.introduced(peer, features),
+            Input::Introduced { peer, features } => {
+                self.ctx.features.announced.insert(peer, features);
+            }
             Input::PeerUp(peer) => {
                 self.ctx.links.insert(peer);
                 self.announce(peer);
                 let leads = self.counts().leading > 0;
-                self.ctx.heirs.up(self.ctx.now, peer, leads);
+                self.ctx.targets.up(self.ctx.now, peer, leads);
             }
             Input::PeerDown(peer) => {
                 self.ctx.links.remove(&peer);
-                self.ctx.heirs.down(peer);
+                self.ctx.targets.down(peer);
                 self.peer_down(peer);
             }
             Input::AnswersLost(peer) => self.forwarded_unknown(|write| write.to == peer),
@@ -364,9 +347,7 @@ impl Shard {
                 self.ctx.certified.gone(conn);
                 self.ctx.legacy.gone(conn)
             }
-            Input::Durable(completions) => {
-                completions.into_iter().for_each(|completion| self.durable(completion))
-            }
+            Input::Durable(all) => all.into_iter().for_each(|one| self.durable(one)),
             Input::Done(done) => done.into_iter().for_each(|done| self.done(done)),
             Input::LogRead { read, entries } => self.log_read(&read, entries),
         }
@@ -378,7 +359,7 @@ impl Shard {
     }
 
     /// The same for what only Raft can do.
-    fn with_raft(&mut self, local: Local, act: impl FnOnce(&mut replica::Replica, &mut Context)) {
+    fn with_raft(&mut self, local: Local, act: impl FnOnce(&mut raft::Replica, &mut Context)) {
         self.with_running(local, |running, ctx| {
             if let Some(replica) = running.raft() {
                 act(replica, ctx);
@@ -386,23 +367,33 @@ impl Shard {
         });
     }
 
+    /// The same for an operator's request. The errors are for a group that does not run here, and
+    /// for a PBFT group.
+    fn ask_raft<E>(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        (absent, pbft): (E, E),
+        act: impl FnOnce(&mut raft::Replica, &mut Context) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.ctx.now = now;
+        let mut result = Err(absent);
+        if let Ok(&local) = self.registry.route_any(group, now.0) {
+            self.with_running(local, |running, ctx| {
+                result = running.raft().map_or(Err(pbft), |replica| act(replica, ctx));
+            });
+        }
+        result
+    }
+
     fn with_running(&mut self, local: Local, act: impl FnOnce(&mut Running, &mut Context)) {
-        let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) else {
-            return;
-        };
-        let is_default = slot.record.group == GroupId::DEFAULT;
-        let Some(running) = slot.running() else {
-            if is_default {
-                self.ctx.legacy.view = None;
-            }
-            return;
-        };
+        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
+        let group = slot.record.group;
+        let Some(running) = slot.running() else { return self.ctx.legacy.follow(group, None) };
         act(running, &mut self.ctx);
         let broken = running.member_mut().broken();
-        if is_default {
-            let replica = running.raft().filter(|_| broken.is_none());
-            self.ctx.legacy.view = replica.map(|replica| replica.view());
-        }
+        let replica = running.raft().filter(|_| broken.is_none());
+        self.ctx.legacy.follow(group, replica.map(|replica| &replica.core));
         if let Some(reason) = broken {
             slot.fail(&mut self.ctx, reason);
         }
@@ -414,7 +405,7 @@ impl Shard {
         }
     }
 
-    fn for_each_raft(&mut self, mut act: impl FnMut(&mut replica::Replica, &mut Context)) {
+    fn for_each_raft(&mut self, mut act: impl FnMut(&mut raft::Replica, &mut Context)) {
         for number in 0..self.slots.len() {
             self.with_raft(Local(number as u32), &mut act);
         }
@@ -423,11 +414,7 @@ impl Shard {
     /// A request of a client. Those of one turn are stepped together.
     fn request(&mut self, group: GroupId, request: Request) {
         let Ok(&local) = self.registry.route_any(group, self.ctx.now.0) else {
-            return self.ctx.reply(
-                group,
-                request.reply,
-                Response::Rejected(Rejection::NoSuchGroup),
-            );
+            return self.ctx.reject(group, request.reply, Rejection::NoSuchGroup);
         };
         self.request_at(group, local, request);
     }
@@ -440,23 +427,21 @@ impl Shard {
                 ReplyTo::Peer { .. } => Rejection::NotLeader { leader: None },
                 _ => Rejection::ShuttingDown,
             };
-            return self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+            return self.ctx.reject(group, request.reply, rejection);
         }
         let is_gated = self.is_gated(group, local, request.reply);
-        let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) else {
-            return;
-        };
+        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         match slot.running() {
             // Every client waits for a leader, or tries another member.
             Some(_) if is_gated => {
                 let rejection = Rejection::NotLeader { leader: None };
-                self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+                self.ctx.reject(group, request.reply, rejection);
             }
             Some(running) => {
                 running.member_mut().request(&mut self.ctx, request);
                 self.dirty.push(local);
             }
-            None => self.ctx.reply(group, request.reply, Response::Rejected(slot.rejection())),
+            None => self.ctx.reject(group, request.reply, slot.rejection()),
         }
     }
 
@@ -478,34 +463,23 @@ impl Shard {
 
     /// These forwarded writes, or their answers, may be lost on a connection that broke.
     fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
-        let lost = self.ctx.forwarded.find(is_lost);
-        self.settle_forwarded(&lost, "the connection to the leader broke");
+        self.abandon_forwarded(is_lost, "the connection to the leader broke");
     }
 
-    fn settle_forwarded(&mut self, numbers: &[u64], why: &str) {
-        for number in numbers {
-            if let Some(forwarded) = self.ctx.forwarded.remove(*number) {
-                self.ctx.reply(
-                    forwarded.group,
-                    forwarded.reply,
-                    Response::Unknown { why: why.into() },
-                );
-            }
+    fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool, why: &str) {
+        for number in self.ctx.forwarded.find(is_such) {
+            self.ctx.settle_forwarded(number, Response::Unknown { why: why.into() });
         }
     }
 
-    fn durable(&mut self, completion: Completion) {
-        if completion.ticket != Ticket::NONE.0
-            && self.lives(completion.local, completion.incarnation)
-        {
-            self.with(completion.local, |replica, ctx| {
-                replica.durable(ctx, Ticket(completion.ticket))
-            });
+    fn durable(&mut self, Completion { local, incarnation, ticket, .. }: Completion) {
+        if ticket != Ticket::NONE.0 && self.is_current(local, incarnation) {
+            self.with(local, |replica, ctx| replica.durable(ctx, Ticket(ticket)));
         }
     }
 
     /// Completions carry the incarnation, as frames do.
-    fn lives(&self, local: Local, incarnation: Incarnation) -> bool {
+    fn is_current(&self, local: Local, incarnation: Incarnation) -> bool {
         let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
         slot.is_some_and(|slot| slot.key.incarnation == incarnation)
     }
@@ -513,20 +487,16 @@ impl Shard {
     fn done(&mut self, done: Done) {
         match done {
             Done::Checkpoint { durable } => self.checkpointed(durable),
-            Done::Group(key, Outcome::Answered { id, answer, applied }) => self.answered(
-                key,
-                id,
-                Response::Answered { applied: applied.index, term: applied.term, answer },
-            ),
+            Done::Group(key, Outcome::Answered { id, answer, applied }) => {
+                let EntryId { index: applied, term } = applied;
+                self.answered(key, id, Response::Answered { applied, term, answer });
+            }
             Done::Group(key, Outcome::Behind { id, .. }) => {
                 self.answered(key, id, Response::Rejected(Rejection::DeadlineExceeded))
             }
             Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) }) => {
-                self.answered(
-                    key,
-                    id,
-                    Response::Rejected(Rejection::GroupFailed(reason.to_string())),
-                );
+                let rejection = Rejection::GroupFailed(reason.to_string());
+                self.answered(key, id, Response::Rejected(rejection));
             }
             Done::Group(key, Outcome::Corrupt { at }) => self.marked_corrupt(key, at),
             Done::Group(key, Outcome::Digested { round, digest }) => {
@@ -543,10 +513,10 @@ impl Shard {
     }
 
     fn group_done(&mut self, key: GroupKey, outcome: Outcome) {
-        if !self.lives(key.local, key.incarnation) {
+        if !self.is_current(key.local, key.incarnation) {
             return;
         }
-        if let Some(slot) = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut) {
+        if let Some(Some(slot)) = self.slots.get_mut(key.local.0 as usize) {
             slot.done(&mut self.ctx, outcome);
         }
         self.with(key.local, |replica, ctx| replica.pump_apply(ctx));
@@ -562,14 +532,14 @@ impl Shard {
     }
 
     fn log_read(&mut self, read: &LogRead, entries: Result<Vec<Entry>, String>) {
-        if !self.lives(read.key.local, read.key.incarnation) {
+        if !self.is_current(read.key.local, read.key.incarnation) {
             return;
         }
         let local = read.key.local;
         match entries {
             Ok(entries) => self.with(local, |replica, ctx| replica.log_read(ctx, read, entries)),
             Err(error) => {
-                if let Some(slot) = self.slots.get_mut(local.0 as usize).and_then(Option::as_mut) {
+                if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
                     slot.fail(&mut self.ctx, error);
                 }
             }
@@ -577,7 +547,7 @@ impl Shard {
     }
 
     fn tick(&mut self) {
-        let heartbeat = self.ctx.options.timers.heartbeat.as_millis() as u64;
+        let heartbeat = self.ctx.heartbeat_ms();
         let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
         self.ctx.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
         let (mut long_log, mut leaderless, mut leading) = (false, 0, 0);
@@ -588,14 +558,14 @@ impl Shard {
             long_log |= replica.wants_checkpoint(ctx);
         });
         self.compare();
-        self.give_back();
+        self.rebalance_leaders();
         self.close_removed();
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;
         let now = self.ctx.now;
-        let late = self.ctx.forwarded.find(|write| write.deadline <= now);
-        self.settle_forwarded(&late, "the leader did not answer before the deadline");
+        let why = "the leader did not answer before the deadline";
+        self.abandon_forwarded(|write| write.deadline <= now, why);
         self.legacy_tick();
     }
 
@@ -616,7 +586,7 @@ impl Shard {
     fn checkpointed(&mut self, durable: Vec<(GroupKey, EntryId)>) {
         self.checkpoint.running = false;
         for (key, at) in durable {
-            if self.lives(key.local, key.incarnation) {
+            if self.is_current(key.local, key.incarnation) {
                 self.with(key.local, |replica, _| replica.state_durable(at));
             }
         }

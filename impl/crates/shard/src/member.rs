@@ -2,8 +2,7 @@
 
 use super::{
     context::Context,
-    io::{LogRead, ReadFor, Request},
-    replica::Replica,
+    io::{LogRead, Request},
 };
 use roadstead_applier::Outcome;
 use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
@@ -27,11 +26,11 @@ pub struct Extent {
 
 /// A group that runs on this node.
 pub(crate) trait Member {
-    /// Takes a client's request in, or answers it at once.
+    /// Accepts a client's request, or answers it at once.
     fn request(&mut self, ctx: &mut Context, request: Request);
     /// Begins with what arrived in this turn.
     fn flush_arrived(&mut self, ctx: &mut Context);
-    /// It is this group's turn to write something large.
+    /// The group's large writes may be admitted now.
     fn let_in_large(&mut self, ctx: &mut Context);
     /// A frame of another member.
     fn frame(
@@ -53,7 +52,7 @@ pub(crate) trait Member {
     fn on_tick(&mut self, ctx: &mut Context);
     /// A timer that the group had armed is due.
     fn on_timer(&mut self, ctx: &mut Context);
-    /// There is a place for the campaign that the group had asked for.
+    /// A permit is free for the campaign that the group had asked for.
     fn campaign(&mut self, ctx: &mut Context);
     /// The connection to a member broke: what was on its way may be lost.
     fn unreachable(&mut self, ctx: &mut Context, peer: NodeId);
@@ -79,135 +78,12 @@ pub(crate) trait Member {
     fn is_busy(&self) -> bool;
     /// The group stops: whoever waits is answered.
     fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection);
-    /// The group stops: what it holds of the shard's is given back.
+    /// The group stops: it returns its share of the shard's quotas.
     fn release(&mut self, ctx: &mut Context);
-    /// Tells what it looks like from outside.
+    /// Fills in its part of the status.
     fn fill(&self, status: &mut GroupStatus, ctx: &Context);
     /// How far the log reaches.
     fn extent(&self) -> Extent;
     /// Why the group must stop, if it must.
     fn broken(&mut self) -> Option<String>;
-}
-
-impl Member for Replica {
-    fn request(&mut self, ctx: &mut Context, request: Request) {
-        self.request(ctx, request);
-    }
-
-    fn flush_arrived(&mut self, ctx: &mut Context) {
-        self.flush_arrived(ctx);
-    }
-
-    fn let_in_large(&mut self, ctx: &mut Context) {
-        self.let_in_large(ctx);
-    }
-
-    fn frame(
-        &mut self,
-        ctx: &mut Context,
-        from: NodeId,
-        header: &ExtendedHeader,
-        frame: &Frame,
-    ) -> Result<(), WireError> {
-        self.frame(ctx, from, header, frame)
-    }
-
-    fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
-        self.durable(ctx, ticket);
-    }
-
-    fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
-        self.done(ctx, outcome);
-    }
-
-    fn log_read(&mut self, ctx: &mut Context, read: &LogRead, entries: Vec<Entry>) {
-        match read.purpose {
-            ReadFor::Apply => self.apply_read(ctx, read.from, entries),
-            ReadFor::Send(to) => self.send_read(ctx, to, read.from, &entries),
-        }
-    }
-
-    fn pump_apply(&mut self, ctx: &mut Context) {
-        self.pump_apply(ctx);
-    }
-
-    fn on_tick(&mut self, ctx: &mut Context) {
-        self.on_tick(ctx);
-    }
-
-    fn on_timer(&mut self, ctx: &mut Context) {
-        self.on_timer(ctx);
-    }
-
-    fn campaign(&mut self, ctx: &mut Context) {
-        self.campaign(ctx);
-    }
-
-    fn unreachable(&mut self, ctx: &mut Context, peer: NodeId) {
-        self.unreachable(ctx, peer);
-    }
-
-    fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
-        self.bulk_lost(ctx, peer);
-    }
-
-    fn absent_at(&mut self, peer: NodeId) {
-        self.absent_at(peer);
-    }
-
-    fn recover(&mut self, ctx: &mut Context) {
-        self.recover(ctx);
-    }
-
-    fn state_durable(&mut self, at: EntryId) {
-        self.durable_state = at.max(self.durable_state);
-    }
-
-    fn wants_checkpoint(&self, ctx: &Context) -> bool {
-        self.is_long(ctx, self.apply.applied.index)
-    }
-
-    fn compact_if_long(&mut self, ctx: &mut Context) {
-        if self.is_long(ctx, self.durable_state.index) {
-            self.take_snapshot(ctx);
-        }
-    }
-
-    fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
-        self.take_snapshot(ctx);
-        self.snapshot.index
-    }
-
-    fn leads(&self) -> bool {
-        self.leads()
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        self.state.leader().filter(|_| self.disputed_by().is_none())
-    }
-
-    fn is_busy(&self) -> bool {
-        self.is_busy()
-    }
-
-    fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
-        self.dismiss(ctx, rejection);
-    }
-
-    fn release(&mut self, ctx: &mut Context) {
-        self.release(ctx);
-    }
-
-    fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
-        self.fill(status, ctx);
-    }
-
-    fn extent(&self) -> Extent {
-        let log = &self.state.log;
-        Extent { first: log.base().index.next(), last: log.last(), commit: self.state.commit }
-    }
-
-    fn broken(&mut self) -> Option<String> {
-        self.broken.take()
-    }
 }

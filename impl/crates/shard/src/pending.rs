@@ -1,98 +1,16 @@
-//! Who waits for what: client writes until their entry is applied, reads until their index is.
+//! Linearizable reads that wait for a read index, and then until that index is applied.
 
 use super::{io::ReplyTo, timers::Millis};
 use bytes::Bytes;
 use roadstead_spec::{Index, NodeId, raft::ReadId};
 use std::collections::VecDeque;
 
-/// A write whose entry is in the log and whose outcome is open.
-#[derive(Debug)]
-pub(crate) struct PendingWrite {
-    /// Index of the entry that carries it.
-    pub(crate) index: Index,
-    pub(crate) reply: ReplyTo,
-    /// When it was taken in.
-    pub(crate) since: Millis,
-    pub(crate) deadline: Millis,
-    /// Size of its command.
-    pub(crate) bytes: usize,
-}
-
-/// Writes in log order. Each write's entry is in the local log with the same term: whoever
-/// truncates the log takes the writes out first. So indices strictly increase, and what is applied
-/// at a write's index is that write.
-#[derive(Debug, Default)]
-pub(crate) struct PendingWrites {
-    queue: VecDeque<PendingWrite>,
-}
-
-impl PendingWrites {
-    /// Gives memory back as far as nobody waits.
-    pub(crate) fn rest(&mut self) {
-        self.queue.shrink_to_fit();
-    }
-
-    pub(crate) fn push(&mut self, write: PendingWrite) {
-        self.queue.push_back(write);
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.queue.is_empty()
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.queue.len()
-    }
-
-    /// Takes out the writes at or behind `from`: their entries are no longer in this log. Another
-    /// member may still hold and commit them.
-    pub(crate) fn take_from(&mut self, from: Index) -> Vec<PendingWrite> {
-        let at = self.queue.partition_point(|write| write.index < from);
-        self.queue.drain(at..).collect()
-    }
-
-    /// The first index that somebody waits for.
-    pub(crate) fn first(&self) -> Option<Index> {
-        self.queue.front().map(|write| write.index)
-    }
-
-    /// The write at `index`, if somebody waits for it.
-    pub(crate) fn take_at(&mut self, index: Index) -> Option<PendingWrite> {
-        while self.queue.front()?.index < index {
-            self.queue.pop_front();
-        }
-        if self.queue.front()?.index == index { self.queue.pop_front() } else { None }
-    }
-
-    /// Takes out the writes at or below `through`.
-    pub(crate) fn take_through(&mut self, through: Index) -> Vec<PendingWrite> {
-        let reached = self.queue.partition_point(|write| write.index <= through);
-        self.queue.drain(..reached).collect()
-    }
-
-    /// Takes out what nobody waits for any more. The outcome of these writes is unknown.
-    pub(crate) fn take_expired(&mut self, now: Millis) -> Vec<PendingWrite> {
-        if self.queue.iter().all(|write| write.deadline > now) {
-            return Vec::new();
-        }
-        let (expired, kept): (Vec<_>, Vec<_>) =
-            self.queue.drain(..).partition(|write| write.deadline <= now);
-        self.queue.extend(kept);
-        expired
-    }
-
-    /// Takes out everything.
-    pub(crate) fn take_all(&mut self) -> Vec<PendingWrite> {
-        self.queue.drain(..).collect()
-    }
-}
-
 /// A query of a client.
 #[derive(Debug)]
 pub(crate) struct PendingQuery {
     pub(crate) bytes: Bytes,
     pub(crate) reply: ReplyTo,
-    /// When it was taken in.
+    /// When it was admitted.
     pub(crate) since: Millis,
     pub(crate) deadline: Millis,
 }

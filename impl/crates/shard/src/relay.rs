@@ -46,8 +46,9 @@ impl Shard {
 
     /// The peers that were met since the start, and whether each has [`FEATURE_USERS`].
     pub fn peers_met(&self) -> BTreeMap<NodeId, bool> {
-        let met = self.ctx.heirs.met().filter(|peer| self.ctx.options.addresses.contains_key(peer));
-        met.map(|peer| (peer, !self.ctx.heirs.may_lack(peer, FEATURE_USERS))).collect()
+        let met =
+            self.ctx.features.met().filter(|peer| self.ctx.options.addresses.contains_key(peer));
+        met.map(|peer| (peer, !self.ctx.features.may_lack(peer, FEATURE_USERS))).collect()
     }
 
     /// Hands a request to this node's member of a group, past its gate, or to that of a peer.
@@ -61,7 +62,7 @@ impl Shard {
         self.ctx.now = now;
         if let Some(peer) = via {
             if let Err(rejection) = self.relay(peer, group, &request) {
-                self.ctx.reply(group, request.reply, Response::Rejected(rejection));
+                self.ctx.reject(group, request.reply, rejection);
             }
             return;
         }
@@ -72,7 +73,7 @@ impl Shard {
 
     fn relay(&mut self, to: NodeId, group: GroupId, request: &Request) -> Result<(), Rejection> {
         let ctx = &mut self.ctx;
-        if !ctx.links.contains(&to) || ctx.heirs.may_lack(to, FEATURE_USERS) {
+        if !ctx.links.contains(&to) || ctx.features.may_lack(to, FEATURE_USERS) {
             return Err(Rejection::NoSuchGroup);
         }
         let operation = match &request.operation {
@@ -118,7 +119,7 @@ impl Shard {
                 Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
             }
             body::Operation::Numbered(_) | body::Operation::Floor => {
-                self.ctx.reply(header.group, reply, Response::Rejected(Rejection::Unnumbered));
+                self.ctx.reject(header.group, reply, Rejection::Unnumbered);
                 return Ok(());
             }
         };

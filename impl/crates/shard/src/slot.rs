@@ -1,30 +1,10 @@
-//! A group's life on this node: opening, running, failed, being removed.
+//! The phases of a group on this node: opening, running, failed, being removed.
 
-use super::{
-    classifier::Classifier,
-    context::Context,
-    histories::Histories,
-    intake::Intake,
-    io::Lifecycle,
-    member::Member,
-    pbft,
-    pending::PendingWrites,
-    progress::Progress,
-    replica::{Payloads, Replica},
-    send::Sends,
-    tail::Tail,
-    timers::Millis,
-    transfer::Transfers,
-};
+use super::{classifier::Classifier, context::Context, io::Lifecycle, member::Member, pbft, raft};
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work};
 use roadstead_base::{response::Rejection, state_machine::StateMachine};
-use roadstead_spec::{
-    EntryId, Index, NodeId,
-    outbox::Outbox,
-    raft::{self, Event, LogShape, Params},
-    trace::Fact,
-};
-use roadstead_store::{GroupRecord, LogSize, Protocol, RESET, Recovered};
+use roadstead_spec::EntryId;
+use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
 pub struct OpenGroup {
@@ -40,7 +20,7 @@ pub struct OpenGroup {
     pub machine: Result<Box<dyn StateMachine>, String>,
 }
 
-/// Where a group is in its life.
+/// The phase of a group.
 pub(crate) enum Phase {
     /// The applier opens the state machine.
     Opening(Box<Opening>),
@@ -60,9 +40,9 @@ pub(crate) struct Opening {
     pub(crate) classifier: Classifier,
 }
 
-/// A running group. Nobody else asks which protocol it has.
+/// A running group, by protocol.
 pub(crate) enum Running {
-    Raft(Box<Replica>),
+    Raft(Box<raft::Replica>),
     Pbft(Box<pbft::Replica>),
 }
 
@@ -75,9 +55,8 @@ impl Running {
         applied: EntryId,
     ) -> Result<Self, String> {
         match record.protocol {
-            Protocol::Raft => {
-                replica(ctx, record, key, opening, applied).map(|raft| Self::Raft(Box::new(raft)))
-            }
+            Protocol::Raft => raft::Replica::begin(ctx, record, key, opening, applied)
+                .map(|raft| Self::Raft(Box::new(raft))),
             Protocol::Pbft => pbft::Replica::begin(ctx, record, key, opening, applied)
                 .map(|pbft| Self::Pbft(Box::new(pbft))),
         }
@@ -99,8 +78,8 @@ impl Running {
         }
     }
 
-    /// What only Raft can do: the legacy header speaks nothing else.
-    pub(crate) fn raft(&mut self) -> Option<&mut Replica> {
+    /// The replica, for what only Raft can do.
+    pub(crate) fn raft(&mut self) -> Option<&mut raft::Replica> {
         match self {
             Self::Raft(replica) => Some(replica),
             Self::Pbft(_) => None,
@@ -187,22 +166,12 @@ impl Slot {
 
     /// Whether this node only keeps the data of a group that it was taken out of.
     pub(crate) fn is_removed(&self) -> bool {
-        matches!(&self.phase, Phase::Running(Running::Raft(it)) if it.removed.is_some())
-    }
-
-    /// A peer does not have the group.
-    pub(crate) fn invite(&mut self, ctx: &mut Context, peer: NodeId) {
-        if let Phase::Running(Running::Raft(replica)) = &mut self.phase {
-            replica.invite(ctx, peer, &self.record);
-        }
+        matches!(&self.phase, Phase::Running(Running::Raft(it)) if it.membership.is_removed())
     }
 
     /// The running group, if it runs.
     pub(crate) fn running(&mut self) -> Option<&mut Running> {
-        match &mut self.phase {
-            Phase::Running(running) => Some(running),
-            Phase::Opening(..) | Phase::Failed(_) | Phase::Removing => None,
-        }
+        if let Phase::Running(running) = &mut self.phase { Some(running) } else { None }
     }
 
     /// Why a client's request cannot be served here.
@@ -223,159 +192,4 @@ fn fail(ctx: &mut Context, record: &GroupRecord, reason: String) -> Phase {
     );
     ctx.out.lifecycle.push(Lifecycle::Failed(record.group, reason.clone()));
     Phase::Failed(reason)
-}
-
-fn replica(
-    ctx: &mut Context,
-    record: &GroupRecord,
-    key: GroupKey,
-    opening: Opening,
-    applied: EntryId,
-) -> Result<Replica, String> {
-    let Opening {
-        recovered: Recovered { hard, base, runs, last, configs, history, .. },
-        size,
-        epoch,
-        classifier,
-    } = opening;
-    let params = params(ctx, &record.members)?;
-    let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
-    let state = raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)
-        .map_err(|error| format!("{error}; to mend it, {RESET}"))?;
-    let alone = params.config(&state.log).voters().eq([state.id]);
-    let mut replica = Replica {
-        group: record.group,
-        local: record.local,
-        key,
-        histories: Histories::new(history),
-        outbox: Outbox::new(applied.index),
-        tail: Tail::behind(state.log.last()),
-        size,
-        intake: Intake::new(record.group, key, classifier),
-        apply: Progress::from(applied),
-        writes: PendingWrites::default(),
-        sends: Sends::default(),
-        transfers: Transfers::default(),
-        epoch,
-        durable_state: base,
-        snapshot: base,
-        minimum_deadline: Millis::NEVER,
-        election_deadline: Millis::NEVER,
-        led_in: state.hard.term,
-        waits_for_disk: None,
-        broken: None,
-        state_kept: 0,
-        absent_at: Default::default(),
-        out_of_order: Default::default(),
-        invited: Default::default(),
-        removed: None,
-        params,
-        state,
-    };
-    replica.note_whole(ctx, || Fact::Recovered {
-        params: Box::new(replica.params.clone()),
-        state: Box::new(replica.state.clone()),
-    });
-    replica.reset_election_timer(ctx);
-    if matches!(replica.state.role, raft::Role::Recovering(_)) {
-        replica.recover(ctx);
-    }
-    if alone {
-        // Nobody else could lead: no need to wait.
-        replica.step(ctx, Event::ElectionTimeout, Payloads::None);
-    }
-    Ok(replica)
-}
-
-fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
-    let limits = &ctx.options.limits;
-    let limits = raft::Limits {
-        inflight_messages_max: limits.inflight_messages.try_into().unwrap_or(u16::MAX),
-        inflight_entries_max: limits.inflight_entries.try_into().unwrap_or(u32::MAX),
-        slice_entries_max: limits.entries_per_message.try_into().unwrap_or(u32::MAX),
-        keep_entries: limits.snapshot_keep_entries,
-        keep_entries_transfer: limits
-            .snapshot_keep_entries
-            .saturating_mul(TRANSFER_KEEPS_TIMES)
-            .max(limits.snapshot_entries),
-        reads_max: limits.group_reads.try_into().unwrap_or(u32::MAX),
-    };
-    Params::new(members, limits).map_err(|error| error.to_string())
-}
-
-/// While a follower receives a snapshot, the log keeps this many times as much, so that the
-/// follower finds what it needs behind it.
-const TRANSFER_KEEPS_TIMES: u64 = 10;
-/// While the disk runs full the log keeps this part of what it usually does: enough for followers
-/// that keep up.
-const SHORT_KEEPS_PART: u64 = 8;
-
-impl Replica {
-    pub(crate) fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
-        match outcome {
-            Outcome::Applied { through, answers, content } => {
-                self.note_whole(ctx, || Fact::Applied { content });
-                self.applied(ctx, through, answers);
-            }
-            Outcome::Installed { applied, .. } => self.snapshot_installed(ctx, applied),
-            Outcome::Proposes { commands, term } => self.propose(ctx, commands, term),
-            Outcome::SnapshotOpened { transfer, at, .. } => self.snapshot_opened(ctx, transfer, at),
-            Outcome::SnapshotChunk { transfer, chunk } => self.snapshot_chunk(ctx, transfer, chunk),
-            Outcome::SnapshotGone { transfer, why } => self.snapshot_gone(ctx, transfer, &why),
-            Outcome::StageWants { transfer, sequence } => self.stage_wants(ctx, transfer, sequence),
-            Outcome::Staged { transfer, at, epoch } => self.staged(ctx, transfer, at, epoch),
-            Outcome::StageRefused { transfer, .. } => self.stage_refused(ctx, transfer),
-            // Queries are answered by the shard; the others end a life that is over.
-            Outcome::Answered { .. }
-            | Outcome::Behind { .. }
-            | Outcome::Digested { .. }
-            | Outcome::Corrupt { .. }
-            | Outcome::Opened { .. }
-            | Outcome::Closed
-            | Outcome::Destroyed
-            | Outcome::Failed { .. } => {}
-        }
-    }
-
-    /// Whether a snapshot through `at` is worth its while: so many entries are behind the last one,
-    /// or the log has twice the bytes that may stay.
-    pub(crate) fn is_long(&self, ctx: &Context, at: Index) -> bool {
-        let entries = at.0.saturating_sub(self.snapshot.index.0);
-        let may_stay = self.log_bytes_max(ctx);
-        let lets_go = || {
-            self.size.entries_within(at, may_stay)
-                < at.0.saturating_sub(self.state.log.base().index.0)
-        };
-        entries >= ctx.options.limits.snapshot_entries
-            || (self.size.bytes() >= may_stay.saturating_mul(2) && lets_go())
-    }
-
-    /// The log or the vote may be older than what this member said.
-    pub(crate) fn recover(&mut self, ctx: &mut Context) {
-        let nonce = ctx.random(1..=u64::MAX);
-        self.step(ctx, Event::Recover { nonce }, Payloads::None);
-    }
-
-    /// The log may be compacted behind the state that is durable.
-    pub(crate) fn take_snapshot(&mut self, ctx: &mut Context) {
-        let at = self.durable_state;
-        if self.state.log.base().index > self.apply.applied.index {
-            return; // a snapshot that is being installed: the log begins behind it already
-        }
-        self.snapshot = at.max(self.snapshot);
-        let keep = self.size.entries_within(at.index, self.log_bytes_max(ctx));
-        self.step(ctx, Event::SnapshotTaken { at, keep }, Payloads::None);
-    }
-
-    /// Bytes that may stay in the log when it is compacted.
-    fn log_bytes_max(&self, ctx: &Context) -> u64 {
-        let usual = ctx.options.limits.snapshot_bytes;
-        if ctx.space.is_short() {
-            usual / SHORT_KEEPS_PART
-        } else if self.transfers.is_sending() {
-            usual.saturating_mul(TRANSFER_KEEPS_TIMES)
-        } else {
-            usual
-        }
-    }
 }

@@ -1,14 +1,11 @@
-//! What a group looks like from outside.
+//! The status of groups, for operators: the part that both protocols share.
 
 use super::{
     Extent, Shard,
-    replica::Replica,
     slot::{Phase, Slot},
 };
-use roadstead_base::api_types::{
-    Configuration, Flow, GroupCounts, GroupState, GroupStatus, MemberProgress, Queues, Role,
-};
-use roadstead_spec::{GroupId, raft, wire::FEATURE_NUMBERS};
+use roadstead_base::api_types::{GroupCounts, GroupState, GroupStatus, Queues, Role};
+use roadstead_spec::GroupId;
 
 impl Shard {
     /// The groups of this shard, ascending.
@@ -50,10 +47,8 @@ impl Shard {
     /// How far a group's log reaches, to page through it.
     pub fn log_extent(&self, group: GroupId) -> Option<(roadstead_applier::GroupKey, Extent)> {
         let slot = self.slot(group)?;
-        match &slot.phase {
-            Phase::Running(running) => Some((slot.key, running.member().extent())),
-            Phase::Opening(..) | Phase::Failed(_) | Phase::Removing => None,
-        }
+        let Phase::Running(running) = &slot.phase else { return None };
+        Some((slot.key, running.member().extent()))
     }
 
     fn slot_status(&self, slot: &Slot) -> GroupStatus {
@@ -98,114 +93,5 @@ impl Shard {
             Phase::Running(running) => running.member().fill(&mut status, &self.ctx),
         }
         status
-    }
-}
-
-impl Replica {
-    pub(crate) fn fill(&self, status: &mut GroupStatus, ctx: &super::context::Context) {
-        let state = &self.state;
-        let installing = state.log.base().index > self.apply.applied.index;
-        let is_disputed = self.disputed_by().is_some();
-        let recovering =
-            installing || is_disputed || matches!(state.role, raft::Role::Recovering(_));
-        status.state = if recovering { GroupState::Recovering } else { GroupState::Running };
-        status.role = match &state.role {
-            _ if is_disputed => Role::None,
-            raft::Role::Follower { .. } => Role::Follower,
-            raft::Role::PreCandidate { .. } | raft::Role::Candidate { .. } => Role::Candidate,
-            raft::Role::Leader(_) => Role::Leader,
-            raft::Role::Recovering(_) => Role::None,
-        };
-        status.leader = state.leader().filter(|_| !is_disputed).map(|leader| leader.0);
-        status.epoch = state.hard.term.0;
-        status.first = state.log.base().index.next().0;
-        status.last = state.log.last().0;
-        status.last_epoch = state.log.last_id().term.0;
-        status.members = self.config().voters().map(|id| id.0).collect();
-        status.configuration = Some(Configuration::new(state.log.configured_at(), self.config()));
-        status.commit = state.commit.0;
-        status.applied = self.apply.applied.index.0;
-        status.snapshot = self.snapshot.index.0;
-        status.queues = Queues {
-            mailbox: self.sends.len() as u64,
-            persist: self.outbox.pending() as u64,
-            apply: state.commit.0.saturating_sub(self.apply.applied.index.0),
-            ..self.intake.queues(self.writes.len())
-        };
-        if let Some(leader) = state.as_leader() {
-            status.progress = leader
-                .peers
-                .iter()
-                .map(|(node, progress)| MemberProgress {
-                    node: node.0,
-                    matched: progress.matched.0,
-                    behind: state.log.last().0.saturating_sub(progress.matched.0),
-                    flow: match progress.flow {
-                        raft::Flow::Probe { .. } => Flow::Probe,
-                        raft::Flow::Replicate { .. } => Flow::Replicate,
-                        raft::Flow::Snapshot { .. } => Flow::Snapshot,
-                    },
-                })
-                .collect();
-        }
-        status.unavailable = self.unavailable(ctx);
-    }
-
-    /// Why the group takes no writes just now, and what to do.
-    fn unavailable(&self, ctx: &super::context::Context) -> Option<String> {
-        if let Some(peer) = self.disputed_by() {
-            return Some(self.explain_dispute(peer));
-        }
-        if let raft::Role::Recovering(recovering) = &self.state.role {
-            let silent = recovering.silent(&self.params, self.state.id);
-            if silent.is_empty() {
-                return Some(
-                    "this node has lost data of a group in which it was alone; it waits for \
-                     members that were added since, or if there are none for `roadstead group \
-                     recover`"
-                        .into(),
-                );
-            }
-            let is_old = |voter| ctx.heirs.may_lack(voter, FEATURE_NUMBERS);
-            let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
-            let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
-            return Some(format!(
-                "this node's data folder is an older copy of itself, or new; its member takes part \
-                 again when all others have said how far it was: {verb} node {}; one that runs \
-                 and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
-                silent.join(", ")
-            ));
-        }
-        if self.state.leader().is_some() {
-            return self
-                .leads()
-                .then(|| self.lacks_space(ctx))?
-                .map(|rejection| rejection.to_string());
-        }
-        if let Some(rejection) = self.cut_off(ctx) {
-            return Some(rejection.to_string());
-        }
-        let lost = self.config().voters().filter(|id| !self.runs_at(ctx, *id));
-        let quorum = self.config().voters().count() / 2 + 1;
-        let lost: Vec<String> = lost
-            .map(|peer| {
-                if self.absent_at.contains(&peer) {
-                    format!("{peer} (does not have the group)")
-                } else if self.out_of_order.contains(&peer) {
-                    format!("{peer} (takes no part: ask it why)")
-                } else {
-                    peer.to_string()
-                }
-            })
-            .collect();
-        Some(if !self.config().is_quorum(|id| self.runs_at(ctx, id)) {
-            format!(
-                "no leader: {quorum} of {} members are needed; not reachable: {}",
-                self.config().voters().count(),
-                lost.join(", ")
-            )
-        } else {
-            "no leader: an election is under way".into()
-        })
     }
 }

@@ -18,7 +18,7 @@ mod views;
 
 use super::{
     Input, Millis, OpenGroup, Operation, Outputs, ReplyTo, Request, Shard, ShardOptions,
-    campaigns::CAMPAIGNS_MAX,
+    raft::election::CAMPAIGNS_MAX,
 };
 use bytes::Bytes;
 use roadstead_applier::{Done, Job, Outcome, StateEpoch, Work};

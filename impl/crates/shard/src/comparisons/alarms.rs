@@ -1,7 +1,6 @@
 //! The alarms of one group whose members' states differ: when they come and go, and what they say.
 
-use super::rounds::Finding;
-use crate::{context::Context, timers::Millis};
+use crate::{context::Context, raft::rounds::Finding, timers::Millis};
 use roadstead_base::api_types::NamedAlarm;
 use roadstead_spec::{GroupId, Index, NodeId, corruption::Verdict, raft::Config};
 use roadstead_store::{GroupRecord, Protocol};

@@ -1,28 +1,22 @@
 //! Requests to group 0 on version 0 connections that peers and clients dialled.
 
-use super::{
-    View,
-    places::{Owed, Seat, round_of},
-};
+use super::places::{Owed, Seat, round_of};
 use crate::{
     Shard,
     context::Context,
     io::{Operation, ReplyTo, Request},
-    note::received,
-    replica::{Payloads, Replica},
-    transfer::Arrived,
+    raft::{Replica, core::Core, records::received, space},
 };
-use roadstead_applier::{Chunk, TransferId};
 use roadstead_base::{
     close::CloseReason,
     frame::{ConnId, Frame},
 };
 use roadstead_spec::{
-    GroupId, Index, NodeId, Term,
-    raft::{Event, Message},
+    GroupId, NodeId, Term,
+    raft::Message,
     wire::{
         Header, LegacyRequest, Limits, MessageType,
-        body::{PayloadSpan, SnapshotChunk, SnapshotResult},
+        body::{PayloadSpan, SnapshotChunk},
         legacy::{
             ResultCode,
             translate::{Answer, Question, Standing, Untranslatable},
@@ -40,7 +34,7 @@ struct Asked<'a> {
 }
 
 impl Shard {
-    /// Requests of a peer (or, `None`, a client or stranger), in the order of the wire.
+    /// Requests in the order of the wire. Without `peer`: of a client or unidentified connection.
     pub(crate) fn legacy_request(&mut self, conn: ConnId, peer: Option<NodeId>, frame: &Frame) {
         let Header::LegacyRequest(header) = &frame.header else { return };
         if self.ctx.legacy.closing.contains(&conn) {
@@ -54,8 +48,7 @@ impl Shard {
         };
         if let Err(reason) = outcome {
             self.ctx.counters.malformed += 1;
-            let Context { legacy, out, .. } = &mut self.ctx;
-            legacy.close(out, conn, reason);
+            self.ctx.legacy.close(&mut self.ctx.out, conn, reason);
         }
     }
 
@@ -73,6 +66,7 @@ impl Shard {
         let view = self.ctx.legacy.view;
         let asker = asked.seat.asker;
         let leader = view.and_then(|view| view.leader);
+        let mut outcome = Ok(());
         match (question, local.filter(|_| view.is_some()), asked.peer) {
             (Question::Ping, ..) => self.legacy_ready(asked, Answer::ping(asker)),
             (Question::Write(command), Some(local), _) => self.legacy_write(local, asked, command),
@@ -90,31 +84,29 @@ impl Shard {
                 self.legacy_ready(asked, Answer::stranger(asker, Term(asked.header.term)));
             }
             (Question::Notice, Some(local), Some(_)) => self.with_raft(local, |replica, ctx| {
-                let standing = replica.standing();
-                ctx.legacy.ready(asked.seat, Answer::notice(asker, standing));
+                ctx.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
             }),
             (Question::Message { message, payloads }, Some(local), Some(peer)) => {
-                self.legacy_message(local, asked, peer, message, &payloads)?
+                self.with_raft(local, |replica, ctx| {
+                    outcome = asked.message(ctx, replica, peer, message, &payloads)
+                });
             }
             (Question::Chunk { chunk, members }, Some(local), Some(peer)) => {
-                self.legacy_chunk(local, asked, peer, &chunk, &members)?
+                self.with_raft(local, |replica, ctx| {
+                    outcome = asked.chunk(ctx, replica, peer, &chunk, &members)
+                });
             }
-            (
-                Question::Message { .. } | Question::Chunk { .. } | Question::Notice,
-                None,
-                Some(_),
-            ) => return Err(CloseReason::NoGroupZero),
-            (Question::Message { .. } | Question::Chunk { .. } | Question::Notice, _, None) => {
-                return Err(CloseReason::UnknownPeer(asker.into()));
-            }
+            // What is left is for the core: it needs group 0, and a peer that has said who it is.
+            (_, None, Some(_)) => return Err(CloseReason::NoGroupZero),
+            (_, _, None) => return Err(CloseReason::UnknownPeer(asker.into())),
         }
-        Ok(())
+        outcome
     }
 
-    /// Group 0 as version 0 means it: the mailbox of its first life.
+    /// Group 0 as version 0 means it: its first incarnation.
     pub(crate) fn legacy_group(&mut self) -> Option<Local> {
         let local = self.registry.route_any(GroupId::DEFAULT, self.ctx.now.0).ok().copied();
-        local.filter(|_| !self.ctx.legacy.later_life)
+        local.filter(|_| !self.ctx.legacy.is_reincarnated)
     }
 
     fn legacy_ready(&mut self, asked: &Asked<'_>, answer: Answer) {
@@ -141,10 +133,8 @@ impl Shard {
         let mut answer = Answer::membership(request, None, ResultCode::FAILED);
         let Some(local) = local else { return answer };
         self.with_raft(local, |replica, _| {
-            let leader = replica.state.leader();
-            let is_member =
-                replica.config().voters().any(|voter| i64::from(voter.0) == i64::from(server));
-            let code = match (replica.leads(), request, is_member) {
+            let (core, leader) = (&replica.core, replica.core.state.leader());
+            let code = match (core.leads(), request, is_voter(core, server)) {
                 (false, ..) => ResultCode::NOT_LEADER,
                 (true, MessageType::AddServer, true) => ResultCode::SERVER_ALREADY_EXISTS,
                 (true, MessageType::RemoveServer, false) => ResultCode::SERVER_NOT_FOUND,
@@ -155,38 +145,7 @@ impl Shard {
         answer
     }
 
-    /// A message for the core.
-    fn legacy_message(
-        &mut self,
-        local: Local,
-        asked: &Asked<'_>,
-        peer: NodeId,
-        message: Message,
-        payloads: &[PayloadSpan],
-    ) -> Result<(), CloseReason> {
-        let mut outcome = Ok(());
-        self.with_raft(local, |replica, ctx| {
-            outcome = replica.legacy_message(ctx, asked, peer, message, payloads)
-        });
-        outcome
-    }
-
-    fn legacy_chunk(
-        &mut self,
-        local: Local,
-        asked: &Asked<'_>,
-        peer: NodeId,
-        chunk: &SnapshotChunk<'_>,
-        members: &[i32],
-    ) -> Result<(), CloseReason> {
-        let mut outcome = Ok(());
-        self.with_raft(local, |replica, ctx| {
-            outcome = replica.legacy_chunk(ctx, asked, peer, chunk, members)
-        });
-        outcome
-    }
-
-    /// Group 0 as the next answers tell of it.
+    /// Writes out the requests and answers that are ready.
     pub(crate) fn legacy_flush(&mut self) {
         if self.ctx.legacy.is_idle() {
             return;
@@ -194,128 +153,90 @@ impl Shard {
         let node = self.ctx.options.node;
         let Context { legacy, out, .. } = &mut self.ctx;
         if legacy.view.is_none() {
-            legacy.close_waiting(out);
+            // Group 0 has stopped here, or never ran.
+            legacy.close_waiting(out, None, CloseReason::NoGroupZero);
         }
         legacy.flush(node, out);
     }
 }
 
-impl Replica {
-    pub(crate) fn view(&self) -> View {
-        View { term: self.state.hard.term, leader: self.state.leader() }
-    }
-
-    fn standing(&self) -> Standing {
-        Standing { last: self.state.log.last(), receives_snapshot: self.transfers.is_receiving() }
-    }
-
-    /// Gives an answer of the core to the version 0 request that waits for it; false if there is
-    /// none.
-    pub(crate) fn answer_legacy(&self, ctx: &mut Context, to: NodeId, message: &Message) -> bool {
-        self.group == GroupId::DEFAULT
-            && !ctx.legacy.answering.is_empty()
-            && ctx.legacy.answer(to, message, self.standing())
-    }
-
-    /// Gives an answer of the transfer to the version 0 request that waits for it; false if there
-    /// is none.
-    pub(crate) fn answer_legacy_chunk(
+impl Asked<'_> {
+    /// A message for the core.
+    fn message(
         &self,
         ctx: &mut Context,
-        to: NodeId,
-        transfer: TransferId,
-        next: u64,
-        result: SnapshotResult,
-    ) -> bool {
-        self.group == GroupId::DEFAULT
-            && ctx.legacy.answer_chunk(to, transfer.number, next, result, self.standing())
-    }
-
-    fn check_member(&self, peer: NodeId) -> Result<(), CloseReason> {
-        let why = "a request came from a node that is no member of group 0";
-        // Version 0 has no configurations and no incarnations.
-        if self.state.log.configs().is_empty() && self.config().is_voter(peer) {
-            Ok(())
-        } else {
-            Err(Untranslatable::Contradiction(why).into())
-        }
-    }
-
-    fn legacy_message(
-        &mut self,
-        ctx: &mut Context,
-        asked: &Asked<'_>,
+        replica: &mut Replica,
         peer: NodeId,
         message: Message,
         spans: &[PayloadSpan],
     ) -> Result<(), CloseReason> {
-        self.check_member(peer)?;
-        self.note_whole(ctx, || received(peer, &message, spans, &asked.frame.body, true));
-        let asker = asked.seat.asker;
-        let (owed, first) = match &message {
-            Message::PreVote { .. } => (Owed::PreVote(Term(asked.header.term)), Index(0)),
-            Message::RequestVote { .. } => (Owed::Vote, Index(0)),
+        check_member(&replica.core, peer)?;
+        replica.core.note_whole(ctx, || received(peer, &message, spans, &self.frame.body, true));
+        let owed = match &message {
+            Message::PreVote { .. } => Owed::PreVote(Term(self.header.term)),
+            Message::RequestVote { .. } => Owed::Vote,
             Message::AppendEntries { .. }
-                if self.outbox.is_congested() || self.leaves_out(ctx, &message, spans) =>
+                if replica.outbox.is_congested() || space::drops(ctx, &message, spans) =>
             {
                 ctx.counters.dropped += 1; // the disk is far behind, or full
-                ctx.legacy.ready(asked.seat, Answer::postponed(asker, self.standing()));
+                ctx.legacy.ready(self.seat, Answer::postponed(self.seat.asker, standing(replica)));
                 return Ok(());
             }
-            Message::AppendEntries { slice, .. } => (Owed::Append, slice.prev.index.next()),
-            Message::ReadIndex { id, .. } if id.node == peer => (Owed::Read(*id), Index(0)),
-            _ => {
-                return Err(Untranslatable::Contradiction(
-                    "a read came from another node than asks for it",
-                )
-                .into());
-            }
+            Message::AppendEntries { .. } => Owed::Append,
+            Message::ReadIndex { id, .. } if id.node == peer => Owed::Read(*id),
+            _ => return contradiction("a read came from another node than asks for it"),
         };
         if owed.is_of_core() {
-            ctx.legacy.settle_clients(asked.seat.conn, self.standing());
+            ctx.legacy.settle_clients(self.seat.conn, standing(replica));
         }
-        ctx.legacy.open(asked.seat, owed);
-        self.present_at(peer);
-        let payloads = Payloads::Received { first, spans, body: &asked.frame.body };
-        self.step(ctx, Event::Receive { from: peer, message }, payloads);
+        ctx.legacy.open(self.seat, owed);
+        replica.membership.mark_present(peer);
+        replica.deliver(ctx, peer, message, spans, &self.frame.body);
         Ok(())
     }
 
-    fn legacy_chunk(
-        &mut self,
+    /// A chunk of a snapshot.
+    fn chunk(
+        &self,
         ctx: &mut Context,
-        asked: &Asked<'_>,
+        replica: &mut Replica,
         peer: NodeId,
         chunk: &SnapshotChunk<'_>,
         members: &[i32],
     ) -> Result<(), CloseReason> {
-        self.check_member(peer)?;
-        let known =
-            |id: &i32| self.config().voters().any(|voter| i64::from(voter.0) == i64::from(*id));
-        if members.len() != self.config().voters().count() || !members.iter().all(known) {
-            return Err(Untranslatable::Contradiction(
-                "a snapshot came whose members are not those of group 0",
-            )
-            .into());
+        let core = &replica.core;
+        check_member(core, peer)?;
+        if members.len() != core.config().voters().count()
+            || !members.iter().all(|id| is_voter(core, *id))
+        {
+            return contradiction("a snapshot came whose members are not those of group 0");
         }
-        ctx.legacy.settle_clients(asked.seat.conn, self.standing());
-        let (transfer, sequence) =
-            (TransferId { sender: peer, number: chunk.transfer }, chunk.sequence);
-        ctx.legacy
-            .open(asked.seat, Owed::Chunk { transfer: transfer.number, sequence, since: ctx.now });
-        let piece =
-            Chunk::new(transfer, sequence, asked.frame.body.slice_ref(chunk.items), chunk.done);
-        self.chunk_received(
-            ctx,
-            peer,
-            Arrived {
-                term: chunk.term,
-                at: chunk.at,
-                transfer,
-                chunk: piece,
-                configs: Default::default(),
-            },
-        );
+        ctx.legacy.settle_clients(self.seat.conn, standing(replica));
+        let SnapshotChunk { transfer, sequence, .. } = *chunk;
+        ctx.legacy.open(self.seat, Owed::Chunk { transfer, sequence, since: ctx.now });
+        let body = &self.frame.body;
+        let event = replica.receiving.on_chunk(ctx, core, peer, (chunk, body), Default::default());
+        replica.step(ctx, event);
         Ok(())
     }
+}
+
+fn standing(replica: &Replica) -> Standing {
+    super::hooks::standing(&replica.core, replica.receiving.is_active())
+}
+
+fn is_voter(core: &Core, server: i32) -> bool {
+    core.config().voters().any(|voter| i64::from(voter.0) == i64::from(server))
+}
+
+/// Version 0 has no configurations, so only founders may use it.
+fn check_member(core: &Core, peer: NodeId) -> Result<(), CloseReason> {
+    if core.has_founders() && core.config().is_voter(peer) {
+        return Ok(());
+    }
+    contradiction("a request came from a node that is no member of group 0")
+}
+
+fn contradiction(why: &'static str) -> Result<(), CloseReason> {
+    Err(Untranslatable::Contradiction(why).into())
 }

@@ -5,8 +5,7 @@ use crate::{
     Shard,
     context::Context,
     io::{LegacyFrames, Outputs},
-    note::received,
-    replica::Payloads,
+    raft::records::received,
     timers::Millis,
 };
 use roadstead_base::{
@@ -15,14 +14,13 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    Index, NodeId,
-    raft::{Event, Message},
+    NodeId,
+    raft::Event,
     wire::{
         Correlator, Header,
-        body::{EntryKind, SnapshotChunk},
         legacy::{
-            NulFree, ResultCode, Server,
-            translate::{Asked, Ends, Heard, Untranslatable, WriteOutcome},
+            ResultCode,
+            translate::{Asked, Heard, Untranslatable, WriteOutcome},
         },
     },
 };
@@ -78,84 +76,21 @@ impl Asking {
 
     pub(super) fn flush(&mut self, peer: NodeId, out: &mut Outputs) {
         if !self.frames.is_empty() {
-            out.legacy_requests.push(LegacyFrames {
-                peer,
-                conn: self.conn,
-                frames: std::mem::take(&mut self.frames),
-            });
+            let frames = std::mem::take(&mut self.frames);
+            out.legacy_requests.push(LegacyFrames { peer, conn: self.conn, frames });
         }
     }
 
-    /// Whether one of the core's requests has waited for longer than `patience`. Clients' wait for
+    /// Whether one of the core's requests has waited for longer than `timeout`. Clients' wait for
     /// as long as their leader pleases.
-    pub(super) fn is_overdue(&self, now: Millis, patience: u64) -> bool {
+    pub(super) fn is_overdue(&self, now: Millis, timeout: u64) -> bool {
         let of_core =
             |sent: &&Sent| !matches!(sent.asked, Asked::Write { .. } | Asked::ReadIndex { .. });
-        self.waiting.waiting().find(of_core).is_some_and(|sent| now.since(sent.at) > patience)
+        self.waiting.waiting().find(of_core).is_some_and(|sent| now.since(sent.at) > timeout)
     }
 }
 
 impl Links {
-    /// Sends a message of the core that asks something; answers to version 1 requests are not for
-    /// this connection and are left out.
-    pub(crate) fn ask_message<'a>(
-        &mut self,
-        now: Millis,
-        ends: (NodeId, NodeId),
-        message: &Message,
-        commit: Index,
-        payloads: impl IntoIterator<Item = (EntryKind, &'a [u8])>,
-    ) {
-        let asks = matches!(
-            message,
-            Message::PreVote { .. }
-                | Message::RequestVote { .. }
-                | Message::AppendEntries { .. }
-                | Message::ReadIndex { .. }
-        );
-        if let Some(asking) = self.asking.get_mut(&ends.1).filter(|_| asks) {
-            asking.ask(now, |out| {
-                Asked::encode(Ends::nodes(ends.0, ends.1), message, commit, payloads, out)
-            });
-        }
-    }
-
-    /// Sends a piece of a snapshot; `members` are the group's, with their addresses as far as they
-    /// are known.
-    pub(crate) fn ask_chunk<'a>(
-        &mut self,
-        now: Millis,
-        ends: (NodeId, NodeId),
-        chunk: &SnapshotChunk<'_>,
-        commit: Index,
-        members: &[(NodeId, &'a str)],
-    ) {
-        let server = |(member, address): &(NodeId, &'a str)| {
-            let endpoint = NulFree::new(address.as_bytes()).unwrap_or_default();
-            Server { id: member.0 as i32, endpoint, priority: 1, ..Server::default() }
-        };
-        if let Some(asking) = self.asking.get_mut(&ends.1) {
-            let members = members.iter().map(server).collect();
-            asking.ask(now, |out| {
-                Asked::encode_chunk(Ends::nodes(ends.0, ends.1), chunk, commit, members, out)
-            });
-        }
-    }
-
-    /// Passes a client's write on to the leader; false if there is no room for it.
-    pub(crate) fn ask_write(
-        &mut self,
-        now: Millis,
-        ends: (NodeId, NodeId),
-        request: u64,
-        command: &[u8],
-    ) -> bool {
-        let encode = |out: &mut Vec<u8>| {
-            Asked::encode_write(Ends::nodes(ends.0, ends.1), request, command, out)
-        };
-        self.asking.get_mut(&ends.1).is_some_and(|asking| asking.ask(now, encode))
-    }
-
     /// The request that an answer on this connection belongs to; `None` if the connection is not
     /// ours any more.
     fn asked(
@@ -166,13 +101,8 @@ impl Links {
     ) -> Option<Result<Asked, CloseReason>> {
         let asking = self.asking.get_mut(&peer).filter(|asking| asking.conn == conn)?;
         let Header::LegacyResponse(header) = header else { return None };
-        Some(
-            asking
-                .waiting
-                .answered(header.message_type)
-                .map(|sent| sent.asked)
-                .map_err(CloseReason::from),
-        )
+        let sent = asking.waiting.answered(header.message_type);
+        Some(sent.map(|sent| sent.asked).map_err(CloseReason::from))
     }
 }
 
@@ -205,22 +135,19 @@ impl Shard {
         let Header::LegacyResponse(header) = &frame.header else { return Ok(()) };
         match asked.read(header, &frame.body)? {
             Heard::Message(message) => self.with_raft(local, |replica, ctx| {
-                replica.note_whole(ctx, || received(peer, &message, &[], &[], true));
+                replica.core.note_whole(ctx, || received(peer, &message, &[], &[], true));
                 if replica.outbox.is_congested() {
                     ctx.counters.dropped += 1; // as a network may; the disk is far behind
                 } else {
-                    replica.present_at(peer);
-                    replica.step(ctx, Event::Receive { from: peer, message }, Payloads::None);
+                    replica.membership.mark_present(peer);
+                    replica.step(ctx, Event::Receive { from: peer, message });
                 }
             }),
             Heard::Chunk(answer) => {
-                self.with_raft(local, |replica, ctx| replica.snapshot_answer(ctx, peer, answer))
+                self.with_raft(local, |replica, ctx| replica.on_snapshot_answer(ctx, peer, answer))
             }
             Heard::Write { request, outcome } => {
-                let response = response(&outcome, frame);
-                if let Some(forwarded) = self.ctx.forwarded.remove(request) {
-                    self.ctx.reply(forwarded.group, forwarded.reply, response);
-                }
+                self.ctx.settle_forwarded(request, response(&outcome, frame));
             }
             Heard::Pong | Heard::Postponed => {}
         }
@@ -230,8 +157,7 @@ impl Shard {
     /// Closes our connection to `peer`, which contradicts itself or does not answer. The port logs
     /// the reason.
     fn legacy_give_up(&mut self, peer: NodeId, reason: CloseReason) {
-        let Context { legacy, out, .. } = &mut self.ctx;
-        legacy.give_up(out, peer, reason);
+        self.ctx.legacy.give_up(&mut self.ctx.out, peer, reason);
         self.peer_down(peer);
     }
 
@@ -241,7 +167,7 @@ impl Shard {
         if self.ctx.legacy.is_idle() {
             return;
         }
-        let election = self.ctx.options.timers.election_timeout.as_millis() as u64;
+        let election = self.ctx.election_ms();
         let Context { legacy, out, now, .. } = &mut self.ctx;
         let silent = legacy.overdue(*now, ELECTION_TIMEOUTS_MAX * election, out);
         legacy.ask_again_for_chunks(*now, election);
@@ -255,7 +181,7 @@ impl Shard {
 /// for progress.
 const ELECTION_TIMEOUTS_MAX: u64 = 10;
 
-/// What our client is reported.
+/// The response for our own client.
 fn response(outcome: &WriteOutcome<'_>, frame: &Frame) -> Response {
     let code = |code: ResultCode| {
         format!(

@@ -1,5 +1,6 @@
-//! Group 0 over connections that speak version 0. `spec::wire::legacy::translate` says what is
-//! said; here is who waits for whom.
+//! Compatibility with NuRaft: group 0 over connections with the legacy header (version 0).
+//! `spec::wire::legacy::translate` translates the messages; this module matches answers to
+//! requests. Raft's driver calls it through [`hooks`].
 //!
 //! Two rules hold everything together. The k-th answer of a connection belongs to its k-th request:
 //! so frames go to the very connection that they were made for, and one that cannot take them is
@@ -8,11 +9,15 @@
 
 mod answering;
 mod asking;
+mod hooks;
 mod places;
 
-pub(crate) use places::is_legacy_round;
+pub(crate) use hooks::{
+    answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, send, send_chunk,
+    snapshot_window,
+};
 
-use super::{io::Outputs, timers::Millis};
+use super::{io::Outputs, raft::core::Core, timers::Millis};
 use asking::Asking;
 use places::Answering;
 use roadstead_base::{close::CloseReason, frame::ConnId};
@@ -21,6 +26,7 @@ use roadstead_spec::{
     wire::legacy::translate::{Asked, Ends},
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// All version 0 connections of a node, seen from group 0.
 #[derive(Debug, Default)]
@@ -34,20 +40,19 @@ pub(crate) struct Links {
     /// it would come in another one's place.
     closing: BTreeSet<ConnId>,
     /// Group 0 as it was last stepped; `None` while it does not run here.
-    pub(crate) view: Option<View>,
-    /// Group 0 is not in its first life. Version 0 carries no incarnation and means the first one:
-    /// then nothing is heard or said over it. A peer that was away when the life began would
-    /// otherwise be heard as a member of it.
-    pub(crate) later_life: bool,
+    view: Option<View>,
+    /// Group 0 is not in its first incarnation, which is the one that version 0 means. Then nothing
+    /// travels by version 0: a peer that missed the new incarnation would count as a member of it.
+    is_reincarnated: bool,
 }
 
 /// What version 0 tells of group 0 in answers that the core has no part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct View {
+struct View {
     /// The term that it is in.
-    pub(crate) term: Term,
+    term: Term,
     /// Who leads it.
-    pub(crate) leader: Option<NodeId>,
+    leader: Option<NodeId>,
 }
 
 impl Links {
@@ -58,7 +63,25 @@ impl Links {
 
     /// Whether messages of this group travel to `peer` by version 0.
     pub(crate) fn carries(&self, group: GroupId, peer: NodeId) -> bool {
-        group == GroupId::DEFAULT && !self.later_life && self.speaks_legacy(peer)
+        self.can_carry(group) && self.speaks_legacy(peer)
+    }
+
+    fn can_carry(&self, group: GroupId) -> bool {
+        group == GroupId::DEFAULT && !self.is_reincarnated
+    }
+
+    /// A group opens on this node.
+    pub(super) fn opened(&mut self, group: GroupId, generation: u64) {
+        if group == GroupId::DEFAULT {
+            self.is_reincarnated = generation > 1;
+        }
+    }
+
+    /// A group was stepped, or (`None`) does not run as a Raft group.
+    pub(super) fn follow(&mut self, group: GroupId, core: Option<&Core>) {
+        if group == GroupId::DEFAULT {
+            self.view = core.map(|it| View { term: it.state.hard.term, leader: it.state.leader() });
+        }
     }
 
     /// Whether there is no such connection at all, as in a cluster of nodes of this release.
@@ -66,8 +89,7 @@ impl Links {
         self.asking.is_empty() && self.answering.is_empty()
     }
 
-    /// A connection stands that we dialled. Its first frame says who we are, which a quiet one
-    /// would owe forever.
+    /// A connection that we dialled is up. A ping tells the peer who we are, as only a frame can.
     pub(super) fn up(&mut self, now: Millis, node: NodeId, peer: NodeId, conn: ConnId) {
         let mut asking = Asking::new(conn);
         asking.ask(now, |out| Asked::encode_ping(Ends::nodes(node, peer), out));
@@ -99,23 +121,18 @@ impl Links {
     }
 
     /// An answer to `peer` was dropped: the connections whose answers it would shift are closed.
-    pub(crate) fn dropped(&mut self, out: &mut Outputs, peer: NodeId) {
-        let of_peer = self.answering.iter().filter(|(_, answering)| answering.peer == Some(peer));
-        let conns: Vec<ConnId> = of_peer
-            .filter(|(_, answering)| answering.waits_for_core())
-            .map(|(conn, _)| *conn)
-            .collect();
-        for conn in conns {
-            self.close(out, conn, CloseReason::LegacyDropped);
+    pub(crate) fn dropped(&mut self, out: &mut Outputs, group: GroupId, peer: NodeId) {
+        if group == GroupId::DEFAULT {
+            self.close_waiting(out, Some(peer), CloseReason::LegacyDropped);
         }
     }
 
-    /// Group 0 has stopped here, or never ran: the core answers nothing any more.
-    pub(super) fn close_waiting(&mut self, out: &mut Outputs) {
-        let waiting = self.answering.iter().filter(|(_, answering)| answering.waits_for_core());
-        let conns: Vec<ConnId> = waiting.map(|(conn, _)| *conn).collect();
-        for conn in conns {
-            self.close(out, conn, CloseReason::NoGroupZero);
+    /// Closes the connections, of one peer or of all, that wait for an answer of the core.
+    fn close_waiting(&mut self, out: &mut Outputs, of: Option<NodeId>, reason: CloseReason) {
+        let waits = |it: &Answering| it.waits_for_core() && (of.is_none() || it.peer == of);
+        let waiting = self.answering.iter().filter(|(_, answering)| waits(answering));
+        for conn in Vec::from_iter(waiting.map(|(conn, _)| *conn)) {
+            self.close(out, conn, reason.clone());
         }
     }
 
@@ -130,17 +147,13 @@ impl Links {
         }
     }
 
-    /// Gives up connections on which the core's requests got no answer for longer than `patience`;
+    /// Gives up connections on which the core's requests got no answer for longer than `timeout`;
     /// returns their peers.
-    pub(super) fn overdue(&mut self, now: Millis, patience: u64, out: &mut Outputs) -> Vec<NodeId> {
-        let overdue = self.asking.iter().filter(|(_, asking)| asking.is_overdue(now, patience));
+    pub(super) fn overdue(&mut self, now: Millis, timeout: u64, out: &mut Outputs) -> Vec<NodeId> {
+        let overdue = self.asking.iter().filter(|(_, asking)| asking.is_overdue(now, timeout));
         let peers: Vec<NodeId> = overdue.map(|(peer, _)| *peer).collect();
         for peer in &peers {
-            self.give_up(
-                out,
-                *peer,
-                CloseReason::LegacySilent(std::time::Duration::from_millis(patience)),
-            );
+            self.give_up(out, *peer, CloseReason::LegacySilent(Duration::from_millis(timeout)));
         }
         peers
     }

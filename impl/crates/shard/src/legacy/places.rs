@@ -1,4 +1,4 @@
-//! Places: requests on connections that others dialled, and who owes the answer that belongs there.
+//! Keeps answers in the order of their requests, on version 0 connections that others dialled.
 
 use super::{Links, View};
 use crate::{
@@ -14,7 +14,7 @@ use roadstead_spec::{
     raft::{Message, ReadId, Round},
     wire::{
         AnswerQueue, Place,
-        body::SnapshotResult,
+        body::{SnapshotAnswer, SnapshotResult},
         legacy::{
             ResultCode,
             translate::{Answer, Standing, Untranslatable},
@@ -31,7 +31,7 @@ const REQUESTS_MAX: usize = 16 << 10;
 const ROUND_MARK: u64 = 1 << 63;
 
 /// Whether the core's answer of this round belongs to a version 0 request.
-pub(crate) const fn is_legacy_round(round: Round) -> bool {
+pub(super) const fn is_legacy_round(round: Round) -> bool {
     round.0 & ROUND_MARK != 0
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Seat {
 /// A connection that somebody else dialled.
 #[derive(Debug)]
 pub(super) struct Answering {
-    /// `None`: a client, or a stranger.
+    /// `None`: a client, or an unidentified connection.
     pub(super) peer: Option<NodeId>,
     queue: AnswerQueue<Answer>,
     /// Requests whose answers others owe, in order.
@@ -92,6 +92,11 @@ impl Owed {
     /// long as their group has no quorum.
     pub(super) const fn is_of_core(self) -> bool {
         matches!(self, Self::PreVote(_) | Self::Vote | Self::Append | Self::Chunk { .. })
+    }
+
+    /// The number of the chunk that was sent; 0 for other requests.
+    const fn sequence(self) -> u64 {
+        if let Self::Chunk { sequence, .. } = self { sequence } else { 0 }
     }
 }
 
@@ -180,17 +185,12 @@ impl Links {
     pub(super) fn answer_chunk(
         &mut self,
         peer: NodeId,
-        transfer: u64,
-        next: u64,
-        result: SnapshotResult,
+        answer: &SnapshotAnswer,
         standing: Standing,
     ) -> bool {
-        let is_it = |open: &Open| {
-            matches!(
-                open.what,
-                Owed::Chunk { transfer: asked, .. } if asked == transfer
-            )
-        };
+        let SnapshotAnswer { transfer, next, result, .. } = *answer;
+        let is_it =
+            |it: &Open| matches!(it.what, Owed::Chunk { transfer: asked, .. } if asked == transfer);
         let Some(answering) = self
             .answering
             .values_mut()
@@ -207,33 +207,20 @@ impl Links {
             // it.
             return true;
         }
-        let answer = |open: &Open| {
-            let sequence = if let Owed::Chunk { sequence, .. } = open.what { sequence } else { 0 };
-            Answer::chunk(open.asker, sequence, next, result, standing)
-        };
+        let answer =
+            |it: &Open| Answer::chunk(it.asker, it.what.sequence(), next, result, standing);
         answering.settle(is_it, answer)
     }
 
     /// Pieces that are staged for too long are asked for again: behind them wait the answers to
     /// heartbeats.
-    pub(super) fn ask_again_for_chunks(&mut self, now: Millis, patience: u64) {
+    pub(super) fn ask_again_for_chunks(&mut self, now: Millis, timeout: u64) {
         for answering in self.answering.values_mut() {
-            let is_late = |open: &Open| {
-                matches!(
-                    open.what,
-                    Owed::Chunk { since, .. } if now.since(since) > patience
-                )
-            };
+            let is_old = |since| now.since(since) > timeout;
+            let is_late = |it: &Open| matches!(it.what, Owed::Chunk { since, .. } if is_old(since));
             let again = |open: &Open| {
-                let sequence =
-                    if let Owed::Chunk { sequence, .. } = open.what { sequence } else { 0 };
-                Answer::chunk(
-                    open.asker,
-                    sequence,
-                    sequence,
-                    SnapshotResult::Continue,
-                    Standing::default(),
-                )
+                let next = open.what.sequence();
+                Answer::chunk(open.asker, next, next, SnapshotResult::Continue, Standing::default())
             };
             while answering.settle(is_late, again) {}
         }

@@ -1,9 +1,10 @@
-//! The rounds of one Raft group on one member.
+//! One member's part in [comparing](crate::comparisons) the states of a Raft group.
 
-use super::{election_timeout, outvoted, pause};
+use super::{core::Core, membership::Membership};
 use crate::{
+    comparisons::{outvoted, pause},
     context::{Context, encoded},
-    replica::Replica,
+    progress::Progress,
     timers::Millis,
 };
 use roadstead_applier::{SliceDigest, StateEpoch, Work};
@@ -21,9 +22,18 @@ use std::collections::BTreeMap;
 /// Election timeouts for which a round waits for members that lag, or whose frames were lost.
 const ROUND_MAX: u64 = 10;
 
+/// What a round needs of this node's replica.
+pub(crate) struct Participant<'a> {
+    pub(super) apply: &'a mut Progress,
+    pub(super) broken: &'a mut Option<String>,
+    pub(super) core: &'a Core,
+    pub(super) membership: &'a Membership,
+    pub(super) epoch: StateEpoch,
+}
+
 /// Every member keeps all of it, so that a new leader goes on where the last one stopped.
 #[derive(Default)]
-pub(super) struct Rounds {
+pub(crate) struct Rounds {
     round: Option<Round>,
     /// What each member told last, with its round. It may come before the leader's request.
     told: BTreeMap<NodeId, (u64, Option<[u8; 32]>)>,
@@ -53,85 +63,85 @@ struct Round {
 }
 
 /// How a round has ended.
-pub(super) struct Finding {
-    pub(super) at: Index,
-    pub(super) digests: BTreeMap<NodeId, [u8; 32]>,
-    pub(super) verdict: Verdict,
+pub(crate) struct Finding {
+    pub(crate) at: Index,
+    pub(crate) digests: BTreeMap<NodeId, [u8; 32]>,
+    pub(crate) verdict: Verdict,
 }
 
 impl Rounds {
     /// Once per election timeout.
-    pub(super) fn look(&mut self, replica: &mut Replica, ctx: &mut Context) {
+    pub(crate) fn look(&mut self, own: &mut Participant<'_>, ctx: &mut Context) {
         if self.round.as_ref().is_some_and(|round| round.deadline <= ctx.now) {
-            self.end(replica, ctx);
+            self.end(own, ctx);
         }
-        if self.compared != Some(replica.epoch) && replica.apply.applied.index > Index(0) {
-            match replica.state.leader() {
-                Some(_) if replica.leads() => self.is_wanted = true,
-                Some(leader) => send(replica, ctx, leader, &Comparison::Want),
+        if self.compared != Some(own.epoch) && own.apply.applied.index > Index(0) {
+            match own.core.state.leader() {
+                Some(_) if own.core.leads() => self.is_wanted = true,
+                Some(leader) => send(own, ctx, leader, &Comparison::Want),
                 None => {}
             }
         }
     }
 
     /// Whether this member should begin a round. A state that has not changed is not read again.
-    pub(super) fn is_due(&self, replica: &Replica, ctx: &Context) -> bool {
+    pub(crate) fn is_due(&self, own: &Participant<'_>, ctx: &Context) -> bool {
         let goes_on = !self.from.is_empty() && !self.is_stuck;
         let is_time = ctx.now.since(self.ended) >= pause(ctx, 0)
-            && self.equal_at != Some(replica.state.log.last());
-        replica.leads()
+            && self.equal_at != Some(own.core.state.log.last());
+        own.core.leads()
             && self.round.is_none()
             && (goes_on || is_time || self.is_wanted)
-            && able(replica, ctx).count() > 1
+            && able(own, ctx).count() > 1
     }
 
     /// The leader asks all who can answer.
-    pub(super) fn begin(&mut self, replica: &mut Replica, ctx: &mut Context) {
-        if !self.is_due(replica, ctx) {
+    pub(crate) fn begin(&mut self, own: &mut Participant<'_>, ctx: &mut Context) {
+        if !self.is_due(own, ctx) {
             return;
         }
         let request = DigestRequest {
             round: ctx.random(0..=u64::MAX),
-            at: replica.state.log.last(),
+            at: own.core.state.log.last(),
             from: self.from.clone(),
-            members: able(replica, ctx).collect(),
+            members: able(own, ctx).collect(),
         };
         let ask = Comparison::Ask(request.clone());
-        request.members.iter().for_each(|member| send(replica, ctx, *member, &ask));
-        self.take_part(replica, ctx, request);
+        request.members.iter().for_each(|member| send(own, ctx, *member, &ask));
+        self.take_part(own, ctx, request);
     }
 
-    pub(super) fn hear(
+    pub(crate) fn hear(
         &mut self,
-        replica: &mut Replica,
+        own: &mut Participant<'_>,
         ctx: &mut Context,
         from: NodeId,
         message: Comparison,
     ) {
         match message {
-            Comparison::Ask(request) if replica.state.leader() == Some(from) => {
-                self.end(replica, ctx);
-                self.take_part(replica, ctx, request);
+            Comparison::Ask(request) if own.core.state.leader() == Some(from) => {
+                self.end(own, ctx);
+                self.take_part(own, ctx, request);
             }
-            _ if replica.config().part(from).is_none() => {}
+            _ if own.core.config().part(from).is_none() => {}
             Comparison::Ask(_) => {}
             Comparison::Want => self.is_wanted = true,
-            Comparison::Tell { round, digest } => self.count(replica, ctx, from, (round, digest)),
+            Comparison::Tell { round, digest } => self.count(own, ctx, from, (round, digest)),
         }
     }
 
-    fn take_part(&mut self, replica: &mut Replica, ctx: &mut Context, request: DigestRequest) {
+    fn take_part(&mut self, own: &mut Participant<'_>, ctx: &mut Context, request: DigestRequest) {
         // Whoever still waits says so again.
         self.is_wanted &= !request.from.is_empty() && !self.is_stuck;
-        replica.apply.digest(ctx, replica.key, request.clone());
-        let deadline = ctx.now.plus(ROUND_MAX * election_timeout(ctx));
-        self.round = Some(Round { request, epoch: replica.epoch, deadline, next: None });
+        own.apply.digest(ctx, own.core.key, request.clone());
+        let deadline = ctx.now.plus(ROUND_MAX * ctx.election_ms());
+        self.round = Some(Round { request, epoch: own.epoch, deadline, next: None });
     }
 
     /// This member's digest is there.
-    pub(super) fn own(
+    pub(crate) fn digested(
         &mut self,
-        replica: &mut Replica,
+        own: &mut Participant<'_>,
         ctx: &mut Context,
         number: u64,
         digest: Option<SliceDigest>,
@@ -142,13 +152,13 @@ impl Rounds {
         let hash = digest.as_ref().map(|digest| digest.hash);
         round.next = digest.map(|digest| digest.next);
         let tell = Comparison::Tell { round: number, digest: hash };
-        round.request.members.iter().for_each(|member| send(replica, ctx, *member, &tell));
-        self.count(replica, ctx, replica.state.id, (number, hash));
+        round.request.members.iter().for_each(|member| send(own, ctx, *member, &tell));
+        self.count(own, ctx, own.core.state.id, (number, hash));
     }
 
     fn count(
         &mut self,
-        replica: &mut Replica,
+        own: &mut Participant<'_>,
         ctx: &mut Context,
         by: NodeId,
         told: (u64, Option<[u8; 32]>),
@@ -157,26 +167,26 @@ impl Rounds {
         let Some(Round { request, .. }) = &self.round else { return };
         let has_told = |member| self.told.get(member).is_some_and(|it| it.0 == request.round);
         if request.members.iter().all(has_told)
-            || self.judge(replica, request).outvotes(replica.state.id)
+            || self.finding(own, request).outvotes(own.core.state.id)
         {
-            self.end(replica, ctx);
+            self.end(own, ctx);
         }
     }
 
-    fn judge(&self, replica: &Replica, request: &DigestRequest) -> Finding {
+    fn finding(&self, own: &Participant<'_>, request: &DigestRequest) -> Finding {
         let told = self.told.iter().filter(|(_, (round, _))| *round == request.round);
         let digests =
             told.filter_map(|(member, (_, digest))| Some((*member, (*digest)?))).collect();
-        let verdict = corruption::judge(&digests, |has| replica.config().is_quorum(has));
+        let verdict = corruption::judge(&digests, |has| own.core.config().is_quorum(has));
         Finding { at: request.at, digests, verdict }
     }
 
     /// Ends the round, if there is one, with the digests that have come.
-    fn end(&mut self, replica: &mut Replica, ctx: &mut Context) {
+    fn end(&mut self, own: &mut Participant<'_>, ctx: &mut Context) {
         let Some(Round { request, epoch, next, .. }) = self.round.take() else { return };
-        let finding = self.judge(replica, &request);
+        let finding = self.finding(own, &request);
         let (is_first, differs) = (request.from.is_empty(), finding.differs());
-        let next = next.filter(|_| finding.digests.len() > 1 && epoch == replica.epoch);
+        let next = next.filter(|_| finding.digests.len() > 1 && epoch == own.epoch);
         if next.is_some() && (is_first || differs) {
             self.compared = Some(epoch);
         }
@@ -186,9 +196,9 @@ impl Rounds {
             self.equal_at = Some(request.at);
         }
         if next.is_some() {
-            if finding.outvotes(replica.state.id) {
-                ctx.out.job(replica.key, Work::MarkCorrupt { at: request.at });
-                replica.broken = Some(outvoted(replica.group, Protocol::Raft, request.at));
+            if finding.outvotes(own.core.state.id) {
+                ctx.out.job(own.core.key, Work::MarkCorrupt { at: request.at });
+                *own.broken = Some(outvoted(own.core.group, Protocol::Raft, request.at));
             }
             ctx.counters.comparisons += 1;
             self.findings.push(finding);
@@ -196,17 +206,17 @@ impl Rounds {
         let next = next.filter(|_| !differs);
         (self.is_stuck, self.ended) = (next.is_none(), ctx.now);
         self.from = next.unwrap_or(request.from);
-        self.told.retain(|member, _| replica.config().part(*member).is_some());
+        self.told.retain(|member, _| own.core.config().part(*member).is_some());
     }
 
     /// Of the rounds that have ended since the last call, and in which this member was compared.
-    pub(super) fn take_findings(&mut self) -> Vec<Finding> {
+    pub(crate) fn take_findings(&mut self) -> Vec<Finding> {
         std::mem::take(&mut self.findings)
     }
 }
 
 impl Finding {
-    pub(super) fn outvotes(&self, member: NodeId) -> bool {
+    pub(crate) fn outvotes(&self, member: NodeId) -> bool {
         matches!(&self.verdict, Verdict::Quorum { outvoted } if outvoted.contains(&member))
     }
 
@@ -217,20 +227,21 @@ impl Finding {
 
 /// To an older release the frame would end the connection.
 fn understands(ctx: &Context, peer: NodeId) -> bool {
-    ctx.links.contains(&peer) && ctx.heirs.has(peer, FEATURE_DIGESTS)
+    ctx.links.contains(&peer) && ctx.features.has(peer, FEATURE_DIGESTS)
 }
 
 /// The members that a leader can ask, itself included.
-fn able<'a>(replica: &'a Replica, ctx: &'a Context) -> impl Iterator<Item = NodeId> + 'a {
+fn able(own: &Participant<'_>, ctx: &Context) -> impl Iterator<Item = NodeId> {
     let is_able = |id: &NodeId| {
-        *id == replica.state.id || (understands(ctx, *id) && replica.runs_at(ctx, *id))
+        *id == own.core.state.id
+            || (understands(ctx, *id) && own.membership.runs_at(ctx, own.core, *id))
     };
-    replica.config().members().filter(is_able)
+    own.core.config().members().filter(is_able)
 }
 
-fn send(replica: &Replica, ctx: &mut Context, to: NodeId, message: &Comparison) {
+fn send(own: &Participant<'_>, ctx: &mut Context, to: NodeId, message: &Comparison) {
     if understands(ctx, to) {
-        let route = replica.route(ctx, to);
+        let route = own.core.route(to);
         encoded(message.encode(&route, ctx.out.peer(to, Lane::Control)));
     }
 }

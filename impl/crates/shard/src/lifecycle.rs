@@ -1,20 +1,21 @@
-//! Groups begin and end on this node because their members change, or their quorum was lost.
+//! Groups join and leave this node when their members change, or when they are recovered after the
+//! loss of a quorum. Peers are told of addresses, data folders and superseded incarnations.
 
 use super::{
     Lifecycle, Millis, NotChanged, Shard,
-    members::SUPERSEDED,
+    raft::membership::SUPERSEDED,
     slot::{Phase, Running, Slot},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
-    raft::{Goal, Unchanged},
+    raft::Goal,
     trace::Dispatched,
     wire::{
         ExtendedHeader, FEATURE_HISTORY, StoreId,
         body::{Address, Members, Route},
     },
 };
-use roadstead_store::{Append, Entry, EntryKind, Kept, Local, OpenedGroup, Recovered, Write};
+use roadstead_store::{Local, OpenedGroup, Write};
 
 /// How often addresses and recoveries are announced to all peers.
 const ANNOUNCE_EVERY_ELECTION_TIMEOUTS: u64 = 5;
@@ -32,15 +33,11 @@ impl Shard {
         on: Index,
         goal: Goal,
     ) -> Result<(), NotChanged> {
-        self.ctx.now = now;
-        let mut result = Err(NotChanged::NotHere);
-        if let Ok(&local) = self.registry.route_any(group, now.0) {
-            self.with_running(local, |running, ctx| {
-                result =
-                    running.raft().map_or(Err(NotChanged::Fixed), |it| it.change(ctx, on, goal));
-            });
-        }
-        result
+        self.ask_raft(now, group, (NotChanged::NotHere, NotChanged::Fixed), |replica, ctx| {
+            let event = replica.membership.change(ctx, &replica.core, on, goal)?;
+            replica.step(ctx, event);
+            Ok(())
+        })
     }
 
     /// A group that has lost its quorum, as it would go on with this member alone: what to write to
@@ -50,36 +47,15 @@ impl Shard {
     /// When it has a quorum, or writes are under way.
     pub fn alone(&self, group: GroupId) -> Result<(Write, OpenedGroup), NotChanged> {
         let slot = self.slot(group).ok_or(NotChanged::NotHere)?;
-        let replica = match &slot.phase {
-            Phase::Running(Running::Raft(replica)) => replica,
-            Phase::Running(Running::Pbft(_)) => return Err(NotChanged::Fixed),
-            _ => return Err(NotChanged::NotHere),
-        };
-        let has_quorum = replica.config().is_quorum(|id| replica.runs_at(&self.ctx, id));
-        if has_quorum && replica.disputed_by().is_none() {
-            return Err(NotChanged::HasQuorum);
+        match &slot.phase {
+            Phase::Running(Running::Raft(replica)) => replica.alone(&self.ctx, &slot.record),
+            Phase::Running(Running::Pbft(_)) => Err(NotChanged::Fixed),
+            _ => Err(NotChanged::NotHere),
         }
-        if replica.outbox.pending() > 0 {
-            return Err(Unchanged::NotNow.into());
-        }
-        let (hard, log) = replica.state.alone();
-        let payload = replica.params.config(&log).to_payload().into();
-        let entries = vec![Entry { term: hard.term, kind: EntryKind::Config, payload }];
-        let append = Some(Append { first: log.last(), entries });
-        let (base, runs, last) = (log.base(), log.runs().to_vec(), log.last());
-        let (configs, kept) = (log.configs().clone(), Kept::default());
-        let history = replica.histories.own.clone();
-        let opened = OpenedGroup {
-            record: slot.record.clone(),
-            state_epoch: replica.epoch.0,
-            log: Ok(Recovered { hard, base, runs, last, configs, history, kept }),
-            size: replica.size.clone(),
-        };
-        Ok((Write::Persist { hard: Some(hard), truncate_from: None, append }, opened))
     }
 
-    /// Takes a group out that is to be opened again under other keys, in the same life. Its data
-    /// stays until [`Shard::destroy`].
+    /// Takes a group out that is to be opened again under other keys, in the same incarnation.
+    /// Its data stays until [`Shard::destroy`].
     pub fn close(&mut self, now: Millis, group: GroupId) {
         self.ctx.now = now;
         let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
@@ -89,12 +65,12 @@ impl Shard {
         }
     }
 
-    /// From now on members of this life of a group are stopped when they send something.
+    /// From now on members of this incarnation are stopped when they send something.
     pub fn supersede(&mut self, group: GroupId, incarnation: Incarnation) {
         self.superseded.insert((group, incarnation));
     }
 
-    /// Whether a group has stopped here because another life of it was begun.
+    /// Whether a group has stopped here because another incarnation of it has begun.
     pub fn is_superseded(&self, group: GroupId) -> bool {
         self.slot(group)
             .is_some_and(|it| matches!(&it.phase, Phase::Failed(why) if why == SUPERSEDED))
@@ -113,7 +89,7 @@ impl Shard {
 
     /// A peer ran release 0.1 when it was met last. That holds until its next hello.
     pub fn set_met_as_0_1(&mut self, node: NodeId) {
-        self.ctx.heirs.met_as_0_1.insert(node);
+        self.ctx.features.met_as_0_1.insert(node);
     }
 
     /// These addresses go to all peers that are connected, and to each one that connects.
@@ -130,12 +106,12 @@ impl Shard {
         self.ctx.links.clone().into_iter().for_each(|peer| self.announce(peer));
     }
 
-    /// Tells a peer the addresses that were set at run time, and which lives are superseded: it
-    /// would not ask a survivor that it knows as a learner, or not at all. And it learns whose data
-    /// folders count, so that it refuses an empty one of a member that it has never met.
+    /// Tells a peer the addresses that were set at run time, and which incarnations are superseded:
+    /// it would not ask a survivor that it knows as a learner, or not at all. It also learns whose
+    /// data folders count, so that it refuses an empty one of a member that it has never met.
     pub(super) fn announce(&mut self, to: NodeId) {
-        for (group, life) in self.superseded.clone() {
-            self.tell_if_superseded(to, group, life);
+        for (group, incarnation) in self.superseded.clone() {
+            self.tell_if_superseded(to, group, incarnation);
         }
         let (from, group) = (self.ctx.options.node, GroupId::DEFAULT);
         let route = Route { from, to, group, incarnation: Incarnation::default() };
@@ -144,15 +120,16 @@ impl Shard {
         }
         let counts = |(node, _): &(NodeId, _)| *node != to && self.ctx.counted.contains(node);
         let stores = Vec::from_iter(self.ctx.stores.clone().into_iter().filter(counts));
-        if !stores.is_empty() && self.ctx.heirs.has(to, FEATURE_HISTORY) {
+        if !stores.is_empty() && self.ctx.features.has(to, FEATURE_HISTORY) {
             self.ctx.send_members(&route, &Members::Stores(stores));
         }
     }
 
     /// Whether a peer is a member of a Raft group of this node, which believes it anyway.
     fn is_raft_member(&self, peer: NodeId) -> bool {
-        self.slots.iter().flatten().any(|slot| {
-            matches!(&slot.phase, Phase::Running(Running::Raft(it)) if it.config().part(peer).is_some())
+        self.slots.iter().flatten().any(|slot| match &slot.phase {
+            Phase::Running(Running::Raft(it)) => it.core.config().part(peer).is_some(),
+            _ => false,
         })
     }
 
@@ -174,22 +151,29 @@ impl Shard {
             Ok((incarnation, Members::Invite(invitation))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));
             }
-            Ok((life, message)) => match self.registry.route(group, life, self.ctx.now.0) {
-                Ok(&local) => self.with_raft(local, |it, ctx| it.on_members(ctx, from, message)),
-                Err(_) if message == Members::Ask => self.tell_if_superseded(from, group, life),
-                Err(_) => {}
-            },
+            Ok((incarnation, message)) => {
+                match self.registry.route(group, incarnation, self.ctx.now.0) {
+                    Ok(&local) => {
+                        self.with_raft(local, |it, ctx| it.on_members(ctx, from, message))
+                    }
+                    Err(_) if message == Members::Ask => {
+                        self.tell_if_superseded(from, group, incarnation)
+                    }
+                    Err(_) => {}
+                }
+            }
         }
     }
 
-    /// A peer does not have this life of a group. It may have an older one.
+    /// A peer does not have this incarnation of a group. It may have an older one.
     pub(super) fn invite(&mut self, peer: NodeId, local: Local) {
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
-        slot.invite(&mut self.ctx, peer);
-        let lives =
-            (slot.record.group, Incarnation(0))..=(slot.record.group, Incarnation(u64::MAX));
-        for (group, life) in Vec::from_iter(self.superseded.range(lives).copied()) {
-            self.tell_if_superseded(peer, group, life);
+        if let Phase::Running(Running::Raft(it)) = &mut slot.phase {
+            it.membership.invite(&mut self.ctx, &it.core, peer, &slot.record);
+        }
+        let all = (slot.record.group, Incarnation(0))..=(slot.record.group, Incarnation(u64::MAX));
+        for (group, incarnation) in Vec::from_iter(self.superseded.range(all).copied()) {
+            self.tell_if_superseded(peer, group, incarnation);
         }
     }
 
@@ -210,9 +194,10 @@ impl Shard {
         let keep = self.ctx.options.timers.removed_keep.as_millis() as u64;
         for slot in self.slots.iter_mut().flatten() {
             let Some(replica) = slot.running().and_then(Running::raft) else { continue };
-            let is_due = replica.removed.is_some_and(|it| self.ctx.now.since(it.since) >= keep);
+            let is_due =
+                replica.membership.removed_since().is_some_and(|at| self.ctx.now.since(at) >= keep);
             if is_due && replica.outbox.pending() == 0 {
-                let hard = replica.state.hard.without_log(replica.state.log.last_id());
+                let hard = replica.core.state.hard.without_log(replica.core.state.log.last_id());
                 let (group, incarnation) = (slot.record.group, slot.key.incarnation);
                 slot.remove(&mut self.ctx);
                 let _ = self.registry.deregister(group);

@@ -1,0 +1,126 @@
+//! The calls by which Raft's driver leaves NuRaft's special cases to this module.
+
+use super::places::is_legacy_round;
+use crate::{context::Context, raft::core::Core};
+use roadstead_base::response::Rejection;
+use roadstead_spec::{
+    GroupId, Index, NodeId,
+    raft::Message,
+    wire::{
+        Lane,
+        body::{EntryKind, SnapshotAnswer, SnapshotChunk},
+        legacy::{
+            NulFree, Server,
+            translate::{Asked, Ends, Standing},
+        },
+    },
+};
+
+/// What every version 0 answer says about the log.
+pub(super) fn standing(core: &Core, receives_snapshot: bool) -> Standing {
+    Standing { last: core.state.log.last(), receives_snapshot }
+}
+
+/// Gives a message to the version 0 request that it answers; false if none waits for it.
+pub(crate) fn answer(
+    ctx: &mut Context,
+    core: &Core,
+    receives_snapshot: bool,
+    to: NodeId,
+    message: &Message,
+) -> bool {
+    core.group == GroupId::DEFAULT
+        && !ctx.legacy.answering.is_empty()
+        && ctx.legacy.answer(to, message, standing(core, receives_snapshot))
+}
+
+/// The same for the answer to a chunk of a snapshot.
+pub(crate) fn answer_chunk(
+    ctx: &mut Context,
+    core: &Core,
+    receives_snapshot: bool,
+    to: NodeId,
+    answer: &SnapshotAnswer,
+) -> bool {
+    core.group == GroupId::DEFAULT
+        && ctx.legacy.answer_chunk(to, answer, standing(core, receives_snapshot))
+}
+
+/// Whether a message that [`answer`] did not take is for a version 0 connection that has closed.
+pub(crate) fn is_orphan(message: &Message) -> bool {
+    matches!(message, Message::AppendEntriesResponse { round, .. } if is_legacy_round(*round))
+}
+
+/// Sends a request of the core. Other messages answer version 1 requests, and are dropped.
+pub(crate) fn send<'a>(
+    ctx: &mut Context,
+    to: NodeId,
+    message: &Message,
+    commit: Index,
+    payloads: impl IntoIterator<Item = (EntryKind, &'a [u8])>,
+) {
+    let is_request = matches!(
+        message,
+        Message::PreVote { .. }
+            | Message::RequestVote { .. }
+            | Message::AppendEntries { .. }
+            | Message::ReadIndex { .. }
+    );
+    if let Some(asking) = ctx.legacy.asking.get_mut(&to).filter(|_| is_request) {
+        let ends = Ends::nodes(ctx.options.node, to);
+        asking.ask(ctx.now, |out| Asked::encode(ends, message, commit, payloads, out));
+    }
+}
+
+/// Sends a chunk of a snapshot. It names the voters, with their addresses as far as they are known.
+pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &SnapshotChunk<'_>) {
+    let Some(asking) = ctx.legacy.asking.get_mut(&to) else { return };
+    let server = |member: NodeId| {
+        let address = ctx.options.addresses.get(&member).map_or("", String::as_str);
+        let endpoint = NulFree::new(address.as_bytes()).unwrap_or_default();
+        Server { id: member.0 as i32, endpoint, priority: 1, ..Server::default() }
+    };
+    let members = core.config().voters().map(server).collect();
+    let ends = Ends::nodes(ctx.options.node, to);
+    asking.ask(ctx.now, |out| Asked::encode_chunk(ends, chunk, core.state.commit, members, out));
+}
+
+/// Chunks in flight to `to`. NuRaft sends one at a time, so a heartbeat waits behind one at most.
+pub(crate) fn snapshot_window(ctx: &Context, to: NodeId, usual: u64) -> u64 {
+    if ctx.legacy.speaks_legacy(to) { 1 } else { usual }
+}
+
+/// Forwards a write of group 0. Returns the lane that it counts for, or why there is no room.
+pub(crate) fn forward(
+    ctx: &mut Context,
+    to: NodeId,
+    number: u64,
+    command: &[u8],
+) -> Result<Lane, &'static str> {
+    // The connection has a bound of its own, and no bulk lane.
+    let lane =
+        ctx.forwarded.lane_for(&ctx.options.limits, GroupId::DEFAULT, command.len(), usize::MAX)?;
+    let ends = Ends::nodes(ctx.options.node, to);
+    let encode = |out: &mut Vec<u8>| Asked::encode_write(ends, number, command, out);
+    if ctx.legacy.asking.get_mut(&to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
+        return Ok(lane);
+    }
+    Err("too many requests wait on the connection to the leader, which speaks the legacy header")
+}
+
+/// Whether a new leader's no-op must be empty. The legacy header carries no other, and group 0 may
+/// be switched to it for as long as it has its founders.
+pub(crate) fn needs_empty_noop(core: &Core) -> bool {
+    core.group == GroupId::DEFAULT && core.has_founders() && core.config().members().count() > 1
+}
+
+/// The rejection of a group that has no leader, and reaches no quorum because members speak the
+/// legacy header, which cannot carry it.
+pub(crate) fn blocks_quorum(ctx: &Context, core: &Core) -> Option<Rejection> {
+    if core.state.leader().is_some() || ctx.legacy.can_carry(core.group) {
+        return None;
+    }
+    let legacy = Vec::from_iter(core.config().voters().filter(|id| ctx.legacy.speaks_legacy(*id)));
+    let is_lost = !core.config().is_quorum(|id| id == core.state.id || ctx.links.contains(&id));
+    (is_lost && !legacy.is_empty()).then(|| Rejection::peer_is_legacy(&legacy))
+}

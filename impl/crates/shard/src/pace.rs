@@ -1,0 +1,81 @@
+//! Adapts timers to the load of the event loop.
+//!
+//! A node whose ticks come late cannot tell a silent leader from its own lateness, so its election
+//! timeouts grow. A node that leads thousands of groups sends the idle ones fewer heartbeats.
+
+use super::timers::Millis;
+use roadstead_base::settings::Timers as Timeouts;
+
+/// How many times its own lateness a node waits longer for leaders.
+const WAITS_PER_LATENESS: u64 = 4;
+/// Groups that a node leads with a heartbeat each at every tick; with twice as many an idle group
+/// gets every second one, and so on.
+const BEATS_PER_TICK: u64 = 1_000;
+/// Heartbeats that an idle group's followers get within an election timeout, however many groups
+/// there are.
+const BEATS_PER_TIMEOUT: u64 = 3;
+
+/// How a node keeps up with its ticks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Pace {
+    /// How late the last tick came, in milliseconds.
+    last: u64,
+    /// How late ticks come at least. One late tick is a pause, two in a row are too much work.
+    lateness: u64,
+    ticks: u64,
+    /// Idle groups get a heartbeat at one of so many ticks.
+    beat_every: u64,
+}
+
+impl Pace {
+    /// A tick that was due at `due`, on a node that leads so many groups.
+    pub(crate) fn tick(&mut self, now: Millis, due: Millis, leading: u64, timers: &Timeouts) {
+        let (late, heartbeat) = (now.since(due), timers.heartbeat.as_millis() as u64);
+        self.lateness = if late.min(self.last) >= heartbeat { late.min(self.last) } else { 0 };
+        self.last = late;
+        self.ticks += 1;
+        let most = timers.election_timeout.as_millis() as u64 / heartbeat / BEATS_PER_TIMEOUT;
+        self.beat_every = (leading / BEATS_PER_TICK).clamp(1, most.max(1));
+    }
+
+    /// Milliseconds by which election timeouts are longer.
+    pub(crate) fn extra_wait(&self) -> u64 {
+        self.lateness * WAITS_PER_LATENESS
+    }
+
+    /// Whether an idle group's followers hear of their leader at this tick, in round robin.
+    pub(crate) fn beats(&self, local: u32) -> bool {
+        (self.ticks + u64::from(local)).is_multiple_of(self.beat_every.max(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMERS: fn() -> Timeouts = Timeouts::default;
+
+    #[test]
+    fn one_late_tick_is_a_pause_and_two_are_too_much_work() {
+        let (mut pace, timers) = (Pace::default(), TIMERS());
+        for (late, lateness) in [(5_000, 0), (50, 0), (700, 0), (900, 700), (300, 300), (0, 0)] {
+            pace.tick(Millis(10_000 + late), Millis(10_000), 0, &timers);
+            assert_eq!(pace.lateness, lateness, "after a tick that was {late} ms late");
+        }
+    }
+
+    /// Goal: with many groups each idle one gets fewer heartbeats, but three per election timeout.
+    /// Method: count them over the ticks of some timeouts.
+    #[test]
+    fn idle_groups_take_turns_when_there_are_many() {
+        for (leading, beats) in [(1, 30), (1_999, 30), (2_000, 15), (3_500, 10), (100_000, 10)] {
+            let mut pace = Pace::default();
+            let mut counts = [0; 4];
+            for _ in 0..30 {
+                pace.tick(Millis(0), Millis(0), leading, &TIMERS());
+                (0..4).for_each(|group| counts[group as usize] += u32::from(pace.beats(group)));
+            }
+            assert_eq!(counts, [beats; 4], "{leading} groups");
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! What a Raft member does with a client's request: reject it, queue it in the [`Intake`], or
+//! forward it to the leader.
+
+use super::{
+    core::Core,
+    histories::{DISPUTED, Histories},
+    membership::Membership,
+    space,
+};
+use crate::{
+    context::{Context, encoded},
+    forwards::Forwarded,
+    intake::Intake,
+    io::{Operation, ReplyTo, Request},
+    legacy,
+    progress::Progress,
+};
+use roadstead_base::response::Rejection;
+use roadstead_spec::{
+    NodeId,
+    wire::{
+        FEATURE_NUMBERS,
+        body::{Consistency, Forward},
+    },
+};
+use roadstead_store::space::Room;
+
+/// A group's intake, and what decides whether a request may enter it.
+pub(super) struct Admission<'a> {
+    pub(super) intake: &'a mut Intake,
+    pub(super) core: &'a Core,
+    pub(super) membership: &'a Membership,
+    pub(super) histories: &'a Histories,
+    pub(super) apply: &'a Progress,
+    /// Writes in the log whose outcome is open.
+    pub(super) proposed: usize,
+    /// Whether the outbox waits for too many writes of the disk.
+    pub(super) is_congested: bool,
+}
+
+impl Admission<'_> {
+    /// Everything that waits is bounded here; what is in the log already is never rejected.
+    pub(super) fn request(self, ctx: &mut Context, request: Request) {
+        let Self { intake, core, apply, .. } = self;
+        let is_stale =
+            matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });
+        let unavailable = (self.membership.rejection_if_removed(ctx, request.reply))
+            .or_else(|| self.histories.disputed_by(core).map(|_| DISPUTED))
+            .or_else(|| if is_stale { None } else { legacy::blocks_quorum(ctx, core) });
+        if let Some(rejection) = unavailable {
+            return intake.reject(ctx, request.reply, rejection);
+        }
+        let invalid =
+            intake.invalid(ctx, &request).or_else(|| too_new(ctx, core, intake, &request));
+        let is_old = |member| {
+            ctx.legacy.speaks_legacy(member) || ctx.features.may_lack(member, FEATURE_NUMBERS)
+        };
+        let rejection = match &request.operation {
+            _ if invalid.is_some() => invalid,
+            Operation::Numbered(_) if core.config().voters().any(is_old) => {
+                Some(Rejection::Unnumbered)
+            }
+            // A follower with a full disk appends nothing, so it would never reach the read index.
+            Operation::Query { .. }
+                if !is_stale && ctx.space.room() == Room::Full && !core.leads() =>
+            {
+                Some(Rejection::NotLeader { leader: core.state.leader() })
+            }
+            // A state that is empty or old has no users yet, and would let everybody watch.
+            Operation::Query { .. } if is_stale && apply.applied < core.state.hard.held => {
+                Some(Rejection::Busy("this member has joined or lost data, and has not caught up"))
+            }
+            Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
+            _ if !core.leads() => return forward(ctx, core, &request),
+            write => space::rejects_write(ctx, core, intake.classifier, write.for_machine())
+                .or_else(|| {
+                    let bytes = request.bytes();
+                    intake.write_backpressure(ctx, apply, self.proposed, bytes, self.is_congested)
+                }),
+        };
+        intake.admit(ctx, request, rejection);
+    }
+}
+
+/// Rejects a command that a member's release does not know.
+fn too_new(ctx: &Context, core: &Core, intake: &Intake, request: &Request) -> Option<Rejection> {
+    let required = match &request.operation {
+        Operation::Query { .. } => 0,
+        write => intake.classifier.required_features(write.for_machine()),
+    };
+    if required == 0 {
+        return None;
+    }
+    let old = core.config().members().find(|member| ctx.features.may_lack(*member, required))?;
+    Some(Rejection::Malformed(format!(
+        "node {old} runs a release that does not know this command; upgrade it and start it, \
+         then try again (docs/operate/upgrade.md)"
+    )))
+}
+
+/// Sends a write of one of our clients to the leader. A write is forwarded once only: two members
+/// that each take the other for the leader would send it back and forth.
+fn forward(ctx: &mut Context, core: &Core, request: &Request) {
+    let leader = core.state.leader();
+    let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. });
+    let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.reaches(core.group, *to)) else {
+        return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });
+    };
+    if let Err(why) = send_to_leader(ctx, core, to, request) {
+        ctx.counters.busy += 1;
+        ctx.reject(core.group, request.reply, Rejection::Busy(why));
+    }
+}
+
+/// Sends a forwarded write, or says why there is no room for it.
+fn send_to_leader(
+    ctx: &mut Context,
+    core: &Core,
+    to: NodeId,
+    request: &Request,
+) -> Result<(), &'static str> {
+    let (group, command) = (core.group, request.operation.payload());
+    let (number, bytes) = (ctx.number(), command.len());
+    let Request { reply, deadline, .. } = *request;
+    let lane = if ctx.legacy.carries(group, to) {
+        legacy::forward(ctx, to, number, command)?
+    } else {
+        let room = ctx.bulk_room_left(to);
+        let lane = ctx.forwarded.lane_for(&ctx.options.limits, group, bytes, room)?;
+        let forward = Forward {
+            origin_boot: ctx.options.boot,
+            request: number,
+            timeout_ms: deadline.since(ctx.now).try_into().unwrap_or(u32::MAX),
+            command,
+            numbered: matches!(request.operation, Operation::Numbered(_)),
+        };
+        encoded(forward.encode(&core.route(to), ctx.out.peer(to, lane)));
+        lane
+    };
+    ctx.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
+    Ok(())
+}

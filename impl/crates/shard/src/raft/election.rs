@@ -1,0 +1,165 @@
+//! Election timers, with backoff and a quota of campaigns per node.
+//!
+//! Thousands of groups may lose their leader at once, and each election needs two rounds of two
+//! disks: if all campaign together, timeouts end before the votes are durable, and nobody leads.
+//!
+//! - After an election without a leader the group's timeout doubles, up to [`DOUBLINGS_MAX`] times,
+//!   until it hears one.
+//! - The timeouts of groups without a leader are spread so that a node starts [`STARTS_PER_MS`]
+//!   campaign a millisecond on average.
+//! - At most [`CAMPAIGNS_MAX`] campaigns of a node are under way. The others wait for a permit, in
+//!   the order in which they were due.
+//!
+//! With a few groups none of this shows. Timers are nondeterministic inputs of the core, so nothing
+//! here can harm safety.
+
+use super::core::Core;
+use crate::{
+    context::Context,
+    timers::{Millis, Timers},
+};
+use roadstead_spec::{
+    Term,
+    raft::{Event, Role},
+};
+use std::collections::BTreeMap;
+
+/// Campaigns of one node that are under way at most.
+pub(crate) const CAMPAIGNS_MAX: usize = 256;
+/// How often a group's election timeout doubles at most: 16 times the configured one.
+const DOUBLINGS_MAX: u64 = 4;
+/// Campaigns that groups without a leader start per millisecond, on average.
+const STARTS_PER_MS: u64 = 1;
+
+/// Campaigns of a node's groups, named by their local numbers.
+#[derive(Debug, Default)]
+pub(crate) struct Campaigns {
+    /// Those under way, with the moment at which its permit expires.
+    under_way: BTreeMap<u32, Millis>,
+    /// Groups whose timeout has ended, by the moment at which it did.
+    due: Timers,
+    /// Groups without a leader at the last tick.
+    pub(crate) leaderless: u64,
+}
+
+impl Campaigns {
+    /// The group that may campaign next, if there is a permit.
+    pub(crate) fn next(&mut self, now: Millis) -> Option<u32> {
+        if self.under_way.len() >= CAMPAIGNS_MAX {
+            self.under_way.retain(|_, until| *until > now);
+        }
+        if self.under_way.len() < CAMPAIGNS_MAX { self.due.pop_due(now) } else { None }
+    }
+
+    /// How many there are.
+    #[cfg(test)]
+    pub(crate) fn under_way(&self) -> usize {
+        self.under_way.len()
+    }
+
+    /// The group does not campaign any more.
+    pub(crate) fn end(&mut self, local: u32) {
+        self.under_way.remove(&local);
+    }
+}
+
+/// The two timeouts of a member.
+#[derive(Debug)]
+pub(super) struct ElectionTimer {
+    /// When the shortest possible election timeout ends.
+    minimum: Millis,
+    /// When this member's own ends; never while it waits for a permit.
+    deadline: Millis,
+    /// The last term in which it knew a leader.
+    led_in: Term,
+}
+
+impl ElectionTimer {
+    pub(super) const fn new(term: Term) -> Self {
+        Self { minimum: Millis::NEVER, deadline: Millis::NEVER, led_in: term }
+    }
+
+    pub(super) fn reset(&mut self, ctx: &mut Context, core: &Core) {
+        self.minimum = ctx.now.plus(shortest_wait(ctx));
+        self.draw(ctx, core);
+        self.arm(ctx, core);
+    }
+
+    pub(super) fn arm(&self, ctx: &mut Context, core: &Core) {
+        ctx.timers.arm(core.key.local.0, self.minimum.min(self.deadline));
+    }
+
+    /// Draws the next deadline: one to two election timeouts (Raft paper §5.2), or more with
+    /// backoff. A member whose disk runs full, or whose node stops, lets the others go first.
+    pub(super) fn draw(&mut self, ctx: &mut Context, core: &Core) {
+        let configured = shortest_wait(ctx);
+        let is_unfit = ctx.space.is_short() || ctx.is_stopping;
+        let late = if is_unfit && !core.leads() { 2 * configured } else { 0 };
+        // Each election has raised the term, and the last one is still open.
+        let lost_elections = core.state.hard.term.0.saturating_sub(self.led_in.0).saturating_sub(1);
+        let shortest = configured << lost_elections.min(DOUBLINGS_MAX);
+        let has_leader = core.state.leader().is_some();
+        let spread = if has_leader { 0 } else { ctx.campaigns.leaderless / STARTS_PER_MS };
+        let wait = ctx.random(shortest..=shortest + shortest.max(spread));
+        self.deadline = ctx.now.plus(late + wait);
+    }
+
+    pub(super) fn minimum_timeout(&mut self, now: Millis) -> Option<Event> {
+        (self.minimum <= now).then(|| {
+            self.minimum = Millis::NEVER;
+            Event::MinimumTimeout
+        })
+    }
+
+    /// Whether the election timeout is to be stepped now. A member that could win queues for a
+    /// permit instead; any other causes no writes, and needs none.
+    pub(super) fn expires(&mut self, ctx: &mut Context, core: &Core, is_removed: bool) -> bool {
+        if self.deadline > ctx.now {
+            return false;
+        }
+        ctx.campaigns.end(core.key.local.0); // the last one has failed
+        let is_reached = |id| id == ctx.options.node || ctx.reaches(core.group, id);
+        let is_out = is_removed || !core.config().is_voter(core.state.id);
+        if core.leads() || is_out || !core.config().is_quorum(is_reached) {
+            return true;
+        }
+        ctx.campaigns.due.arm(core.key.local.0, self.deadline);
+        self.deadline = Millis::NEVER;
+        false
+    }
+
+    /// Takes the permit that is free, unless a leader or a candidate was heard meanwhile.
+    pub(super) fn takes_permit(&self, ctx: &mut Context, core: &Core) -> bool {
+        let waits = self.deadline == Millis::NEVER;
+        if waits {
+            // Long enough for an answer to the pre-vote. A member that gets none may be refused
+            // for as long as it asks, and must not keep others waiting.
+            let until = ctx.now.plus(ctx.election_ms());
+            ctx.campaigns.under_way.insert(core.key.local.0, until);
+        }
+        waits
+    }
+
+    /// Ends the backoff when a leader is known, and keeps or returns the permit with a new role.
+    pub(super) fn after_step(&mut self, ctx: &mut Context, core: &Core, is_new_role: bool) {
+        if core.state.leader().is_some() {
+            self.led_in = core.state.hard.term;
+        }
+        match core.state.role {
+            _ if !is_new_role => {}
+            Role::PreCandidate { .. } => {}
+            // A vote takes as long as the disks do: the permit is kept until the next timeout.
+            Role::Candidate { .. } => {
+                ctx.campaigns.under_way.insert(core.key.local.0, Millis::NEVER);
+            }
+            Role::Follower { .. } | Role::Leader(_) | Role::Recovering(_) => {
+                ctx.campaigns.end(core.key.local.0);
+            }
+        }
+    }
+}
+
+/// The shortest silence after which a leader may be gone.
+fn shortest_wait(ctx: &Context) -> u64 {
+    ctx.election_ms() + ctx.pace.extra_wait()
+}

@@ -1,0 +1,170 @@
+//! Detects members whose log has another history than this one's, as after a restore from an old
+//! backup. Messages carry a summary of the sender's history; [`roadstead_spec::history`] compares
+//! it, and decides which side yields.
+
+use super::core::Core;
+use crate::{
+    context::{Context, encoded},
+    legacy,
+};
+use bytes::Bytes;
+use roadstead_base::response::Rejection;
+use roadstead_spec::{
+    EntryId, Index, NodeId, Term,
+    history::{History, Opening, Rank, Summary, Verdict},
+    raft::Message,
+    wire::{FEATURE_HISTORY, Lane},
+};
+use std::collections::BTreeMap;
+
+/// What clients get while neither side yields. That ends when one of them elects a leader.
+pub(super) const DISPUTED: Rejection = Rejection::Busy(
+    "members of the group have different histories; see `roadstead status`, and `roadstead group \
+     recover --help` if it lasts",
+);
+pub(super) const YIELDS: &str =
+    "this member's history is not the group's; its data is being set aside";
+
+/// The history of a member, and what it knows of the others'.
+#[derive(Debug)]
+pub(super) struct Histories {
+    pub(super) own: History,
+    /// The leader that was compared last, and its term.
+    leader: Option<(NodeId, Term)>,
+    /// Its history, which becomes the own one with its snapshot.
+    leaders: History,
+    /// Members that have another one, with their rank when they spoke last.
+    others: BTreeMap<NodeId, Rank>,
+}
+
+/// What the summary in a message shows.
+pub(super) enum Check {
+    /// The message may go to the core.
+    Same,
+    /// The sender has another history.
+    Diverged(Summary),
+    /// This member lacks entries that it has acknowledged.
+    LostEntries,
+}
+
+impl Histories {
+    pub(super) fn new(own: History) -> Self {
+        Self { own, leader: None, leaders: History::default(), others: BTreeMap::new() }
+    }
+
+    /// A snapshot through `at` is installed in `term`; returns the history to store with it.
+    pub(super) fn install(&mut self, term: Term, at: EntryId, keep_suffix: bool) -> History {
+        if !keep_suffix {
+            // Another leader's may have openings that were never committed.
+            let is_senders = self.leader.is_some_and(|(_, led)| led == term);
+            self.own = if is_senders { self.leaders.through(at.index) } else { History::default() };
+        }
+        self.own.through(at.index)
+    }
+
+    /// The summary that goes with a message to `to`.
+    pub(super) fn summary_for(
+        &self,
+        ctx: &Context,
+        core: &Core,
+        to: NodeId,
+        message: &Message,
+    ) -> Option<Summary> {
+        let reads_it = ctx.features.has(to, FEATURE_HISTORY);
+        reads_it.then(|| self.own.summary_with(&core.params, &core.state, to, message))?
+    }
+
+    /// Checks the summary of a message. A sender with another history gets this member's summary.
+    pub(super) fn check(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        from: NodeId,
+        message: &Message,
+        summary: Option<Summary>,
+    ) -> Check {
+        if let Some(summary) = summary {
+            if self.own.diverges(&core.state, &summary) {
+                if ctx.links.contains(&from) {
+                    let own = self.own.summary(&core.params, &core.state, from);
+                    encoded(own.encode(&core.route(from), ctx.out.peer(from, Lane::Control)));
+                }
+                return Check::Diverged(summary);
+            }
+            if summary.shows_loss(&core.state) {
+                return Check::LostEntries;
+            }
+            if let Message::AppendEntries { term, .. } = message
+                && *term >= core.state.hard.term
+            {
+                let is_another = self.leader.replace((from, *term)) != Some((from, *term));
+                if is_another || summary.history.openings().len() > self.leaders.openings().len() {
+                    self.leaders = summary.history;
+                }
+            }
+        }
+        self.others.remove(&from);
+        Check::Same
+    }
+
+    /// Whether a snapshot that `from` sends in `term` may be taken: its history has been compared,
+    /// or never will be.
+    pub(super) fn has_compared(
+        &self,
+        ctx: &Context,
+        core: &Core,
+        from: NodeId,
+        term: Term,
+    ) -> bool {
+        let is_compared = self.leader == Some((from, term));
+        let is_due = ctx.features.has(from, FEATURE_HISTORY) && term >= core.state.hard.term;
+        !self.others.contains_key(&from) && (is_compared || !is_due)
+    }
+
+    /// What this member must do about the history of `peer`; `None` if it does not diverge.
+    pub(super) fn verdict(
+        &mut self,
+        core: &Core,
+        peer: NodeId,
+        theirs: &Summary,
+    ) -> Option<Verdict> {
+        if !self.own.diverges(&core.state, theirs) {
+            return None;
+        }
+        let (group, is_news) = (core.group, self.others.insert(peer, theirs.rank).is_none());
+        let verdict = Rank::of(&core.params, &core.state, peer).against(theirs.rank);
+        if is_news && verdict == Verdict::Stands {
+            tracing::warn!(%group, %peer, "the member has another history, and must yield");
+        } else if is_news && verdict == Verdict::Undecided {
+            tracing::error!(%group, "{}", explain_dispute(core, peer));
+        }
+        Some(verdict)
+    }
+
+    /// A member with another history that need not yield to this one's.
+    pub(super) fn disputed_by(&self, core: &Core) -> Option<NodeId> {
+        let is_open = |(peer, theirs): &(&NodeId, &Rank)| {
+            Rank::of(&core.params, &core.state, **peer).against(**theirs) != Verdict::Stands
+        };
+        self.others.iter().find(is_open).map(|(peer, _)| *peer)
+    }
+}
+
+pub(super) fn explain_dispute(core: &Core, peer: NodeId) -> String {
+    format!(
+        "node {peer} has another history of the group, and nothing says which is right; start \
+         all other members; if that does not end it, stop those whose data is to go, and run \
+         `roadstead group recover {} --lost NODE,…`",
+        core.group
+    )
+}
+
+/// The payload of the no-op at `index`, which opens a term of this member. Its nonce tells this
+/// term from one with the same number in another history.
+pub(super) fn opening(ctx: &mut Context, core: &Core, index: Index) -> Bytes {
+    if legacy::needs_empty_noop(core) {
+        return Bytes::new();
+    }
+    let (after, nonce) = (core.id_at(index.prev()), ctx.random(0..=u64::MAX).to_le_bytes());
+    Opening { after, term: core.state.hard.term, nonce }.to_payload().into()
+}

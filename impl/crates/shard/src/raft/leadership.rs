@@ -1,0 +1,205 @@
+//! Leadership transfer (dissertation §3.10), so that nobody waits for an election timeout. A leader
+//! transfers when its node stops, when an operator asks, and when the preferred leader is back.
+//!
+//! While a leader has a transfer target it rejects writes, as a group without a leader does:
+//! nothing has happened, and the client tries again.
+//!
+//! This module decides only *when* the core steps [`Event::Transfer`]; it cannot harm safety.
+
+use super::core::Core;
+use crate::{
+    Shard,
+    context::{Context, encoded},
+    timers::Millis,
+};
+use roadstead_spec::{
+    GroupId, NodeId,
+    balance::preference,
+    raft::{Event, Flow},
+    wire::{ExtendedHeader, FEATURE_TRANSFER, Lane, body::NotTaken},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Entries that a transfer target may lack: the group accepts no writes until it has them.
+const LAG_MAX: u64 = 1_000;
+/// A node that is stopping is no target for so long. By then its connections are gone.
+const DECLINED_MS: u64 = 5_000;
+/// A node that has come back leads again after this long: it may be restarted once more.
+const SETTLED_MS: u64 = 30_000;
+/// Transfers to preferred leaders that begin with one tick.
+const REBALANCED_MAX: usize = 10;
+
+/// What a node knows of its peers as transfer targets.
+#[derive(Debug, Default)]
+pub(crate) struct TransferTargets {
+    /// Those that are stopping, and until when that is assumed.
+    stopping: BTreeMap<NodeId, Millis>,
+    /// Those that have come back and have not got their groups yet, and when they connected.
+    back: BTreeMap<NodeId, Millis>,
+}
+
+impl TransferTargets {
+    /// A node that `leads` nothing yet has nothing to give back: the peer takes part in all
+    /// elections from now on. So no leader moves in a cluster whose nodes have started together.
+    pub(crate) fn up(&mut self, now: Millis, peer: NodeId, leads: bool) {
+        if leads {
+            self.back.insert(peer, now);
+        }
+        self.stopping.remove(&peer);
+    }
+
+    pub(crate) fn down(&mut self, peer: NodeId) {
+        self.back.remove(&peer);
+    }
+
+    /// A peer has refused to take over.
+    pub(super) fn declined(&mut self, now: Millis, peer: NodeId) {
+        self.stopping.insert(peer, now.plus(DECLINED_MS));
+    }
+
+    fn stops(&self, now: Millis, peer: NodeId) -> bool {
+        self.stopping.get(&peer).is_some_and(|until| *until > now)
+    }
+
+    /// Those that have been there for long enough to lead again.
+    fn settled(&self, now: Millis) -> BTreeSet<NodeId> {
+        let settled = |(_, since): &(&NodeId, &Millis)| now.since(**since) >= SETTLED_MS;
+        self.back.iter().filter(settled).map(|(peer, _)| *peer).collect()
+    }
+}
+
+/// Why leadership is not transferred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotPassedOn {
+    /// Somebody else must be asked.
+    #[error(
+        "this node does not lead the group; {}",
+        leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}"))
+    )]
+    NotLeader {
+        /// Who leads, if this node knows.
+        leader: Option<NodeId>,
+    },
+    /// The protocol says who leads.
+    #[error("members of a pbft group take turns; nobody chooses who leads")]
+    TakeTurns,
+    /// The node has no vote in the group.
+    #[error("node {0} is no member of the group, or has no vote")]
+    NoMember(NodeId),
+    /// The node is not connected.
+    #[error("node {0} is not connected to the leader; start it, or name another member")]
+    Away(NodeId),
+    /// The node runs a release without transfers.
+    #[error("node {0} runs a release that cannot be told to lead; upgrade it")]
+    TooOld(NodeId),
+    /// The node stops.
+    #[error("node {0} is stopping; name another member")]
+    Stops(NodeId),
+    /// Only one at a time, and none before the leader's first entry is committed.
+    #[error(
+        "the leader was elected just now, or passes the group on already; try again in a second"
+    )]
+    TooEarly,
+    /// The transfer target did not take over in time.
+    #[error(
+        "node {0} has not taken over within an election timeout; `roadstead status` shows whether \
+         it lags"
+    )]
+    GivenUp(NodeId),
+}
+
+impl Shard {
+    /// Gives peers that have come back the groups that they should lead. This happens once per
+    /// return, so it does not undo an operator's transfer before the next one.
+    pub(crate) fn rebalance_leaders(&mut self) {
+        let settled = self.ctx.targets.settled(self.ctx.now);
+        if settled.is_empty() || self.ctx.is_stopping {
+            return;
+        }
+        let mut begun = 0;
+        self.for_each_raft(|replica, ctx| {
+            if begun < REBALANCED_MAX
+                && let Some(to) = preferred(ctx, &replica.core).filter(|to| settled.contains(to))
+            {
+                begun += 1;
+                replica.step(ctx, transfer(&replica.core, to));
+            }
+        });
+        if begun < REBALANCED_MAX {
+            self.ctx.targets.back.retain(|peer, _| !settled.contains(peer));
+        }
+    }
+
+    /// Has another member lead a group that this node leads. It has begun when this returns; the
+    /// group's status tells who leads.
+    ///
+    /// # Errors
+    /// When it cannot begin.
+    pub fn pass_on(&mut self, now: Millis, group: GroupId, to: NodeId) -> Result<(), NotPassedOn> {
+        let absent = NotPassedOn::NotLeader { leader: None };
+        self.ask_raft(now, group, (absent, NotPassedOn::TakeTurns), |replica, ctx| {
+            let Some(event) = transfer_to(ctx, &replica.core, to)? else { return Ok(()) };
+            replica.step(ctx, event);
+            let target = replica.core.state.as_leader().and_then(|leader| leader.heir);
+            if target == Some(to) { Ok(()) } else { Err(NotPassedOn::TooEarly) }
+        })
+    }
+}
+
+/// Checks an operator's choice of target. There is no event if that is this leader.
+fn transfer_to(ctx: &Context, core: &Core, to: NodeId) -> Result<Option<Event>, NotPassedOn> {
+    match to {
+        _ if !core.leads() => Err(NotPassedOn::NotLeader { leader: core.state.leader() }),
+        _ if !core.config().is_voter(to) => Err(NotPassedOn::NoMember(to)),
+        _ if to == ctx.options.node => Ok(None),
+        _ if !ctx.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
+        _ if !ctx.features.has(to, FEATURE_TRANSFER) => Err(NotPassedOn::TooOld(to)),
+        _ if ctx.targets.stops(ctx.now, to) => Err(NotPassedOn::Stops(to)),
+        _ => Ok(Some(transfer(core, to))),
+    }
+}
+
+/// The event that begins a transfer.
+pub(crate) fn transfer(core: &Core, to: NodeId) -> Event {
+    tracing::debug!(group = %core.group, %to, "another member is to lead");
+    Event::Transfer { to }
+}
+
+/// Who can take over soonest: the first in the order of preference that keeps up, or else the first
+/// that is being replicated to.
+pub(crate) fn best_target(ctx: &Context, core: &Core) -> Option<NodeId> {
+    let targets = preference(core.group, &core.config().voters().collect())
+        .into_iter()
+        .filter(|peer| may_lead(ctx, *peer))
+        .filter_map(|peer| Some((peer, lag(core, peer)?)));
+    targets.min_by_key(|(_, lag)| *lag > LAG_MAX).map(|(peer, _)| peer)
+}
+
+/// The preferred leader among the connected voters, if it is a peer that can take over now.
+fn preferred(ctx: &Context, core: &Core) -> Option<NodeId> {
+    core.state.as_leader().filter(|leader| leader.heir.is_none())?;
+    let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.links.contains(voter);
+    let first =
+        preference(core.group, &core.config().voters().collect()).into_iter().find(is_there)?;
+    (lag(core, first)? <= LAG_MAX && may_lead(ctx, first)).then_some(first)
+}
+
+/// How many entries a follower lacks; `None` while it is probed or needs a snapshot.
+fn lag(core: &Core, peer: NodeId) -> Option<u64> {
+    let progress = core.state.as_leader()?.peers.get(peer)?;
+    let is_replicated = matches!(progress.flow, Flow::Replicate { .. });
+    is_replicated.then(|| core.state.log.last().0.saturating_sub(progress.matched.0))
+}
+
+fn may_lead(ctx: &Context, peer: NodeId) -> bool {
+    ctx.links.contains(&peer)
+        && ctx.features.has(peer, FEATURE_TRANSFER)
+        && !ctx.targets.stops(ctx.now, peer)
+        && !ctx.space.is_short_at(peer, ctx.now)
+}
+
+/// Answers a TimeoutNow on a node that is stopping. To the core the message is lost.
+pub(super) fn decline(ctx: &mut Context, core: &Core, leader: NodeId, header: &ExtendedHeader) {
+    let answer = NotTaken { refused: header.message_type, index: header.index };
+    encoded(answer.encode_busy(&core.route(leader), ctx.out.peer(leader, Lane::Control)));
+}

@@ -1,0 +1,113 @@
+//! The bytes of a group's log, and when to compact it. The core knows only indices and terms.
+
+use super::{core::Core, records};
+use crate::{context::Context, progress::weight, tail::Tail};
+use roadstead_applier::StateEpoch;
+use roadstead_spec::{EntryId, Index, outbox::Ticket, raft::Event};
+use roadstead_store::{
+    LogSize,
+    entry::Entry,
+    submission::{Submission, Write},
+};
+
+/// While a follower receives a snapshot, the log keeps this many times as much, so that the
+/// follower finds what it needs behind it.
+pub(super) const TRANSFER_KEEPS_TIMES: u64 = 10;
+/// While the disk runs full the log keeps this part of what it usually does: enough for followers
+/// that keep up.
+const SHORT_KEEPS_PART: u64 = 8;
+
+/// The cached entries, the size of the log, and the state that it may be compacted behind.
+pub(super) struct Log {
+    pub(super) tail: Tail,
+    /// Of the whole log, on disk and on its way there.
+    pub(super) size: LogSize,
+    /// Where the state machine's data lies.
+    pub(super) epoch: StateEpoch,
+    /// Last entry whose state is durable.
+    pub(super) durable_state: EntryId,
+    /// Last entry of which the core knows that.
+    pub(super) snapshot: EntryId,
+}
+
+impl Log {
+    pub(super) fn new(base: EntryId, last: Index, size: LogSize, epoch: StateEpoch) -> Self {
+        Self { tail: Tail::behind(last), size, epoch, durable_state: base, snapshot: base }
+    }
+
+    /// Changes the cache, and keeps the node's sum of cached bytes right.
+    fn change_tail(&mut self, ctx: &mut Context, change: impl FnOnce(&mut Tail)) {
+        let others = ctx.tail_bytes.saturating_sub(self.tail.bytes());
+        change(&mut self.tail);
+        ctx.tail_bytes = others + self.tail.bytes();
+    }
+
+    pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
+        self.change_tail(ctx, |tail| {
+            (first.0..).zip(entries).for_each(|(at, entry)| tail.push(Index(at), entry.clone()));
+        });
+        self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
+    }
+
+    pub(super) fn truncate(&mut self, ctx: &mut Context, from: Index) {
+        self.change_tail(ctx, |tail| tail.truncate_from(from));
+        self.size.truncate(from);
+    }
+
+    /// Drops all entries; the next one follows `last`.
+    pub(super) fn clear(&mut self, ctx: &mut Context, last: Index) {
+        self.change_tail(ctx, |tail| *tail = Tail::behind(last));
+        self.size = LogSize::default();
+    }
+
+    /// Drops cached entries that are applied and that no follower which keeps up needs.
+    pub(super) fn evict(&mut self, ctx: &mut Context, core: &Core, applied: Index) {
+        let needed = core.state.as_leader().map_or(applied, |leader| {
+            leader.peers.iter().map(|(_, progress)| progress.matched).min().unwrap_or(applied)
+        });
+        let others = ctx.tail_bytes.saturating_sub(self.tail.bytes());
+        let room = ctx.options.limits.log_cache_bytes.saturating_sub(others);
+        self.change_tail(ctx, |tail| tail.evict(applied.min(needed), applied, room));
+    }
+
+    /// Whether a snapshot through `at` is worthwhile: enough entries follow the last one, or the
+    /// log has twice the bytes that may stay. `is_sending`: a snapshot is on its way to a follower.
+    pub(super) fn is_long(&self, ctx: &Context, core: &Core, at: Index, is_sending: bool) -> bool {
+        let may_stay = bytes_max(ctx, is_sending);
+        let held = at.0.saturating_sub(core.state.log.base().index.0);
+        at.0.saturating_sub(self.snapshot.index.0) >= ctx.options.limits.snapshot_entries
+            || (self.size.bytes() >= may_stay.saturating_mul(2)
+                && self.size.entries_within(at, may_stay) < held)
+    }
+
+    /// The event that lets the core compact the log behind the durable state.
+    pub(super) fn take_snapshot(&mut self, ctx: &Context, is_sending: bool) -> Event {
+        let at = self.durable_state;
+        self.snapshot = at.max(self.snapshot);
+        let keep = self.size.entries_within(at.index, bytes_max(ctx, is_sending));
+        Event::SnapshotTaken { at, keep }
+    }
+}
+
+/// Bytes that may stay in the log when it is compacted.
+fn bytes_max(ctx: &Context, is_sending: bool) -> u64 {
+    let usual = ctx.options.limits.snapshot_bytes;
+    if ctx.space.is_short() {
+        usual / SHORT_KEEPS_PART
+    } else if is_sending {
+        usual.saturating_mul(TRANSFER_KEEPS_TIMES)
+    } else {
+        usual
+    }
+}
+
+/// Gives a write to the storage thread.
+pub(super) fn submit(ctx: &mut Context, core: &Core, ticket: Ticket, write: Write) {
+    if ctx.records.is_whole()
+        && let Some(fact) = records::issued(ticket, &write)
+    {
+        core.note(ctx, &fact);
+    }
+    let (local, incarnation) = (core.key.local, core.key.incarnation);
+    ctx.out.submissions.push(Submission { local, incarnation, ticket: ticket.0, write });
+}

@@ -1,0 +1,299 @@
+//! What the shard calls on a Raft group. Each call goes to the parts concerned, and the events that
+//! they return are stepped.
+
+use super::{Replica, proposals::abandon, space, step::Payloads};
+use crate::{
+    context::Context,
+    intake::{EXPIRED, STOPPED, machine_request},
+    io::{LogRead, ReadFor, Request},
+    member::{Extent, Member},
+};
+use bytes::Bytes;
+use roadstead_applier::Outcome;
+use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
+use roadstead_spec::{
+    EntryId, Index, NodeId, lease,
+    outbox::Ticket,
+    raft::Event,
+    trace::Fact,
+    wire::{ExtendedHeader, WireError},
+};
+use roadstead_store::entry::Entry;
+
+impl Member for Replica {
+    fn request(&mut self, ctx: &mut Context, request: Request) {
+        self.admission().request(ctx, request);
+    }
+
+    /// One proposal for all writes, and one read index for all reads.
+    fn flush_arrived(&mut self, ctx: &mut Context) {
+        if !self.intake.arrived.is_empty() {
+            let mut arrived = std::mem::take(&mut self.intake.arrived);
+            let count = arrived.len() as u32;
+            self.step_with(ctx, Event::Propose { count }, Payloads::Proposed(&mut arrived));
+            for request in arrived.drain(..) {
+                // Neither appended nor refused: the outbox is halted.
+                self.intake.refuse(ctx, &request, Rejection::NotLeader { leader: None });
+            }
+            self.intake.arrived = arrived;
+        }
+        if self.intake.reads.has_arrived() {
+            self.ask_read_index(ctx);
+        }
+    }
+
+    fn let_in_large(&mut self, ctx: &mut Context) {
+        self.intake.admit_large(ctx);
+        self.flush_arrived(ctx);
+    }
+
+    fn frame(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        header: &ExtendedHeader,
+        frame: &Frame,
+    ) -> Result<(), WireError> {
+        self.on_frame(ctx, from, header, &frame.body)
+    }
+
+    fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
+        self.core.note(ctx, &Fact::Durable { through: ticket });
+        let mut actions = std::mem::take(&mut ctx.actions);
+        self.outbox.durable(ticket, &mut actions);
+        self.waits_for_disk = (self.outbox.pending() > 0).then_some(ctx.now);
+        self.execute(ctx, actions, Payloads::None);
+    }
+
+    fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
+        let Self { core, sending, receiving, membership, .. } = self;
+        match outcome {
+            Outcome::Applied { through, answers, content } => {
+                core.note_whole(ctx, || Fact::Applied { content });
+                self.applied(ctx, through, answers);
+            }
+            Outcome::Installed { applied, .. } => {
+                core.note(ctx, &Fact::Installed { at: applied });
+                self.applied(ctx, applied, Vec::new());
+            }
+            // A follower drops its state machine's commands: the leader's makes them, too.
+            Outcome::Proposes { commands, term } => {
+                if core.leads() && lease::may_propose(term, core.state.hard.term) {
+                    for command in commands {
+                        let request = machine_request(ctx, command);
+                        self.request(ctx, request);
+                    }
+                    self.flush_arrived(ctx);
+                }
+            }
+            Outcome::SnapshotOpened { transfer, at, .. } => {
+                let failed = sending.opened(ctx, core, transfer, at);
+                self.step(ctx, failed);
+            }
+            Outcome::SnapshotChunk { transfer, chunk } => {
+                sending.send_chunk(ctx, core, membership, transfer, &chunk);
+            }
+            Outcome::SnapshotGone { transfer, why } => {
+                let failed = sending.gone(ctx, core, transfer, &why);
+                self.step(ctx, failed);
+            }
+            Outcome::StageWants { transfer, sequence } => {
+                receiving.wants(ctx, core, transfer, sequence);
+            }
+            Outcome::Staged { transfer, at, epoch } => {
+                let received = receiving.staged(ctx, core, transfer, at, epoch);
+                self.step(ctx, received);
+                // If the core has not installed it in that step, it is not needed any more.
+                self.receiving.discard(ctx, &self.core, transfer);
+            }
+            Outcome::StageRefused { transfer, .. } => receiving.refused(ctx, core, transfer),
+            // The shard and the slot handle these.
+            Outcome::Answered { .. }
+            | Outcome::Behind { .. }
+            | Outcome::Digested { .. }
+            | Outcome::Corrupt { .. }
+            | Outcome::Opened { .. }
+            | Outcome::Closed
+            | Outcome::Destroyed
+            | Outcome::Failed { .. } => {}
+        }
+    }
+
+    fn log_read(&mut self, ctx: &mut Context, read: &LogRead, entries: Vec<Entry>) {
+        match read.purpose {
+            ReadFor::Apply => self.applying().on_read(ctx, read.from, entries),
+            ReadFor::Send(to) => self.sender().on_read(ctx, to, read.from, &entries),
+        }
+    }
+
+    fn pump_apply(&mut self, ctx: &mut Context) {
+        self.applying().pump(ctx);
+    }
+
+    fn on_tick(&mut self, ctx: &mut Context) {
+        if self.leads() && (ctx.pace.beats(self.core.key.local.0) || self.is_busy()) {
+            self.step(ctx, Event::HeartbeatTimeout);
+        }
+        let stall = ctx.options.timers.disk_stall.as_millis() as u64;
+        if self.waits_for_disk.is_some_and(|since| ctx.now.since(since) >= stall) {
+            self.waits_for_disk = Some(ctx.now);
+            self.step(ctx, Event::DiskStalled);
+        }
+        self.replication.waiting().into_iter().for_each(|peer| self.sender().pump(ctx, peer));
+        let step_down = space::step_down(ctx, &self.core);
+        self.step(ctx, step_down);
+
+        let expired = self.proposals.take_expired(ctx.now);
+        abandon(ctx, &mut self.intake, expired, EXPIRED);
+        self.intake.expire(ctx);
+        if self.intake.reads.repeats(ctx.now, ctx.heartbeat_ms(), self.core.state.leader()) {
+            self.ask_read_index(ctx);
+        }
+        self.flush_arrived(ctx);
+
+        self.receiving.expire(ctx, &self.core);
+        for to in self.sending.stalled(ctx) {
+            let failed = self.sending.fail(ctx, &self.core, to);
+            self.step(ctx, failed);
+        }
+        self.sending.retransmit(ctx, &self.core);
+        if !self.is_busy() {
+            self.log.evict(ctx, &self.core, self.apply.applied.index);
+            self.outbox.rest();
+            self.proposals.rest();
+            self.log.tail.rest();
+        }
+    }
+
+    fn on_timer(&mut self, ctx: &mut Context) {
+        let minimum = self.election.minimum_timeout(ctx.now);
+        self.step(ctx, minimum);
+        if self.election.expires(ctx, &self.core, self.membership.is_removed()) {
+            self.election_timeout(ctx);
+        }
+        self.election.arm(ctx, &self.core);
+    }
+
+    fn campaign(&mut self, ctx: &mut Context) {
+        if self.election.takes_permit(ctx, &self.core) {
+            self.election_timeout(ctx);
+        }
+    }
+
+    fn unreachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.replication.forget(ctx, &self.core, peer);
+        if self.leads() {
+            self.step(ctx, Event::Unreachable { peer });
+        }
+    }
+
+    fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
+        if self.replication.has_bulk(peer) {
+            self.unreachable(ctx, peer);
+        }
+    }
+
+    fn absent_at(&mut self, peer: NodeId) {
+        self.membership.mark_absent(&self.core, peer);
+    }
+
+    fn recover(&mut self, ctx: &mut Context) {
+        let nonce = ctx.random(1..=u64::MAX);
+        self.step(ctx, Event::Recover { nonce });
+    }
+
+    fn state_durable(&mut self, at: EntryId) {
+        self.log.durable_state = at.max(self.log.durable_state);
+    }
+
+    fn wants_checkpoint(&self, ctx: &Context) -> bool {
+        self.log.is_long(ctx, &self.core, self.apply.applied.index, self.sending.is_active())
+    }
+
+    fn compact_if_long(&mut self, ctx: &mut Context) {
+        if self.log.is_long(ctx, &self.core, self.log.durable_state.index, self.sending.is_active())
+        {
+            self.take_snapshot(ctx);
+        }
+    }
+
+    fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
+        // While a snapshot is being installed, the log begins behind it already.
+        if self.core.state.log.base().index <= self.apply.applied.index {
+            let taken = self.log.take_snapshot(ctx, self.sending.is_active());
+            self.step(ctx, taken);
+        }
+        self.log.snapshot.index
+    }
+
+    fn leads(&self) -> bool {
+        self.core.leads()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.core.state.leader().filter(|_| self.histories.disputed_by(&self.core).is_none())
+    }
+
+    fn is_busy(&self) -> bool {
+        !self.intake.is_empty() || self.proposals.len() > 0 || self.outbox.pending() > 0
+    }
+
+    fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
+        abandon(ctx, &mut self.intake, self.proposals.take_all(), STOPPED);
+        self.intake.dismiss(ctx, rejection);
+    }
+
+    fn release(&mut self, ctx: &mut Context) {
+        ctx.campaigns.end(self.core.key.local.0);
+        self.log.clear(ctx, self.core.state.log.last());
+        self.apply.release(ctx);
+    }
+
+    fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
+        super::status::fill(self, status, ctx);
+    }
+
+    fn extent(&self) -> Extent {
+        let state = &self.core.state;
+        Extent {
+            first: state.log.base().index.next(),
+            last: state.log.last(),
+            commit: state.commit,
+        }
+    }
+
+    fn broken(&mut self) -> Option<String> {
+        self.broken.take()
+    }
+}
+
+impl Replica {
+    /// Asks for a read index on behalf of all reads that have none.
+    fn ask_read_index(&mut self, ctx: &mut Context) {
+        let id = ctx.read_id();
+        self.intake.reads.ask(id);
+        self.step(ctx, Event::Read { id });
+    }
+
+    fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Bytes)>) {
+        self.apply.done(ctx, through);
+        if ctx.tells_applied {
+            ctx.out.applied.push((self.core.group, through.index));
+        }
+        self.proposals.answer(ctx, &self.core, &mut self.intake, answers);
+        self.step(ctx, Event::Applied { through: through.index });
+        self.log.evict(ctx, &self.core, self.apply.applied.index);
+    }
+
+    fn election_timeout(&mut self, ctx: &mut Context) {
+        self.election.draw(ctx, &self.core);
+        if !self.membership.is_removed() {
+            let led = self.leads();
+            self.step(ctx, Event::ElectionTimeout);
+            if !led {
+                super::membership::ask_if_removed(ctx, &self.core);
+            }
+        }
+        self.election.arm(ctx, &self.core);
+    }
+}

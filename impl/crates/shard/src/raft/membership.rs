@@ -1,0 +1,388 @@
+//! Membership changes: checks a request, invites new members, and tells removed ones.
+//!
+//! ```text
+//!   joiner:   no such group ──Invite──▶ empty log ──appends or a snapshot──▶ learner ──▶ voter
+//!   removed:  hears no leader ──pre-vote or Ask──▶ Removed ──`removed_keep_ms`──▶ data deleted
+//! ```
+//!
+//! None of this can harm safety: the core decides what is appended, and a member's data may be
+//! deleted at any time.
+
+use super::core::Core;
+use crate::{
+    context::{Context, encoded},
+    intake::Intake,
+    io::{Lifecycle, ReplyTo},
+    timers::Millis,
+};
+use roadstead_base::response::Rejection;
+use roadstead_spec::{
+    EntryId, Index, NodeId,
+    raft::{Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
+    wire::{
+        FEATURE_MEMBERS, Lane, StoreId,
+        body::{FEATURE_USERS, Invitation, Members, Route},
+    },
+};
+use roadstead_store::GroupRecord;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Why a group stops that was recovered without this node.
+pub(crate) const SUPERSEDED: &str = "the group had lost its quorum, and was recovered without this \
+    member; `roadstead group members ID add NODE` replaces this copy by the group's data, and \
+    `roadstead group remove ID --only-on NODE` deletes it";
+
+/// Why the members of a group stay as they are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotChanged {
+    /// The core refuses.
+    #[error(transparent)]
+    Core(#[from] Unchanged),
+    /// The protocol has no changes.
+    #[error("the members of a pbft group are fixed")]
+    Fixed,
+    /// The group does not run on this node.
+    #[error("it does not run on this node; ask another member")]
+    NotHere,
+    /// Nobody can commit a change.
+    #[error(
+        "it has no leader; start its members, or if most of its voters are lost for good, see \
+         `roadstead group recover --help`"
+    )]
+    NoLeader,
+    /// The group would stop.
+    #[error(
+        "too few of the remaining voters run to make a quorum; remove those that are down first"
+    )]
+    NoQuorum,
+    /// Nobody knows where the node is.
+    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT`")]
+    NoAddress(NodeId),
+    /// The node cannot read configurations, or other entries that the log may hold.
+    #[error("node {0} runs a release or a header that is too old for this change; upgrade it")]
+    TooOld(NodeId),
+    /// There is nothing to recover.
+    #[error("{}", roadstead_base::api_types::HAS_QUORUM)]
+    HasQuorum,
+    /// The change may still be committed.
+    #[error(
+        "the change is not committed yet; `roadstead group members` shows whether it has begun"
+    )]
+    Unknown,
+}
+
+/// This member has learnt of its removal.
+#[derive(Clone, Copy, Debug)]
+struct Removed {
+    since: Millis,
+    /// A member that stays.
+    successor: Option<NodeId>,
+}
+
+impl Context {
+    /// Whether a peer is known not to understand configurations.
+    fn is_too_old(&self, peer: NodeId) -> bool {
+        self.legacy.speaks_legacy(peer) || self.features.lacks(peer, FEATURE_MEMBERS)
+    }
+
+    pub(crate) fn send_members(&mut self, route: &Route, message: &Members) {
+        let lane = match message {
+            Members::Invite(invitation) => Lane::of_bytes(invitation.genesis.len()),
+            _ => Lane::Control,
+        };
+        if self.links.contains(&route.to) && !self.is_too_old(route.to) {
+            encoded(message.encode(route, self.out.peer(route.to, lane)));
+        }
+    }
+}
+
+/// What a member knows about the others beyond the configuration, and whether it was removed.
+#[derive(Debug, Default)]
+pub(crate) struct Membership {
+    /// Members that said they do not have this group.
+    absent: BTreeSet<NodeId>,
+    /// Members whose replica has stopped or has lost data, by their last message.
+    out_of_order: BTreeSet<NodeId>,
+    /// When each was last invited.
+    invited: BTreeMap<NodeId, Millis>,
+    removed: Option<Removed>,
+}
+
+impl Membership {
+    pub(crate) fn is_removed(&self) -> bool {
+        self.removed.is_some()
+    }
+
+    /// When this member learnt of its removal.
+    pub(crate) fn removed_since(&self) -> Option<Millis> {
+        self.removed.map(|removed| removed.since)
+    }
+
+    pub(super) fn mark_absent(&mut self, core: &Core, peer: NodeId) {
+        if self.absent.insert(peer) && core.has_founders() {
+            tracing::warn!(
+                group = %core.group,
+                %peer,
+                "the member does not have this group; add it there, with the same generation and \
+                 members"
+            );
+        }
+    }
+
+    pub(super) fn mark_out_of_order(&mut self, peer: NodeId) {
+        self.out_of_order.insert(peer);
+    }
+
+    pub(crate) fn mark_present(&mut self, peer: NodeId) {
+        self.absent.remove(&peer);
+        self.out_of_order.remove(&peer);
+    }
+
+    /// Names a member that takes no part, with the reason if it is known.
+    pub(super) fn describe(&self, peer: NodeId) -> String {
+        if self.absent.contains(&peer) {
+            format!("{peer} (does not have the group)")
+        } else if self.out_of_order.contains(&peer) {
+            format!("{peer} (takes no part: ask it why)")
+        } else {
+            peer.to_string()
+        }
+    }
+
+    /// Whether this member exchanges messages with a peer. A removed member has no more to lose
+    /// than a node that is invited, so it hears whichever leader adds it again.
+    pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
+        (core.has_founders() || !ctx.is_too_old(peer))
+            && (trusts(ctx, core, peer) || self.is_removed())
+    }
+
+    /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
+    pub(crate) fn change(
+        &self,
+        ctx: &mut Context,
+        core: &Core,
+        on: Index,
+        goal: Goal,
+    ) -> Result<Option<Event>, NotChanged> {
+        let leader = core.state.leader().ok_or(NotChanged::NoLeader)?;
+        if on != core.state.log.configured_at() {
+            return Err(Unchanged::Outdated(core.state.log.configured_at()).into());
+        }
+        self.check_goal(ctx, core, &goal)?;
+        if !core.leads() {
+            ctx.send_members(&core.route(leader), &Members::Change { on, goal });
+            return Ok(None);
+        }
+        let first = Paper::first_config(&core.params, &core.state, on, &goal)?;
+        tracing::info!(group = %core.group, members = %first, "the members change");
+        Ok(Some(Event::Change { on, goal: Box::new(goal) }))
+    }
+
+    /// Checks what the core cannot know: who runs, where, and which release.
+    fn check_goal(&self, ctx: &Context, core: &Core, goal: &Goal) -> Result<(), NotChanged> {
+        if core.config().is_joint() {
+            return Err(Unchanged::NotNow.into());
+        }
+        let first = core.config().towards(goal).map_err(Unchanged::Bad)?;
+        // One that has not been heard since this node's start may be removed: it may be lost.
+        let stays = |id| goal.voters.contains(id) || goal.learners.contains(id);
+        let is_old =
+            |id| ctx.is_too_old(id) || (stays(id) && ctx.features.may_lack(id, FEATURE_MEMBERS));
+        if let Some(old) = first.members().find(|member| is_old(*member)) {
+            return Err(NotChanged::TooOld(old));
+        }
+        // Once all members know the commands for users of routed groups, the log may hold them.
+        let lacks_users = |id: &NodeId| ctx.features.may_lack(*id, FEATURE_USERS);
+        if !core.config().members().any(|id| lacks_users(&id))
+            && let Some(old) = first.members().find(lacks_users)
+        {
+            return Err(NotChanged::TooOld(old));
+        }
+        let mut joiners = first.members().filter(|id| core.config().part(*id).is_none());
+        if let Some(unknown) = joiners.find(|id| !ctx.options.addresses.contains_key(id)) {
+            return Err(NotChanged::NoAddress(unknown));
+        }
+        // A learner is promoted only when it runs.
+        let counts = |id| first.part(id) == Some(Part::Rising) || self.runs_at(ctx, core, id);
+        if first.in_the_end().is_quorum(counts) { Ok(()) } else { Err(NotChanged::NoQuorum) }
+    }
+
+    /// Whether a member is connected, or is this one, and takes part. A follower hears its leader
+    /// only, so what the others said last may be out of date.
+    pub(super) fn runs_at(&self, ctx: &Context, core: &Core, id: NodeId) -> bool {
+        if id == core.state.id {
+            return !matches!(core.state.role, Role::Recovering(_));
+        }
+        let follows = core.state.leader().is_some() && !core.leads();
+        let is_out = self.absent.contains(&id) || self.out_of_order.contains(&id);
+        ctx.reaches(core.group, id) && (follows || !is_out)
+    }
+
+    /// After each step of a leader: those whose removal it has committed learn of it.
+    pub(super) fn announce_removals(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        commit_before: Index,
+    ) {
+        let at = core.state.log.configured_at();
+        if commit_before >= at || core.state.commit < at {
+            return;
+        }
+        for member in core.params.config_at(&core.state.log, at.prev()).members() {
+            tell_if_removed(ctx, core, member);
+        }
+        let config = core.config();
+        self.absent.retain(|peer| config.part(*peer).is_some());
+        self.out_of_order.retain(|peer| config.part(*peer).is_some());
+        self.invited.retain(|peer, _| config.part(*peer).is_some());
+    }
+
+    /// After a leader's [`Event::Advance`]: it may have stepped down because it was removed.
+    pub(super) fn after_advance(&mut self, ctx: &mut Context, core: &Core, intake: &mut Intake) {
+        if !core.leads() && core.config().part(core.state.id).is_none() {
+            let successor = core.config().voters().find(|id| self.runs_at(ctx, core, *id));
+            self.become_removed(ctx, core, intake, successor);
+        }
+    }
+
+    /// Whether a message may go to the core. Notes what it shows about either side's membership.
+    pub(super) fn accepts(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        from: NodeId,
+        message: &Message,
+    ) -> bool {
+        if matches!(message, Message::PreVote { .. } | Message::Recovery { .. }) {
+            tell_if_removed(ctx, core, from);
+        }
+        if !self.talks_to(ctx, core, from) {
+            return false;
+        }
+        self.mark_present(from);
+        match message {
+            // It was added again. If the message is only late, the next timeout finds that out.
+            Message::AppendEntries { .. } if trusts(ctx, core, from) => self.removed = None,
+            Message::Recovery { .. } => self.mark_out_of_order(from),
+            _ => {}
+        }
+        true
+    }
+
+    /// `from`, which has committed through `at`, says that this member was removed.
+    pub(super) fn on_removed(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        intake: &mut Intake,
+        from: NodeId,
+        at: EntryId,
+    ) {
+        let newest = match &core.state.role {
+            Role::Recovering(recovering) => recovering.last.max(core.state.log.last_id()),
+            _ => Paper::newest_held(core.state.hard, &core.state.log),
+        };
+        // A sender that is behind may not know yet that this member was added.
+        if !core.leads() && at >= newest {
+            self.become_removed(ctx, core, intake, Some(from));
+        }
+    }
+
+    /// Asks a member that lacks the group to create it, once per election timeout. Founders get the
+    /// group from their operator, until the members have changed.
+    pub(crate) fn invite(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        peer: NodeId,
+        record: &GroupRecord,
+    ) {
+        let pause = ctx.election_ms();
+        let is_due = self.invited.get(&peer).is_none_or(|last| ctx.now.since(*last) >= pause);
+        let floor = match &core.state.role {
+            Role::Leader(leader) if core.state.commit >= leader.opened_at => {
+                core.id_at(core.state.commit)
+            }
+            // A voter has lost its disk, and without it nobody is elected.
+            Role::PreCandidate { .. } => core.state.log.last_id(),
+            _ => return,
+        };
+        let is_new = !core.has_founders() && core.config().part(peer).is_some();
+        if is_due && is_new {
+            self.invited.insert(peer, ctx.now);
+            let invitation = Invitation {
+                generation: record.generation,
+                founders: record.members.clone(),
+                service: record.service.clone(),
+                genesis: record.genesis.clone(),
+                floor,
+                stores: stores(ctx, core),
+            };
+            ctx.send_members(&core.route(peer), &Members::Invite(invitation));
+        }
+    }
+
+    /// What a removed member answers. Only for a short time it names another node: later that one
+    /// may be gone, too, and clients would go round in a circle.
+    pub(super) fn rejection_if_removed(&self, ctx: &Context, asker: ReplyTo) -> Option<Rejection> {
+        let Removed { since, successor } = self.removed?;
+        let is_recent = ctx.now.since(since) < ctx.election_ms();
+        Some(match asker {
+            ReplyTo::Peer { .. } => Rejection::NotLeader { leader: None },
+            ReplyTo::Client { .. } if is_recent => Rejection::NotLeader { leader: successor },
+            _ => Rejection::NoSuchGroup,
+        })
+    }
+
+    fn become_removed(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        intake: &mut Intake,
+        successor: Option<NodeId>,
+    ) {
+        if self.removed.is_some() {
+            return;
+        }
+        tracing::info!(
+            group = %core.group,
+            "this node is no member any more; its data is deleted after timers.removed_keep_ms"
+        );
+        self.removed = Some(Removed { since: ctx.now, successor });
+        ctx.out.lifecycle.push(Lifecycle::Removed(core.group));
+        intake.reject_reads(ctx, &Rejection::NotLeader { leader: successor });
+    }
+}
+
+/// A node that this log does not name may be a member that was added later. One that may lie is
+/// not trusted to be that, except by a member that is joining.
+fn trusts(ctx: &Context, core: &Core, peer: NodeId) -> bool {
+    let is_joining = core.state.hard.held > core.state.log.last_id();
+    core.config().part(peer).is_some() || is_joining || !ctx.may_lie.contains(&peer)
+}
+
+/// After an election timeout, a member that does not campaign asks whether it was removed. Those
+/// who campaign ask by their pre-votes.
+pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
+    if matches!(core.state.role, Role::Follower { heard: false, .. }) {
+        let others = core.config().members().chain(core.state.leader());
+        others.for_each(|member| ctx.send_members(&core.route(member), &Members::Ask));
+    }
+}
+
+/// Tells a peer if its removal is committed and it was not added again.
+pub(super) fn tell_if_removed(ctx: &mut Context, core: &Core, peer: NodeId) {
+    let committed = core.state.log.configs().at(core.state.commit);
+    let is_out = committed.is_some_and(|(_, config)| config.part(peer).is_none());
+    if is_out && core.config().part(peer).is_none() {
+        ctx.send_members(&core.route(peer), &Members::Removed(core.id_at(core.state.commit)));
+    }
+}
+
+/// The known data folders of all who may count: the newest configuration can still be truncated.
+fn stores(ctx: &Context, core: &Core) -> Vec<(NodeId, StoreId)> {
+    let members = Roster::of(&core.params, &core.state).map(|it| it.members).unwrap_or_default();
+    let stores = ctx.stores.iter().map(|(node, store)| (*node, *store));
+    stores.filter(|(node, _)| members.contains(*node)).collect()
+}

@@ -1,0 +1,180 @@
+//! The driver of a Raft group: it steps `roadstead_spec::raft` and carries out the effects.
+//!
+//! A [`Replica`] is a set of parts. Each owns its state and reads the protocol's through
+//! [`core::Core`]. No part steps the core: it returns the event, and the replica steps it. So only
+//! [`step`] (effects), [`receive`] (frames) and [`member`] (calls of the shard) join the parts.
+
+mod admission;
+mod apply;
+pub(crate) mod core;
+pub(crate) mod election;
+mod histories;
+pub(crate) mod leadership;
+mod log;
+mod member;
+pub(crate) mod membership;
+mod proposals;
+mod receive;
+pub(crate) mod records;
+mod replication;
+pub(crate) mod rounds;
+mod snapshots;
+pub(crate) mod space;
+mod status;
+mod step;
+
+use self::core::Core;
+use crate::{
+    context::Context, intake::Intake, member::Member, progress::Progress, slot::Opening,
+    timers::Millis,
+};
+use admission::Admission;
+use apply::Applying;
+use election::ElectionTimer;
+use histories::Histories;
+use log::{Log, TRANSFER_KEEPS_TIMES};
+use membership::{Membership, NotChanged};
+use proposals::Proposals;
+use replication::{Replication, Sender};
+use roadstead_applier::GroupKey;
+use roadstead_spec::{
+    EntryId, NodeId,
+    outbox::Outbox,
+    raft::{self, Event, LogShape, Params, Unchanged},
+};
+use roadstead_store::{
+    Append, Entry, EntryKind, GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write,
+};
+use snapshots::{SnapshotReceiver, SnapshotSender};
+
+/// A running Raft group.
+pub(crate) struct Replica {
+    pub(crate) core: Core,
+    pub(crate) outbox: Outbox,
+    log: Log,
+    apply: Progress,
+    intake: Intake,
+    proposals: Proposals,
+    replication: Replication,
+    sending: SnapshotSender,
+    pub(crate) receiving: SnapshotReceiver,
+    pub(crate) membership: Membership,
+    histories: Histories,
+    election: ElectionTimer,
+    /// Since when the disk owes an answer.
+    waits_for_disk: Option<Millis>,
+    /// Why the group must stop. The shard looks after each call.
+    pub(crate) broken: Option<String>,
+}
+
+impl Replica {
+    /// Starts the member from its disk. Its state machine has applied entries through `applied`.
+    pub(crate) fn begin(
+        ctx: &mut Context,
+        record: &GroupRecord,
+        key: GroupKey,
+        opening: Opening,
+        applied: EntryId,
+    ) -> Result<Self, String> {
+        let Opening { recovered, size, epoch, classifier } = opening;
+        let Recovered { hard, base, runs, last, configs, history, .. } = recovered;
+        let params = params(ctx, &record.members)?;
+        let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
+        let state = raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)
+            .map_err(|error| format!("{error}; to mend it, {RESET}"))?;
+        let is_alone = params.config(&state.log).voters().eq([state.id]);
+        let mut replica = Self {
+            outbox: Outbox::new(applied.index),
+            log: Log::new(base, state.log.last(), size, epoch),
+            apply: Progress::from(applied),
+            intake: Intake::new(record.group, key, classifier),
+            proposals: Proposals::default(),
+            replication: Replication::default(),
+            sending: SnapshotSender::default(),
+            receiving: SnapshotReceiver::default(),
+            membership: Membership::default(),
+            histories: Histories::new(history),
+            election: ElectionTimer::new(state.hard.term),
+            waits_for_disk: None,
+            broken: None,
+            core: Core::new(ctx, record.group, key, params, state),
+        };
+        replica.election.reset(ctx, &replica.core);
+        if matches!(replica.core.state.role, raft::Role::Recovering(_)) {
+            replica.recover(ctx);
+        }
+        if is_alone {
+            // Nobody else could lead: no need to wait.
+            replica.step(ctx, Event::ElectionTimeout);
+        }
+        Ok(replica)
+    }
+
+    /// See [`crate::Shard::alone`].
+    pub(crate) fn alone(
+        &self,
+        ctx: &Context,
+        record: &GroupRecord,
+    ) -> Result<(Write, OpenedGroup), NotChanged> {
+        let core = &self.core;
+        let has_quorum = core.config().is_quorum(|id| self.membership.runs_at(ctx, core, id));
+        if has_quorum && self.histories.disputed_by(core).is_none() {
+            return Err(NotChanged::HasQuorum);
+        }
+        if self.outbox.pending() > 0 {
+            return Err(Unchanged::NotNow.into());
+        }
+        let (hard, log) = core.state.alone();
+        let payload = core.params.config(&log).to_payload().into();
+        let entries = vec![Entry { term: hard.term, kind: EntryKind::Config, payload }];
+        let append = Some(Append { first: log.last(), entries });
+        let (base, runs, last) = (log.base(), log.runs().to_vec(), log.last());
+        let (configs, kept) = (log.configs().clone(), Kept::default());
+        let history = self.histories.own.clone();
+        let opened = OpenedGroup {
+            record: record.clone(),
+            state_epoch: self.log.epoch.0,
+            log: Ok(Recovered { hard, base, runs, last, configs, history, kept }),
+            size: self.log.size.clone(),
+        };
+        Ok((Write::Persist { hard: Some(hard), truncate_from: None, append }, opened))
+    }
+
+    fn admission(&mut self) -> Admission<'_> {
+        let Self { intake, core, membership, histories, apply, .. } = self;
+        let (proposed, is_congested) = (self.proposals.len(), self.outbox.is_congested());
+        Admission { intake, core, membership, histories, apply, proposed, is_congested }
+    }
+
+    fn applying(&mut self) -> Applying<'_> {
+        let Self { apply, intake, core, log, proposals, .. } = self;
+        Applying { apply, intake, core, tail: &log.tail, answers_from: proposals.first() }
+    }
+
+    fn sender(&mut self) -> Sender<'_> {
+        let Self { replication, core, log, histories, .. } = self;
+        Sender { replication, core, tail: &log.tail, histories }
+    }
+
+    /// What a comparison of states needs.
+    pub(crate) fn participant(&mut self) -> rounds::Participant<'_> {
+        let Self { apply, broken, core, membership, log, .. } = self;
+        rounds::Participant { apply, broken, core, membership, epoch: log.epoch }
+    }
+}
+
+fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
+    let limits = &ctx.options.limits;
+    let limits = raft::Limits {
+        inflight_messages_max: limits.inflight_messages.try_into().unwrap_or(u16::MAX),
+        inflight_entries_max: limits.inflight_entries.try_into().unwrap_or(u32::MAX),
+        slice_entries_max: limits.entries_per_message.try_into().unwrap_or(u32::MAX),
+        keep_entries: limits.snapshot_keep_entries,
+        keep_entries_transfer: limits
+            .snapshot_keep_entries
+            .saturating_mul(TRANSFER_KEEPS_TIMES)
+            .max(limits.snapshot_entries),
+        reads_max: limits.group_reads.try_into().unwrap_or(u32::MAX),
+    };
+    Params::new(members, limits).map_err(|error| error.to_string())
+}

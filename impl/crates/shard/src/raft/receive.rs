@@ -1,0 +1,180 @@
+//! Decodes the frames of other members, and decides which of their messages reach the core.
+
+use super::{
+    Replica,
+    histories::{Check, DISPUTED, YIELDS},
+    leadership,
+    membership::SUPERSEDED,
+    records, space,
+    step::Payloads,
+};
+use crate::{context::Context, io::Lifecycle, member::Member};
+use bytes::Bytes;
+use roadstead_spec::{
+    Index, NodeId,
+    history::{Summary, Verdict},
+    raft::{Event, Message},
+    wire::{
+        ExtendedHeader, Limits, MessageType, WireError,
+        body::{Members, NoSpace, PayloadSpan, RaftBody, SnapshotAnswer, SnapshotChunk},
+    },
+};
+use roadstead_store::Backlog;
+
+impl Replica {
+    pub(super) fn on_frame(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        header: &ExtendedHeader,
+        body: &Bytes,
+    ) -> Result<(), WireError> {
+        let core = &self.core;
+        match header.message_type {
+            MessageType::InstallSnapshot if !self.membership.talks_to(ctx, core, from) => {}
+            MessageType::InstallSnapshot => {
+                let (_, chunk, configs) = SnapshotChunk::decode(header, body)?;
+                // Otherwise it is sent again, behind a heartbeat that brings the history.
+                if self.histories.has_compared(ctx, core, from, chunk.term) {
+                    let event = self.receiving.on_chunk(ctx, core, from, (&chunk, body), configs);
+                    self.step(ctx, event);
+                }
+            }
+            MessageType::InstallSnapshotResponse => {
+                self.on_snapshot_answer(ctx, from, SnapshotAnswer::decode(header, body)?.1);
+            }
+            MessageType::NoSpace => ctx.peer_is_short(from, NoSpace::decode(header, body)?.1),
+            MessageType::Diverged => self.on_diverged(ctx, from, &Summary::decode(header, body)?.1),
+            _ => self.on_message(ctx, from, header, body)?,
+        }
+        Ok(())
+    }
+
+    fn on_message(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        header: &ExtendedHeader,
+        body: &Bytes,
+    ) -> Result<(), WireError> {
+        let decoded = RaftBody::decode(header, body, &Limits::default())?;
+        let spans: Vec<_> = decoded.payloads(body).collect();
+        let RaftBody { message, summary, .. } = decoded;
+        let Self { core, membership, histories, .. } = self;
+        core.note_whole(ctx, || records::received(from, &message, &spans, body, false));
+        let (is_heartbeat, has_entries) = match &message {
+            Message::AppendEntries { slice, .. } => (slice.is_empty(), !slice.is_empty()),
+            _ => (false, false),
+        };
+        if self.outbox.is_congested() || (has_entries && ctx.backlog == Backlog::Full) {
+            ctx.counters.dropped += 1; // as a network may; the disk is far behind
+            return Ok(());
+        }
+        let summary = summary.filter(|_| membership.talks_to(ctx, core, from));
+        match histories.check(ctx, core, from, &message, summary) {
+            Check::Same => {}
+            Check::Diverged(theirs) => {
+                self.on_diverged(ctx, from, &theirs);
+                return Ok(());
+            }
+            Check::LostEntries => {
+                self.recover(ctx);
+                ctx.out.lifecycle.push(Lifecycle::Lost(self.core.group, from));
+                return Ok(());
+            }
+        }
+        if !membership.accepts(ctx, core, from, &message) {
+            return Ok(());
+        }
+        if space::drops(ctx, &message, &spans) {
+            ctx.counters.dropped += 1;
+        } else if ctx.is_stopping && matches!(message, Message::TimeoutNow { .. }) {
+            leadership::decline(ctx, core, from, header);
+        } else {
+            self.deliver(ctx, from, message, &spans, body);
+            if is_heartbeat {
+                space::report(ctx, &self.core, from);
+            }
+        }
+        Ok(())
+    }
+
+    /// Steps a message. `spans` say where the payloads of its entries are in `body`.
+    pub(crate) fn deliver(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        message: Message,
+        spans: &[PayloadSpan],
+        body: &Bytes,
+    ) {
+        let first = match &message {
+            Message::AppendEntries { slice, .. } => slice.prev.index.next(),
+            _ => Index(0),
+        };
+        let payloads = Payloads::Received { first, spans, body };
+        self.step_with(ctx, Event::Receive { from, message }, payloads);
+    }
+
+    pub(crate) fn on_snapshot_answer(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        answer: SnapshotAnswer,
+    ) {
+        let failed = self.sending.on_answer(ctx, &self.core, from, answer);
+        self.step(ctx, failed);
+    }
+
+    /// A member reports a history that may differ from this one's.
+    fn on_diverged(&mut self, ctx: &mut Context, from: NodeId, theirs: &Summary) {
+        if !self.membership.talks_to(ctx, &self.core, from) {
+            return;
+        }
+        let Some(verdict) = self.histories.verdict(&self.core, from, theirs) else { return };
+        self.membership.mark_out_of_order(from);
+        match verdict {
+            Verdict::Stands => {}
+            Verdict::Undecided => {
+                ctx.out.lifecycle.push(Lifecycle::Removed(self.core.group)); // ends its watches
+                self.intake.reject_reads(ctx, &DISPUTED);
+            }
+            Verdict::Yields => {
+                // First of all, so that it does not lead again after a crash.
+                self.recover(ctx);
+                self.broken = Some(YIELDS.to_owned());
+                ctx.out.lifecycle.push(Lifecycle::Diverged(self.core.key, self.core.group));
+            }
+        }
+    }
+
+    /// A message about who is a member.
+    pub(crate) fn on_members(&mut self, ctx: &mut Context, from: NodeId, message: Members) {
+        let Self { core, membership, intake, .. } = self;
+        match message {
+            Members::Ask => super::membership::tell_if_removed(ctx, core, from),
+            _ if !membership.talks_to(ctx, core, from) => {}
+            Members::Removed(at) => membership.on_removed(ctx, core, intake, from, at),
+            // Whoever has asked sees in its own log what became of it.
+            Members::Change { on, goal } if core.leads() => {
+                let event = membership.change(ctx, core, on, goal).ok().flatten();
+                self.step(ctx, event);
+            }
+            Members::Superseded if !ctx.may_lie.contains(&from) => {
+                self.broken = Some(SUPERSEDED.to_owned());
+            }
+            _ => {}
+        }
+    }
+
+    /// A member has refused a frame. If it was to take over, its node is stopping; otherwise its
+    /// replica has stopped.
+    pub(crate) fn on_refused(&mut self, ctx: &mut Context, peer: NodeId, refused: MessageType) {
+        if refused == MessageType::TimeoutNow {
+            ctx.targets.declined(ctx.now, peer);
+            self.unreachable(ctx, peer);
+        } else {
+            self.membership.mark_out_of_order(peer);
+        }
+    }
+}

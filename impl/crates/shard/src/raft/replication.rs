@@ -1,0 +1,319 @@
+//! Turns the core's messages into frames. An AppendEntries names its entries by index only: it
+//! waits here until their bytes are in memory and the window to the peer has room, and is split to
+//! fit. Entries that come from the disk have their terms checked again.
+
+use super::{core::Core, histories::Histories, records, space};
+use crate::{
+    context::{Context, encoded},
+    io::{LogRead, ReadFor},
+    legacy,
+    tail::Tail,
+    way::Way,
+};
+use roadstead_spec::{
+    Index, NodeId, Term,
+    outbox::Ticket,
+    raft::{Flow, Message, Round, Slice},
+    trace::{Content, Fact},
+    wire::{
+        BODY_OVERHEAD_BYTES_MAX, FEATURE_NUMBERS, FRAME_BYTES_MAX, Lane, Limits,
+        body::{EntryKind, PAYLOAD_HEADER_BYTES, encode_raft_with},
+    },
+};
+use roadstead_store::entry::Entry;
+use std::collections::VecDeque;
+
+/// Appends that wait for one peer; beyond it they are dropped, as a network may, and the core sends
+/// again.
+const WAITING_MAX: usize = 256;
+
+/// An AppendEntries whose bytes are not in memory, or for which the window has no room.
+#[derive(Debug)]
+struct Waiting {
+    term: Term,
+    slice: Slice,
+    commit: Index,
+    round: Round,
+    /// The write that it had waited for.
+    after: Ticket,
+}
+
+impl Waiting {
+    fn note_dropped(&self, ctx: &mut Context, core: &Core, to: NodeId) {
+        let Self { term, commit, round, after, .. } = *self;
+        let message = Message::AppendEntries { term, slice: self.slice.clone(), commit, round };
+        core.note(ctx, &Fact::Dropped { to, message, after });
+    }
+
+    fn first(&self) -> Index {
+        self.slice.prev.index.next()
+    }
+
+    /// Cuts off what follows `last`.
+    fn split(self, last: Index) -> (Self, Option<Self>) {
+        let Some((now, later)) = self.slice.split(last) else { return (self, None) };
+        (Self { slice: now, ..self }, Some(Self { slice: later, ..self }))
+    }
+}
+
+/// Appends to one peer.
+#[derive(Debug, Default)]
+struct Appends {
+    /// In order: a later one never overtakes.
+    waiting: VecDeque<Waiting>,
+    /// The log reader was asked for entries of the first one.
+    reading: bool,
+    way: Way,
+}
+
+/// The appends that wait or are in flight, per peer.
+#[derive(Debug, Default)]
+pub(super) struct Replication(Vec<(NodeId, Appends)>);
+
+impl Replication {
+    fn to(&mut self, to: NodeId) -> &mut Appends {
+        let place = self.0.iter().position(|(peer, _)| *peer == to).unwrap_or_else(|| {
+            self.0.push((to, Appends::default()));
+            self.0.len() - 1
+        });
+        &mut self.0[place].1
+    }
+
+    /// Appends that wait, over all peers.
+    pub(super) fn len(&self) -> usize {
+        self.0.iter().map(|(_, appends)| appends.waiting.len()).sum()
+    }
+
+    /// Peers for which appends wait.
+    pub(super) fn waiting(&self) -> Vec<NodeId> {
+        let waiting = self.0.iter().filter(|(_, appends)| !appends.waiting.is_empty());
+        waiting.map(|(peer, _)| *peer).collect()
+    }
+
+    /// Whether entries for `peer` are on the bulk lane.
+    pub(super) fn has_bulk(&self, peer: NodeId) -> bool {
+        self.0.iter().any(|(to, appends)| *to == peer && appends.way.lane() == Lane::Bulk)
+    }
+
+    /// This node has become leader: what it sent in an older term no longer counts as in flight.
+    pub(super) fn begin_term(&mut self) {
+        self.0.iter_mut().for_each(|(_, appends)| appends.way = Way::default());
+    }
+
+    /// Drops what waits for `to` or is in flight: the connection broke, or this node leads no more.
+    pub(super) fn forget(&mut self, ctx: &mut Context, core: &Core, to: NodeId) {
+        let appends = self.to(to);
+        appends.way = Way::default();
+        std::mem::take(&mut appends.waiting).iter().for_each(|it| it.note_dropped(ctx, core, to));
+    }
+}
+
+/// Sends for a group: its [`Replication`], and what frames are made from.
+pub(super) struct Sender<'a> {
+    pub(super) replication: &'a mut Replication,
+    pub(super) core: &'a Core,
+    pub(super) tail: &'a Tail,
+    pub(super) histories: &'a Histories,
+}
+
+impl Sender<'_> {
+    /// Sends a message that has waited for the write `after`, or queues it, or drops it.
+    pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, after: Ticket) {
+        let is_dropped = match &message {
+            // Release 0.1 would close the connection, which all groups share.
+            Message::Recovery { .. } => ctx.features.lacks(to, FEATURE_NUMBERS),
+            Message::AppendEntries { slice, .. } => space::would_drop(ctx, self.tail, to, slice),
+            _ => legacy::is_orphan(&message),
+        };
+        if is_dropped || !ctx.reaches(self.core.group, to) {
+            // Heartbeats probe, and the core sends the entries again once the peer takes them.
+            return self.core.note(ctx, &Fact::Dropped { to, message, after });
+        }
+        match message {
+            Message::AppendEntries { term, slice, commit, round } if !slice.is_empty() => {
+                ctx.counters.messages_sent += 1;
+                self.enqueue(ctx, to, Waiting { term, slice, commit, round, after });
+            }
+            message => {
+                let Some(lane) = self.lane_of(ctx, to, &message) else {
+                    return self.core.note(ctx, &Fact::Dropped { to, message, after });
+                };
+                ctx.counters.messages_sent += 1;
+                records::sent(ctx, self.core, to, &message, after, Content::none);
+                self.encode(ctx, (to, lane), &message, self.core.state.commit, []);
+            }
+        }
+    }
+
+    /// The lane of a message without entries. A heartbeat that follows entries in flight takes
+    /// their lane: if it overtook them, it would be refused. If appends wait, the first one is sent
+    /// in its place, even with a full window, and the result is `None`.
+    fn lane_of(&mut self, ctx: &mut Context, to: NodeId, message: &Message) -> Option<Lane> {
+        let Message::AppendEntries { slice, .. } = message else { return Some(Lane::Control) };
+        let progress = self.core.state.as_leader().and_then(|leader| leader.peers.get(to));
+        if !progress.is_some_and(|peer| {
+            matches!(peer.flow, Flow::Replicate { .. }) && peer.matched < slice.prev.index
+        }) {
+            return Some(Lane::Control);
+        }
+        let mut appends = std::mem::take(self.replication.to(to));
+        let lane = appends.waiting.is_empty().then(|| appends.way.lane());
+        self.send_next(ctx, to, &mut appends, 0);
+        *self.replication.to(to) = appends;
+        lane
+    }
+
+    /// Queues an append. It replaces earlier ones that have any of its entries, or later entries.
+    fn enqueue(&mut self, ctx: &mut Context, to: NodeId, append: Waiting) {
+        let appends = self.replication.to(to);
+        appends.way.lost(append.first());
+        let kept = appends.waiting.partition_point(|waiting| waiting.slice.last < append.first());
+        let mut dropped = appends.waiting.split_off(kept);
+        if appends.waiting.len() < WAITING_MAX {
+            appends.waiting.push_back(append);
+        } else {
+            ctx.counters.dropped += 1;
+            dropped.push_back(append);
+        }
+        dropped.iter().for_each(|append| append.note_dropped(ctx, self.core, to));
+        self.pump(ctx, to);
+    }
+
+    /// Sends what waits for `to`, as far as its bytes are in memory and the window has room.
+    /// Goes on with an answer, a tick, or the log reader's entries.
+    pub(super) fn pump(&mut self, ctx: &mut Context, to: NodeId) {
+        let window = ctx.options.limits.group_share_of_peer_queue();
+        let mut appends = std::mem::take(self.replication.to(to));
+        if let Some(progress) = self.core.state.as_leader().and_then(|leader| leader.peers.get(to))
+        {
+            appends.way.acknowledged(progress.matched);
+        }
+        while !appends.way.is_full(window) && self.send_next(ctx, to, &mut appends, window) {}
+        *self.replication.to(to) = appends;
+    }
+
+    /// Sends the first of what waits, or the part of it that fits `window`; false if it must wait,
+    /// or nothing does.
+    fn send_next(
+        &self,
+        ctx: &mut Context,
+        to: NodeId,
+        appends: &mut Appends,
+        window: usize,
+    ) -> bool {
+        if appends.reading {
+            return false;
+        }
+        let Some(append) = appends.waiting.pop_front() else { return false };
+        let (from, last) = (append.first(), append.slice.last);
+        let Some(entries) = self.tail.range(from, last) else {
+            if !ctx.has_bulk_room(to) {
+                appends.waiting.push_front(append);
+                return false;
+            }
+            let (key, purpose) = (self.core.key, ReadFor::Send(to));
+            let entries_max = append.slice.entries() as usize;
+            let bytes_max = ctx.options.limits.max_frame_bytes;
+            ctx.out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
+            appends.reading = true;
+            appends.waiting.push_front(append);
+            return false;
+        };
+        let count = appends.way.fitting(window, entries.clone().map(|entry| entry.payload.len()));
+        let bytes = entries.clone().take(count).map(|entry| entry.payload.len()).sum();
+        if appends.way.lane_for(bytes) == Lane::Bulk && !ctx.has_bulk_room(to) {
+            appends.waiting.push_front(append);
+            return false;
+        }
+        let (now, later) = append.split(from.prev().plus(count as u64));
+        later.into_iter().for_each(|later| appends.waiting.push_front(later));
+        let lane = appends.way.send(now.slice.last, bytes);
+        self.send_append(ctx, (to, lane), now, entries);
+        true
+    }
+
+    /// Entries for `to` came from the log; an empty list means that they could not be read.
+    pub(super) fn on_read(
+        &mut self,
+        ctx: &mut Context,
+        to: NodeId,
+        from: Index,
+        entries: &[Entry],
+    ) {
+        let appends = self.replication.to(to);
+        appends.reading = false;
+        // The question may have been asked for an append that was replaced since, or of an earlier
+        // connection.
+        if let Some(append) = appends.waiting.pop_front_if(|append| append.first() == from) {
+            let (now, later) = append.split(from.prev().plus(entries.len() as u64));
+            later.into_iter().for_each(|later| appends.waiting.push_front(later));
+            let terms_match = (from.0..=now.slice.last.0)
+                .zip(entries)
+                .all(|(index, entry)| now.slice.term_of(Index(index)) == Some(entry.term));
+            if entries.is_empty() || !terms_match || !ctx.reaches(self.core.group, to) {
+                now.note_dropped(ctx, self.core, to);
+            } else {
+                let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
+                let lane = appends.way.send(now.slice.last, bytes);
+                self.send_append(ctx, (to, lane), now, entries.iter());
+            }
+        }
+        self.pump(ctx, to);
+    }
+
+    /// Sends an append as one or more frames: each carries as many entries as fit, and at least
+    /// one. Both halves of a split are valid messages, sent in order.
+    fn send_append<'e>(
+        &self,
+        ctx: &mut Context,
+        (to, lane): (NodeId, Lane),
+        append: Waiting,
+        entries: impl Iterator<Item = &'e Entry> + Clone,
+    ) {
+        let Waiting { term, mut slice, commit, round, after } = append;
+        let room = FRAME_BYTES_MAX - BODY_OVERHEAD_BYTES_MAX;
+        let bytes_max = ctx.options.limits.max_frame_bytes.min(room as usize);
+        let mut entries = entries.take(slice.entries() as usize);
+        loop {
+            let mut bytes = 0;
+            let fits = |entry: &&Entry| {
+                bytes += PAYLOAD_HEADER_BYTES + entry.payload.len();
+                bytes <= bytes_max
+            };
+            let fitting = entries.clone().take_while(fits).count().max(1);
+            let split = slice.split(Index(slice.prev.index.0 + fitting as u64));
+            let (now, later) = match split {
+                Some((now, later)) => (now, Some(later)),
+                None => (slice, None),
+            };
+            let (first, count) = (now.prev.index.next(), now.entries() as usize);
+            let payloads =
+                entries.clone().take(count).map(|entry| (entry.kind, &entry.payload[..]));
+            let message = Message::AppendEntries { term, slice: now, commit, round };
+            records::sent(ctx, self.core, to, &message, after, || {
+                roadstead_store::entry::content(first, entries.clone().take(count))
+            });
+            self.encode(ctx, (to, lane), &message, commit, payloads);
+            let Some(later) = later else { return };
+            entries.by_ref().take(fitting).for_each(drop);
+            slice = later;
+        }
+    }
+
+    /// Writes a frame, with the header that the connection to the peer speaks.
+    fn encode<'e>(
+        &self,
+        ctx: &mut Context,
+        (to, lane): (NodeId, Lane),
+        message: &Message,
+        commit: Index,
+        payloads: impl IntoIterator<Item = (EntryKind, &'e [u8])>,
+    ) {
+        if ctx.legacy.carries(self.core.group, to) {
+            return legacy::send(ctx, to, message, commit, payloads);
+        }
+        let summary = self.histories.summary_for(ctx, self.core, to, message);
+        let (route, limits, out) = (self.core.route(to), Limits::default(), ctx.out.peer(to, lane));
+        encoded(encode_raft_with(summary.as_ref(), &route, message, payloads, &limits, out));
+    }
+}

@@ -1,0 +1,99 @@
+//! The status of a Raft group, for operators.
+
+use super::{Replica, histories::explain_dispute, space};
+use crate::{context::Context, legacy};
+use roadstead_base::api_types::{
+    Configuration, Flow, GroupState, GroupStatus, MemberProgress, Queues, Role,
+};
+use roadstead_spec::{raft, wire::FEATURE_NUMBERS};
+
+pub(super) fn fill(replica: &Replica, status: &mut GroupStatus, ctx: &Context) {
+    let (core, state) = (&replica.core, &replica.core.state);
+    let installing = state.log.base().index > replica.apply.applied.index;
+    let is_disputed = replica.histories.disputed_by(core).is_some();
+    let recovering = installing || is_disputed || matches!(state.role, raft::Role::Recovering(_));
+    status.state = if recovering { GroupState::Recovering } else { GroupState::Running };
+    status.role = match &state.role {
+        _ if is_disputed => Role::None,
+        raft::Role::Follower { .. } => Role::Follower,
+        raft::Role::PreCandidate { .. } | raft::Role::Candidate { .. } => Role::Candidate,
+        raft::Role::Leader(_) => Role::Leader,
+        raft::Role::Recovering(_) => Role::None,
+    };
+    status.leader = state.leader().filter(|_| !is_disputed).map(|leader| leader.0);
+    status.epoch = state.hard.term.0;
+    status.first = state.log.base().index.next().0;
+    status.last = state.log.last().0;
+    status.last_epoch = state.log.last_id().term.0;
+    status.members = core.config().voters().map(|id| id.0).collect();
+    status.configuration = Some(Configuration::new(state.log.configured_at(), core.config()));
+    status.commit = state.commit.0;
+    status.applied = replica.apply.applied.index.0;
+    status.snapshot = replica.log.snapshot.index.0;
+    status.queues = Queues {
+        mailbox: replica.replication.len() as u64,
+        persist: replica.outbox.pending() as u64,
+        apply: state.commit.0.saturating_sub(replica.apply.applied.index.0),
+        ..replica.intake.queues(replica.proposals.len())
+    };
+    if let Some(leader) = state.as_leader() {
+        status.progress = leader
+            .peers
+            .iter()
+            .map(|(node, progress)| MemberProgress {
+                node: node.0,
+                matched: progress.matched.0,
+                behind: state.log.last().0.saturating_sub(progress.matched.0),
+                flow: match progress.flow {
+                    raft::Flow::Probe { .. } => Flow::Probe,
+                    raft::Flow::Replicate { .. } => Flow::Replicate,
+                    raft::Flow::Snapshot { .. } => Flow::Snapshot,
+                },
+            })
+            .collect();
+    }
+    status.unavailable = unavailable(replica, ctx);
+}
+
+/// Why the group takes no writes just now, and what to do.
+fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
+    let Replica { core, membership, .. } = replica;
+    if let Some(peer) = replica.histories.disputed_by(core) {
+        return Some(explain_dispute(core, peer));
+    }
+    if let raft::Role::Recovering(recovering) = &core.state.role {
+        let silent = recovering.silent(&core.params, core.state.id);
+        if silent.is_empty() {
+            return Some(
+                "this node has lost data of a group in which it was alone; it waits for \
+                 members that were added since, or if there are none for `roadstead group \
+                 recover`"
+                    .into(),
+            );
+        }
+        let is_old = |voter| ctx.features.may_lack(voter, FEATURE_NUMBERS);
+        let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
+        let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
+        return Some(format!(
+            "this node's data folder is an older copy of itself, or new; its member takes part \
+             again when all others have said how far it was: {verb} node {}; one that runs \
+             and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
+            silent.join(", ")
+        ));
+    }
+    if core.state.leader().is_some() {
+        let rejection = space::rejects_writes(ctx, core).filter(|_| core.leads());
+        return rejection.map(|rejection| rejection.to_string());
+    }
+    if let Some(rejection) = legacy::blocks_quorum(ctx, core) {
+        return Some(rejection.to_string());
+    }
+    let (config, runs) = (core.config(), |id| membership.runs_at(ctx, core, id));
+    if config.is_quorum(runs) {
+        return Some("no leader: an election is under way".into());
+    }
+    let lost = config.voters().filter(|id| !runs(*id)).map(|id| membership.describe(id));
+    let (voters, lost) = (config.voters().count(), Vec::from_iter(lost).join(", "));
+    let quorum = voters / 2 + 1;
+    Some(format!("no leader: {quorum} of {voters} members are needed; not reachable: {lost}"))
+}

@@ -1,0 +1,253 @@
+//! Steps the core and hands each effect to the part that carries it out. This is the only
+//! interpreter of Raft's effects.
+
+use super::{Replica, log::submit, proposals::abandon};
+use crate::{context::Context, io::Request, legacy};
+use bytes::Bytes;
+use roadstead_base::response::Rejection;
+use roadstead_spec::{
+    Index, Term,
+    outbox::{Action, Released, Ticket, Write},
+    raft::{Append, Event, Message, Origin, Refused, Role},
+    trace::{Content, Fact},
+    wire::body::PayloadSpan,
+};
+use roadstead_store::{
+    entry::{self, Entry, EntryKind},
+    submission,
+};
+use std::mem::discriminant;
+
+/// Where the bytes of appended entries come from, see [`Origin`].
+pub(super) enum Payloads<'a> {
+    /// The event appends nothing but perhaps a no-op or a configuration.
+    None,
+    /// Clients' writes.
+    Proposed(&'a mut Vec<Request>),
+    /// Payloads of an AppendEntries whose first entry has index `first`.
+    Received { first: Index, spans: &'a [PayloadSpan], body: &'a Bytes },
+}
+
+impl Replica {
+    /// Steps the event that a part has returned, if there is one.
+    pub(crate) fn step(&mut self, ctx: &mut Context, event: impl Into<Option<Event>>) {
+        if let Some(event) = event.into() {
+            self.step_with(ctx, event, Payloads::None);
+        }
+    }
+
+    /// Steps an event, and then lets a change of members go on.
+    pub(super) fn step_with(&mut self, ctx: &mut Context, event: Event, payloads: Payloads<'_>) {
+        let commit = self.core.state.commit;
+        self.step_once(ctx, event, payloads);
+        if self.core.leads() {
+            self.membership.announce_removals(ctx, &self.core, commit);
+        }
+        if self.core.state.is_changing() {
+            self.step_once(ctx, Event::Advance, Payloads::None);
+            self.membership.after_advance(ctx, &self.core, &mut self.intake);
+        }
+    }
+
+    fn step_once(&mut self, ctx: &mut Context, event: Event, payloads: Payloads<'_>) {
+        let core = &mut self.core;
+        let (term, led, role) =
+            (core.state.hard.term, core.leads(), discriminant(&core.state.role));
+        let answered = match event {
+            Event::Receive { from, message: Message::AppendEntriesResponse { .. } } => Some(from),
+            _ => None,
+        };
+        let mut effects = core.step(ctx, event);
+        let mut actions = std::mem::take(&mut ctx.actions);
+        self.outbox.accept(effects.drain(..), &mut actions);
+        ctx.effects = effects;
+        self.follow_role(ctx, term, led);
+        self.election.after_step(ctx, &self.core, discriminant(&self.core.state.role) != role);
+        self.execute(ctx, actions, payloads);
+        if let Some(peer) = answered {
+            ctx.counted.insert(peer);
+            self.sender().pump(ctx, peer);
+        }
+    }
+
+    fn follow_role(&mut self, ctx: &mut Context, term_before: Term, led_before: bool) {
+        let Self { core, replication, sending, .. } = self;
+        match (led_before, core.leads()) {
+            (false, true) => replication.begin_term(),
+            (true, false) => {
+                sending.end_all(ctx, core);
+                replication.waiting().into_iter().for_each(|to| replication.forget(ctx, core, to));
+            }
+            _ if core.state.hard.term == term_before => return,
+            _ => {}
+        }
+        let role = match core.state.role {
+            Role::Follower { .. } => "follower",
+            Role::PreCandidate { .. } => "pre_candidate",
+            Role::Candidate { .. } => "candidate",
+            Role::Leader(_) => "leader",
+            Role::Recovering(_) => "recovering",
+        };
+        ctx.counters.elections += u64::from(matches!(core.state.role, Role::Candidate { .. }));
+        let (group, term) = (core.group, core.state.hard.term);
+        tracing::info!(%group, %term, role, "role or term changed");
+    }
+
+    pub(super) fn execute(
+        &mut self,
+        ctx: &mut Context,
+        mut actions: Vec<Action>,
+        mut payloads: Payloads<'_>,
+    ) {
+        let mut persisted = None;
+        for action in actions.drain(..) {
+            match action {
+                Action::Write { ticket, write } => self.write(ctx, ticket, write, &mut payloads),
+                Action::Send(released) => self.send(ctx, released),
+                Action::Persisted { mark } => persisted = Some(Event::Persisted { mark }),
+                Action::Installed { at } => {
+                    (self.log.snapshot, self.log.durable_state) = (at, at);
+                    let epoch = self.log.epoch;
+                    self.applying().install(ctx, epoch, at.index);
+                }
+                Action::Apply { through } => {
+                    self.apply.released = through;
+                    self.applying().pump(ctx);
+                }
+                Action::Compact { through } => {
+                    self.log.size.compact(through, self.core.state.log.last());
+                    submit(ctx, &self.core, Ticket::NONE, submission::Write::Compact { through });
+                }
+                Action::ReadReady { id, index } => {
+                    self.intake.reads.confirm(id, index);
+                    self.intake.run_reads(ctx, self.apply.given);
+                }
+                Action::Refuse { what: Refused::Propose, leader } => {
+                    let Payloads::Proposed(requests) = &mut payloads else { continue };
+                    for request in requests.drain(..) {
+                        self.intake.refuse(ctx, &request, Rejection::NotLeader { leader });
+                    }
+                }
+                Action::Refuse { what: Refused::Read(id), leader } => {
+                    for query in self.intake.reads.refuse(id) {
+                        self.intake.reject(ctx, query.reply, Rejection::NotLeader { leader });
+                    }
+                }
+                Action::SendSnapshot { to, at } => self.sending.begin(ctx, &self.core, to, at),
+                Action::ResetElectionTimer => self.election.reset(ctx, &self.core),
+                Action::Overflow { to } => {
+                    ctx.counters.dropped += 1;
+                    ctx.legacy.dropped(&mut ctx.out, self.core.group, to);
+                }
+                Action::Halt { invariant } => self.halt(format!(
+                    "the invariant {invariant:?} is broken; keep the data folder and report this"
+                )),
+            }
+        }
+        ctx.actions = actions;
+        self.step(ctx, persisted);
+    }
+
+    /// Sends a message that the outbox has released.
+    fn send(&mut self, ctx: &mut Context, released: Released) {
+        let (after, core) = (released.after(), &self.core);
+        let (to, message) = released.into_parts();
+        if legacy::answer(ctx, core, self.receiving.is_active(), to, &message) {
+            ctx.counters.messages_sent += 1;
+            let (content, translated) = (Content::none(), true);
+            core.note_whole(ctx, || Fact::Sent { to, message, after, content, translated });
+        } else if self.membership.talks_to(ctx, core, to) {
+            self.sender().send(ctx, to, message, after);
+        } else {
+            core.note(ctx, &Fact::Dropped { to, message, after });
+        }
+    }
+
+    fn write(
+        &mut self,
+        ctx: &mut Context,
+        ticket: Ticket,
+        write: Write,
+        payloads: &mut Payloads<'_>,
+    ) {
+        let write = match write {
+            Write::Persist { hard, truncate_from, append } => {
+                if let Some(from) = truncate_from {
+                    self.log.truncate(ctx, from);
+                    self.histories.own.truncate_from(from);
+                    let why =
+                        "another leader replaced the entry here; another member may still hold it";
+                    abandon(ctx, &mut self.intake, self.proposals.take_from(from), why);
+                }
+                let append = append.map(|append| self.append(ctx, &append, payloads));
+                submission::Write::Persist { hard, truncate_from, append }
+            }
+            Write::InstallSnapshot { hard, at, keep_suffix, configs } => {
+                let Some(epoch) = self.receiving.install(at) else {
+                    // The core asks for it only in the step that reported the staged snapshot.
+                    let why = "a snapshot was to be installed that is not staged";
+                    return self.halt(format!("{why}; this is a defect of Roadstead"));
+                };
+                self.log.epoch = epoch;
+                let lost = if keep_suffix {
+                    self.log.size.compact(at.index, self.core.state.log.last());
+                    self.proposals.take_through(at.index)
+                } else {
+                    self.log.clear(ctx, at.index);
+                    self.proposals.take_all()
+                };
+                let why = "a snapshot replaced the log here; the entry may be part of it";
+                abandon(ctx, &mut self.intake, lost, why);
+                let (history, state_epoch) =
+                    (self.histories.install(hard.term, at, keep_suffix), epoch.0);
+                submission::Write::Install { hard, at, keep_suffix, configs, history, state_epoch }
+            }
+        };
+        self.waits_for_disk.get_or_insert(ctx.now);
+        submit(ctx, &self.core, ticket, write);
+    }
+
+    /// Gives the appended entries their bytes.
+    fn append(
+        &mut self,
+        ctx: &mut Context,
+        append: &Append,
+        payloads: &mut Payloads<'_>,
+    ) -> submission::Append {
+        let first = append.runs.first().map_or(append.last, |run| run.first);
+        let term = self.core.state.hard.term;
+        let entries =
+            match (append.origin, payloads) {
+                (Origin::Proposed, Payloads::Proposed(requests)) => {
+                    self.proposals.append(ctx.now, (term, first), requests)
+                }
+                (Origin::Received, Payloads::Received { first: first_received, spans, body }) => {
+                    // The first ones may be in the log already.
+                    let known = first.0.saturating_sub(first_received.0) as usize;
+                    Vec::from_iter(spans.iter().skip(known).map(|span| Entry {
+                        term: span.term,
+                        kind: span.kind,
+                        payload: body.slice(span.range.clone()),
+                    }))
+                }
+                (Origin::Config, _) => Vec::from_iter(append.configs.iter().map(|(_, config)| {
+                    Entry { term, kind: EntryKind::Config, payload: config.to_payload().into() }
+                })),
+                _ => {
+                    let payload = super::histories::opening(ctx, &self.core, first);
+                    vec![Entry { term, kind: EntryKind::Noop, payload }]
+                }
+            };
+        if append.origin != Origin::Noop {
+            ctx.large.note_busy(ctx.now, self.core.key.local);
+        }
+        entry::openings(first, &entries).for_each(|opening| self.histories.own.push(opening));
+        self.log.append(ctx, first, &entries);
+        submission::Append { first, entries }
+    }
+
+    /// Stops the group. The first reason counts.
+    fn halt(&mut self, reason: String) {
+        self.broken.get_or_insert(reason);
+    }
+}

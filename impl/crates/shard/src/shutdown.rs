@@ -1,0 +1,152 @@
+//! Graceful shutdown, so that no client sees an error.
+//!
+//! ```text
+//!   end ──▶ transferring leadership ──▶ refusing: "ask another node" ──▶ has ended
+//!           until no group is led, or a timeout    until nobody asks and nobody waits
+//! ```
+//!
+//! Requests that were rejected during a transfer come again after a pause, so the node serves for a
+//! moment longer than it leads.
+
+use super::{Shard, raft::leadership, timers::Millis};
+use std::{collections::BTreeSet, time::Duration};
+
+/// Transfers that begin with one poll. Each costs every disk a write, and all of one poll share a
+/// sync.
+const TRANSFERS_MAX: usize = 1_000;
+/// Time between two polls of what is still to be done.
+const POLL_MS: u64 = 5;
+/// Nobody asks any more if so many polls in a row find no request: longer than clients pause
+/// before a retry. Polls are counted, not time: between two of them sockets are read, but on a
+/// busy machine much time may pass in which nothing is.
+const SILENT_POLLS: u32 = 20;
+/// Polls while refusing, at most: some clients never stop asking.
+const REFUSING_POLLS_MAX: u32 = 200;
+/// A node that nobody has asked for this long ends at once.
+const UNUSED_MS: u64 = 1_000;
+
+/// The phase of a shutdown.
+#[derive(Debug, Default)]
+pub(super) enum Shutdown {
+    /// It goes on.
+    #[default]
+    No,
+    /// It transfers leadership, and serves requests as usual.
+    Transferring {
+        until: Millis,
+        poll_at: Millis,
+        /// Local numbers of the groups whose transfer it has begun.
+        passed: BTreeSet<u32>,
+        /// Polls that found none left.
+        done: u32,
+    },
+    /// It refuses requests.
+    Refusing { poll_at: Millis, polls: u32 },
+}
+
+/// Whether clients ask this node for something.
+#[derive(Debug, Default)]
+pub(super) struct Clients {
+    asked_at: Millis,
+    /// Polls since then.
+    polls: u32,
+}
+
+impl Clients {
+    pub(super) fn asked(&mut self, now: Millis) {
+        *self = Self { asked_at: now, polls: 0 };
+    }
+
+    fn are_silent(&self) -> bool {
+        self.polls >= SILENT_POLLS
+    }
+}
+
+impl Shard {
+    /// The node is about to end: it transfers the groups that it leads, for at most `timeout`, and
+    /// then refuses requests. What has begun goes on.
+    pub fn end(&mut self, now: Millis, timeout: Duration) {
+        self.ctx.now = now;
+        self.ctx.is_stopping = true;
+        if let Shutdown::No = self.shutdown {
+            // Without other nodes nobody can be told to ask them.
+            let is_unused =
+                self.ctx.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
+            self.clients.polls = if is_unused { SILENT_POLLS } else { 0 };
+            let until = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
+            let passed = BTreeSet::new();
+            self.shutdown = Shutdown::Transferring { until, poll_at: now, passed, done: 0 };
+        }
+    }
+
+    /// Whether a node that ends may do so now: nobody waits for anything, and whoever asked lately
+    /// was told to ask another one.
+    pub fn has_ended(&self) -> bool {
+        let Shutdown::Refusing { polls, .. } = self.shutdown else { return false };
+        (self.clients.are_silent() || polls >= REFUSING_POLLS_MAX) && self.is_quiet()
+    }
+
+    /// Whether requests are refused.
+    pub(super) fn refuses(&self) -> bool {
+        matches!(self.shutdown, Shutdown::Refusing { .. })
+    }
+
+    /// When a node that ends must be polled again.
+    pub(super) fn shutdown_due(&self) -> Millis {
+        match self.shutdown {
+            Shutdown::No => Millis::NEVER,
+            Shutdown::Transferring { poll_at, .. } | Shutdown::Refusing { poll_at, .. } => poll_at,
+        }
+    }
+
+    /// Polls: begins further transfers, and moves to the next phase when it is time.
+    pub(super) fn poll_shutdown(&mut self) {
+        let now = self.ctx.now;
+        if self.shutdown_due() > now {
+            return;
+        }
+        self.clients.polls = self.clients.polls.saturating_add(1);
+        let poll_at = now.plus(POLL_MS);
+        self.shutdown = match std::mem::take(&mut self.shutdown) {
+            Shutdown::No => Shutdown::No,
+            Shutdown::Refusing { polls, .. } => {
+                Shutdown::Refusing { poll_at, polls: polls.saturating_add(1) }
+            }
+            Shutdown::Transferring { until, mut passed, done, .. } => {
+                let open = self.transfer_all(&mut passed);
+                let done = if open == 0 { done + 1 } else { 0 };
+                let is_over = done > 0 && (self.clients.are_silent() || done > SILENT_POLLS);
+                if is_over || until <= now {
+                    tracing::info!(passed_on = passed.len(), left = open, "requests are refused");
+                    Shutdown::Refusing { poll_at, polls: 0 }
+                } else {
+                    Shutdown::Transferring { until, poll_at, passed, done }
+                }
+            }
+        };
+    }
+
+    /// Begins transfers. Returns how many groups are on their way, or still wait to be.
+    fn transfer_all(&mut self, passed: &mut BTreeSet<u32>) -> usize {
+        let (mut open, mut begun) = (0, 0);
+        self.for_each_raft(|replica, ctx| {
+            let (core, local) = (&replica.core, replica.core.key.local.0);
+            let Some(leader) = core.state.as_leader() else {
+                // Until the new leader is known here, requests of this node's clients wait for it.
+                open += usize::from(passed.contains(&local) && core.state.leader().is_none());
+                return;
+            };
+            if leader.heir.is_some() {
+                open += 1;
+            } else if let Some(target) = leadership::best_target(ctx, core) {
+                open += 1;
+                if begun < TRANSFERS_MAX {
+                    begun += 1;
+                    passed.insert(local);
+                    replica.step(ctx, leadership::transfer(core, target));
+                }
+            }
+        });
+        open
+    }
+}
