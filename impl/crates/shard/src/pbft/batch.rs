@@ -1,4 +1,4 @@
-//! What a log consists of:
+//! Builds, packs and validates the batches of which a log consists:
 //!
 //! ```text
 //! batch  = the digest of the log before it, then bundles or a checkpoint      agreed on as a whole
@@ -8,7 +8,7 @@
 //! Whether a batch is valid depends on its bytes alone, not on a clock and not on a state: members
 //! must not disagree about it after a view change.
 
-use super::seal::{Seal, Statement};
+use super::signer::{Signer, Statement};
 use bytes::Bytes;
 use roadstead_spec::{
     NodeId, Term,
@@ -30,7 +30,7 @@ pub fn pack<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Bytes {
     pack_entries(parts).into()
 }
 
-/// Finds packed entries. Their payloads are slices of what was packed, not copies.
+/// Unpacks entries. Their payloads are slices of what was packed, not copies.
 ///
 /// # Errors
 /// When the bytes are no packed entries.
@@ -62,7 +62,7 @@ fn digest_of(commands: &[Entry]) -> [u8; 32] {
 
 /// Signs commands of this node's clients. They have no view yet: the primary gives it to them.
 pub fn bundle(
-    seal: &Seal,
+    signer: &Signer,
     by: NodeId,
     (boot, number): (u64, u64),
     commands: impl IntoIterator<Item = (EntryKind, Bytes)>,
@@ -71,28 +71,32 @@ pub fn bundle(
     let mut entries = vec![entry(EntryKind::Bundle, Bytes::new())];
     entries.extend(commands.into_iter().map(|(kind, command)| entry(kind, command)));
     let commands = &entries[1..];
-    let signature = seal.sign(&Statement::bundle(boot, number, digest_of(commands)));
+    let signature = signer.sign(&Statement::bundle(boot, number, digest_of(commands)));
     let header = Bundle { by, boot, number, count: commands.len() as u32, signature };
     entries[0].payload = header.to_payload().into();
     entries
 }
 
-/// The header of the bundle that begins here, if the whole bundle is there.
+/// The header of a bundle, if this entry is one.
+pub(super) fn header(entry: &Entry) -> Option<Bundle> {
+    (entry.kind == EntryKind::Bundle).then(|| Bundle::from_payload(&entry.payload).ok())?
+}
+
+/// Header and commands of the first bundle, if it is whole, and the entries behind it.
 fn first_bundle(entries: &[Entry]) -> Option<(Bundle, &[Entry], &[Entry])> {
     let (first, rest) = entries.split_first()?;
-    let header = (first.kind == EntryKind::Bundle)
-        .then(|| Bundle::from_payload(&first.payload).ok())
-        .flatten()?;
+    let header = header(first)?;
     let (commands, rest) = rest.split_at_checked(header.count as usize)?;
     let is_right = commands.iter().all(|entry| entry.kind.is_command());
     is_right.then_some((header, commands, rest))
 }
 
-/// The header of a bundle that its node signed, and nothing else.
-pub(super) fn check_bundle(seal: &Seal, entries: &[Entry]) -> Option<Bundle> {
+/// The header, if these entries are exactly one bundle and its node has signed it.
+pub(super) fn check_bundle(signer: &Signer, entries: &[Entry]) -> Option<Bundle> {
     let (header, commands, rest) = first_bundle(entries)?;
     let statement = Statement::bundle(header.boot, header.number, digest_of(commands));
-    (rest.is_empty() && seal.has_signed(header.by, &statement, &header.signature)).then_some(header)
+    (rest.is_empty() && signer.has_signed(header.by, &statement, &header.signature))
+        .then_some(header)
 }
 
 /// The batch that a primary proposes behind `prev`.
@@ -110,7 +114,7 @@ pub(super) fn checkpoint(prev: Position, view: View) -> Vec<Entry> {
 }
 
 /// Whether this is a batch that follows `prev`, and every bundle in it was signed by its node.
-pub(super) fn is_batch(seal: &Seal, prev: Position, view: View, entries: &[Entry]) -> bool {
+pub(super) fn is_batch(signer: &Signer, prev: Position, view: View, entries: &[Entry]) -> bool {
     let Some((first, mut rest)) = entries.split_first() else { return false };
     if link(first) != Some(prev.digest)
         || entries.len() > BATCH_ENTRIES_MAX
@@ -122,7 +126,7 @@ pub(super) fn is_batch(seal: &Seal, prev: Position, view: View, entries: &[Entry
         return payload.is_empty();
     }
     while let Some((_, commands, behind)) = first_bundle(rest) {
-        if check_bundle(seal, &rest[..=commands.len()]).is_none() {
+        if check_bundle(signer, &rest[..=commands.len()]).is_none() {
             return false;
         }
         rest = behind;
@@ -136,9 +140,9 @@ pub(super) fn link(entry: &Entry) -> Option<ChainDigest> {
     (entry.kind == EntryKind::Batch).then_some(ChainDigest(digest))
 }
 
-/// How many of these entries, which begin where a bundle may begin, are whole bundles. A state
-/// machine gets whole bundles only: it must know whether they were executed before. And nothing
-/// behind a checkpoint at the same time: its state there is looked at.
+/// How many of these entries, which begin where a bundle may begin, go to the state machine in one
+/// job. It gets whole bundles only, since it must know whether they were executed before. A job
+/// ends at a checkpoint, since the state there is hashed.
 pub(super) fn whole(entries: &[Entry]) -> usize {
     let mut rest = entries;
     loop {

@@ -1,4 +1,4 @@
-//! The log by its digests. Each names an entry and everything before it:
+//! The hash chain over the log. Each digest covers an entry and everything before it:
 //!
 //! ```text
 //! digest(0) = 0      digest(i) = SHA-256(digest(i-1) · view 8 · kind 1 · length 8 · payload)
@@ -12,8 +12,10 @@ use roadstead_store::entry::Entry;
 use sha2::{Digest, Sha256};
 use std::collections::VecDeque;
 
+pub use next_digest as then;
+
 /// The digest of the log with one entry more.
-pub fn then(before: ChainDigest, entry: &Entry) -> ChainDigest {
+pub fn next_digest(before: ChainDigest, entry: &Entry) -> ChainDigest {
     let mut hash = Sha256::new();
     hash.update(before.0);
     hash.update(entry.term.0.to_le_bytes());
@@ -26,14 +28,14 @@ pub fn then(before: ChainDigest, entry: &Entry) -> ChainDigest {
 /// Digests of the entries that are not committed yet: as many as may be open.
 #[derive(Debug)]
 pub(super) struct Chain {
-    /// The log before them, and the view that made its last entry.
+    /// The last committed entry, and its view.
     base: Position,
     base_view: Term,
     /// View and digest of each entry behind the base.
     entries: VecDeque<(Term, ChainDigest)>,
 }
 
-/// What a log has that goes on from a place of this one.
+/// Entries that continue this log from one of its positions, and may differ from its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Branch {
     /// Both logs are the same through here.
@@ -48,18 +50,15 @@ impl Chain {
         Self { base, base_view, entries: VecDeque::new() }
     }
 
-    /// The end of the log.
     pub(super) fn last(&self) -> Position {
         let digest = self.entries.back().map_or(self.base.digest, |(_, digest)| *digest);
         Position { index: self.base.index.plus(self.entries.len() as u64), digest }
     }
 
-    /// The log through the last committed entry.
     pub(super) fn committed(&self) -> Position {
         self.base
     }
 
-    /// View of the last committed entry.
     pub(super) fn committed_view(&self) -> Term {
         self.base_view
     }
@@ -75,7 +74,7 @@ impl Chain {
         self.entries.get(offset as usize).map(|(view, _)| *view)
     }
 
-    /// The log through one entry, the base or one behind it.
+    /// The position of an entry, from the base on.
     pub(super) fn at(&self, index: Index) -> Option<Position> {
         if index == self.base.index {
             return Some(self.base);
@@ -85,22 +84,19 @@ impl Chain {
         Some(Position { index, digest: *digest })
     }
 
-    /// Whether this is the log through one of its entries.
+    /// Whether the log has this position: that index, with that digest.
     pub(super) fn holds(&self, at: Position) -> bool {
         self.at(at.index) == Some(at)
     }
 
-    /// Adds an entry.
     pub(super) fn push(&mut self, entry: &Entry) {
-        self.entries.push_back((entry.term, then(self.last().digest, entry)));
+        self.entries.push_back((entry.term, next_digest(self.last().digest, entry)));
     }
 
-    /// Cuts off what lies behind an entry.
-    pub(super) fn cut(&mut self, through: Index) {
-        self.entries.truncate(through.0.saturating_sub(self.base.index.0) as usize);
+    pub(super) fn truncate_from(&mut self, from: Index) {
+        self.entries.truncate(from.prev().0.saturating_sub(self.base.index.0) as usize);
     }
 
-    /// Entries through this one are committed.
     pub(super) fn commit(&mut self, through: Index) {
         if let Some(base) = self.at(through) {
             self.base_view = self.view_at(through).unwrap_or(self.base_view);
@@ -109,13 +105,12 @@ impl Chain {
         }
     }
 
-    /// What `entries`, which follow entry `after`, make of the log; `None` if that entry is not
-    /// among those that are known here.
+    /// Hashes `entries` behind entry `after`; `None` if that entry is not in the chain.
     pub(super) fn branch(&self, after: Index, entries: &[Entry]) -> Option<Branch> {
         let mut end = self.at(after)?;
         let mut branch = Branch { fork: after, ends: Vec::with_capacity(entries.len()) };
         for entry in entries {
-            end = Position { index: end.index.next(), digest: then(end.digest, entry) };
+            end = Position { index: end.index.next(), digest: next_digest(end.digest, entry) };
             if branch.fork.next() == end.index && self.holds(end) {
                 branch.fork = end.index;
             }
@@ -157,7 +152,7 @@ mod tests {
             (Some(second), None, last)
         );
         assert_eq!(chain.branch(Index(1), &[]), None);
-        chain.cut(Index(2));
+        chain.truncate_from(Index(3));
         assert_eq!((chain.last(), chain.last_view()), (second, Term(1)));
     }
 }

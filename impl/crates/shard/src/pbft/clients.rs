@@ -1,181 +1,153 @@
-//! Requests of this node's own clients. They trust this node, and no other one: it signs for their
-//! commands, executes them itself, and answers.
+//! Requests of this node's own clients. They trust this node and no other: it signs their commands
+//! in bundles, sends those to the primary, and answers when it has executed them itself.
 
 use super::{
-    Replica,
-    batch::bundle,
-    requests::{Answered, Own, Waiting},
+    batch::{bundle, bytes_of, pack},
+    batcher::Batcher,
+    bundles::{Answered, PendingBundle, PendingBundles, Waiter},
+    core::Core,
+    send::retransmit_to,
 };
 use crate::{
     context::Context,
-    intake::{EXPIRED, STOPPED, machine_request},
+    intake::{EXPIRED, Intake},
     io::{Operation, Request},
-    timers::Millis,
+    progress::Progress,
+    tail::Tail,
 };
 use bytes::Bytes;
 use roadstead_base::response::{Rejection, Response};
-use roadstead_spec::{EntryId, Index, raft::ReadId, wire::body::Consistency};
+use roadstead_spec::{
+    EntryId, Index, NodeId,
+    raft::ReadId,
+    wire::{
+        Lane,
+        body::{Consistency, PbftBody},
+    },
+};
 use roadstead_store::{EntryKind, entry::Entry, space::Room};
 
-/// Applied entries that stay in memory while the group is busy.
-const RECENT_ENTRIES: u64 = 1_000;
-/// Commands of one bundle at most.
 const BUNDLE_COMMANDS_MAX: usize = 1_024;
 
-impl Replica {
-    pub(super) fn take_in(&mut self, ctx: &mut Context, request: Request) {
-        let rejection = self.intake.invalid(ctx, &request).or_else(|| self.refusal(ctx, &request));
+pub(super) struct Clients {
+    pub(super) intake: Intake,
+    pub(super) bundles: PendingBundles,
+}
+
+impl Clients {
+    /// Admission: queues a request, or rejects it.
+    pub(super) fn admit(
+        &mut self,
+        ctx: &mut Context,
+        request: Request,
+        apply: &Progress,
+        is_cut_off: bool,
+        is_congested: bool,
+    ) {
+        let (intake, operation) = (&self.intake, &request.operation);
+        let is_stale =
+            matches!(operation, Operation::Query { consistency: Consistency::Stale, .. });
+        let is_disk_full = || match ctx.space.room() {
+            Room::Enough => false,
+            Room::Tight => !intake.classifier.makes_room(operation.for_machine()),
+            Room::Full => true,
+        };
+        let rejection = intake.invalid(ctx, &request).or_else(|| match operation {
+            _ if is_cut_off && !is_stale => Some(Rejection::NotLeader { leader: None }),
+            Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
+            _ if is_disk_full() => Some(Rejection::NoSpace { node: ctx.options.node }),
+            Operation::Write(bytes) | Operation::Numbered(bytes) => {
+                intake.write_backpressure(ctx, apply, self.bundles.len(), bytes.len(), is_congested)
+            }
+        });
         self.intake.admit(ctx, request, rejection);
     }
 
-    fn refusal(&self, ctx: &Context, request: &Request) -> Option<Rejection> {
-        match &request.operation {
-            Operation::Write(_)
-            | Operation::Numbered(_)
-            | Operation::Query { consistency: Consistency::Linearizable, .. }
-                if self.patience.is_cut_off() =>
-            {
-                Some(Rejection::NotLeader { leader: None })
-            }
-            Operation::Write(command) | Operation::Numbered(command) => {
-                let is_full = match ctx.space.room() {
-                    Room::Enough => false,
-                    Room::Tight => {
-                        !self.intake.classifier.makes_room(request.operation.for_machine())
-                    }
-                    Room::Full => true,
-                };
-                let no_space = Rejection::NoSpace { node: ctx.options.node };
-                is_full.then_some(no_space).or_else(|| {
-                    let (taken, is_congested) = (self.requests.len(), self.outbox.is_congested());
-                    self.intake.write_backpressure(
-                        ctx,
-                        &self.apply,
-                        taken,
-                        command.len(),
-                        is_congested,
-                    )
-                })
-            }
-            Operation::Query { bytes, .. } => self.intake.read_backpressure(ctx, bytes.len()),
-        }
-    }
-
-    /// The state machine has commands, since time has passed: the primary's machine speaks for all.
-    pub(super) fn propose_own(&mut self, ctx: &mut Context, commands: Vec<Bytes>) {
-        for command in commands {
-            let request = machine_request(ctx, command);
-            self.take_in(ctx, request);
-        }
-        self.bundle_up(ctx);
-    }
-
-    pub(super) fn let_in(&mut self, ctx: &mut Context) {
-        self.intake.admit_large(ctx);
-        self.bundle_up(ctx);
-    }
-
-    /// Signs for what arrived. An empty bundle confirms reads: whatever was answered before it was
-    /// made lies before it in the log.
-    pub(super) fn bundle_up(&mut self, ctx: &mut Context) {
-        while self.requests.has_room()
+    /// Puts the admitted writes into bundles, and submits those. Even an empty bundle confirms the
+    /// reads that wait: every write that was answered before it was made precedes it in the log.
+    pub(super) fn flush(&mut self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
+        let (node, boot, since) = (core.state.id, ctx.options.boot, ctx.now);
+        while self.bundles.has_room()
             && (!self.intake.arrived.is_empty() || self.intake.reads.has_arrived())
         {
-            let commands = self.next_commands(ctx.now, ctx.options.limits.max_frame_bytes);
-            let (boot, number) = (ctx.options.boot, self.requests.next());
-            self.intake.reads.ask(ReadId { node: self.state.id, boot, number });
-            let (waiting, payloads): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
-            let entries = bundle(&self.seal, self.state.id, (boot, number), payloads);
-            self.requests.push(Own {
-                entries: entries.clone(),
-                waiting,
-                since: ctx.now,
-                place: None,
+            let (arrived, mut bytes) = (&mut self.intake.arrived, 0);
+            let fitting = arrived.iter().take(BUNDLE_COMMANDS_MAX).take_while(|request| {
+                let is_first = bytes == 0;
+                bytes += request.bytes() + 1;
+                is_first || bytes <= ctx.options.limits.max_frame_bytes
             });
-            self.send_bundle(ctx, entries);
+            let split = |Request { operation, deadline, reply }: Request| {
+                let waiter = Waiter { reply, since, deadline, bytes: operation.payload().len() };
+                Some((Some(waiter), operation.into_entry()?))
+            };
+            let (count, number) = (fitting.count(), self.bundles.next());
+            let (waiters, commands): (_, Vec<_>) = arrived.drain(..count).filter_map(split).unzip();
+            self.intake.reads.ask(ReadId { node, boot, number });
+            let entries = bundle(&core.signer, node, (boot, number), commands);
+            self.bundles.push(PendingBundle { entries: entries.clone(), waiters, since, at: None });
+            self.submit(ctx, core, batcher, entries);
         }
     }
 
-    /// Takes commands for one bundle: so many bytes, or one command.
-    fn next_commands(
-        &mut self,
-        since: Millis,
-        bytes_max: usize,
-    ) -> Vec<(Option<Waiting>, (EntryKind, Bytes))> {
-        let mut bytes = 0;
-        let fitting = self.intake.arrived.iter().take(BUNDLE_COMMANDS_MAX).take_while(|request| {
-            let is_first = bytes == 0;
-            bytes += request.bytes() + 1;
-            is_first || bytes <= bytes_max
-        });
-        let count = fitting.count();
-        let waits = |Request { operation, deadline, reply }: Request| {
-            let waiting = Waiting { reply, since, deadline, bytes: operation.payload().len() };
-            Some((Some(waiting), operation.into_entry()?))
-        };
-        self.intake.arrived.drain(..count).filter_map(waits).collect()
-    }
-
-    fn send_bundle(&mut self, ctx: &mut Context, entries: Vec<Entry>) {
-        if self.leads() {
-            self.gather(ctx, entries);
+    fn submit(&self, ctx: &mut Context, core: &Core, batcher: &mut Batcher, bundle: Vec<Entry>) {
+        if core.leads() {
+            batcher.push(ctx, core, bundle);
         } else {
-            self.send_requests(ctx, &[self.primary()], &entries);
+            self.send_bundle(ctx, core, &[core.primary()], &bundle);
         }
     }
 
-    /// There is another primary: it gets what the log does not have.
-    pub(super) fn send_unplaced(&mut self, ctx: &mut Context) {
-        let unplaced: Vec<_> = self.requests.unplaced().map(|own| own.entries.clone()).collect();
-        unplaced.into_iter().for_each(|entries| self.send_bundle(ctx, entries));
+    /// Sends a bundle by a lane on which it does not overtake a large one of this node, which would
+    /// then have to be signed and sent anew.
+    pub(super) fn send_bundle(&self, ctx: &mut Context, core: &Core, to: &[NodeId], it: &[Entry]) {
+        let packed = pack(it);
+        let in_flight = self.bundles.unlogged().map(bytes_of);
+        let lane = Lane::of_bytes(in_flight.fold(packed.len(), usize::max));
+        to.iter().for_each(|to| core.send(ctx, *to, lane, &PbftBody::Requests(&packed)));
     }
 
-    /// The primary may be deaf to this node: all others are asked to pass its commands on.
-    pub(super) fn send_to_all(&self, ctx: &mut Context) {
-        for own in self.requests.unplaced() {
-            let bytes = own.entries.iter().map(|entry| entry.payload.len()).sum();
-            self.send_requests(ctx, &self.who_gets_again(ctx, bytes), &own.entries);
+    /// The new primary gets the bundles that are not in the log.
+    pub(super) fn on_new_view(&self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
+        self.bundles.unlogged().for_each(|bundle| self.submit(ctx, core, batcher, bundle.to_vec()));
+    }
+
+    /// The primary may not hear this node: asks all others to relay its bundles.
+    pub(super) fn multicast(&self, ctx: &mut Context, core: &Core) {
+        for bundle in self.bundles.unlogged() {
+            let bytes = bundle.iter().map(|entry| entry.payload.len()).sum();
+            self.send_bundle(ctx, core, &retransmit_to(ctx, core, bytes), bundle);
         }
     }
 
-    /// The state machine has applied through an entry.
-    pub(super) fn applied(
+    /// Answers the writes that are applied, and confirms the reads of their bundles.
+    pub(super) fn on_applied(
         &mut self,
         ctx: &mut Context,
+        core: &Core,
+        tail: &Tail,
         through: EntryId,
         answers: Vec<(Index, Bytes)>,
     ) {
-        self.apply.done(ctx, through);
-        if ctx.tells_applied {
-            ctx.out.applied.push((self.group, through.index));
-        }
-        let ended = self.requests.applied(through.index, answers);
-        for Answered { index, waiting, command, mut answer } in ended.answered {
-            let entry = self.tail.range(index, index).into_iter().flatten().next();
+        let applied = self.bundles.on_applied(through.index, answers);
+        for Answered { index, waiter, command, mut answer } in applied.answered {
+            let entry = tail.range(index, index).into_iter().flatten().next();
             let term = entry.map_or(through.term, |entry| entry.term);
             if command.kind == EntryKind::Numbered {
-                answer = self.seal.sign_receipt(self.group, &command.payload, answer);
+                answer = core.signer.sign_receipt(core.group, &command.payload, answer);
             }
             let response = Response::Committed { index, term, answer };
-            self.intake.committed(ctx, waiting.reply, waiting.bytes, waiting.since, response);
+            self.intake.committed(ctx, waiter.reply, waiter.bytes, waiter.since, response);
         }
-        for (number, place) in ended.reached {
-            let id = ReadId { node: self.state.id, boot: ctx.options.boot, number };
-            self.intake.reads.confirm(id, place);
+        for (number, at) in applied.bundles {
+            let id = ReadId { node: core.state.id, boot: ctx.options.boot, number };
+            self.intake.reads.confirm(id, at);
         }
-        self.intake.arrived.splice(0..0, ended.passed_over);
-        self.run_reads(ctx);
-        self.bundle_up(ctx);
-        self.evict(ctx);
+        self.intake.arrived.splice(0..0, applied.skipped);
     }
 
-    pub(super) fn run_reads(&mut self, ctx: &mut Context) {
-        self.intake.run_reads(ctx, self.apply.given);
-    }
-
-    /// Answers what nobody waits for any more.
+    /// Answers the requests whose deadline has passed.
     pub(super) fn expire(&mut self, ctx: &mut Context) {
-        for Waiting { reply, bytes, .. } in self.requests.take_expired(ctx.now) {
+        for Waiter { reply, bytes, .. } in self.bundles.take_expired(ctx.now) {
             self.intake.unknown(ctx, reply, bytes, EXPIRED);
         }
         let is_late = |request: &mut Request| request.deadline <= ctx.now;
@@ -185,28 +157,11 @@ impl Replica {
         self.intake.expire(ctx);
     }
 
-    /// Nobody can say what becomes of the commands that are in bundles. Reads get a new bundle.
-    pub(super) fn forget_requests(&mut self, ctx: &mut Context, why: &str) {
+    /// The outcome of the writes in bundles cannot be learned any more. Reads get a new bundle.
+    pub(super) fn abandon_bundles(&mut self, ctx: &mut Context, why: &str) {
         self.intake.reads.forget_questions();
-        for waiting in self.requests.take_all() {
-            self.intake.unknown(ctx, waiting.reply, waiting.bytes, why);
+        for Waiter { reply, bytes, .. } in self.bundles.take_all() {
+            self.intake.unknown(ctx, reply, bytes, why);
         }
-    }
-
-    /// Answers everybody: the group stops.
-    pub(super) fn answer_all(&mut self, ctx: &mut Context, rejection: &Rejection) {
-        self.forget_requests(ctx, STOPPED);
-        self.intake.dismiss(ctx, rejection);
-    }
-
-    /// Lets go of entries that are applied, but for some that a member may lack.
-    pub(super) fn evict(&mut self, ctx: &mut Context) {
-        let applied = self.apply.applied.index;
-        let kept = if self.is_waited_for() { RECENT_ENTRIES } else { 0 };
-        let before = self.tail.bytes();
-        let others = ctx.tail_bytes.saturating_sub(before);
-        let room = ctx.options.limits.log_cache_bytes.saturating_sub(others);
-        self.tail.evict(Index(applied.0.saturating_sub(kept)), applied, room);
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(before) + self.tail.bytes();
     }
 }

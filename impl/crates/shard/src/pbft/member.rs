@@ -1,8 +1,11 @@
-//! What the shard asks of a PBFT group, and what it looks like from outside.
+//! The shard's calls into a PBFT group: each is passed on to the parts that it concerns.
 
-use super::{FORGOTTEN, Replica};
+use super::{
+    FORGOTTEN, Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD,
+};
 use crate::{
     context::Context,
+    intake::{STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
     member::{Extent, Member},
 };
@@ -15,54 +18,29 @@ use roadstead_base::{
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,
+    pbft::{Event, Hard},
     trace::PbftFact,
-    wire::{ExtendedHeader, WireError},
+    wire::{
+        ExtendedHeader, WireError,
+        body::{PbftBody, Standing},
+    },
 };
 use roadstead_store::entry::Entry;
 
-impl Replica {
-    /// Whether somebody waits for something.
-    pub(super) fn is_waited_for(&self) -> bool {
-        !self.intake.is_empty()
-            || !self.requests.is_empty()
-            || self.outbox.pending() > 0
-            || self.state.log.last() != self.state.log.committed()
-    }
-
-    /// Why the group takes no writes just now, and what to do.
-    fn unavailable(&self, ctx: &Context) -> Option<String> {
-        let (quorum, _) = self.quorums();
-        let is_here =
-            |member: &NodeId| ctx.links.contains(member) && !self.absent_at.contains(member);
-        let (here, away): (Vec<NodeId>, Vec<NodeId>) = self.others().into_iter().partition(is_here);
-        let names: Vec<String> = away.iter().map(ToString::to_string).collect();
-        if here.len() + 1 < quorum {
-            let (members, names) = (self.params.members().len(), names.join(", "));
-            return Some(format!(
-                "no leader: {quorum} of {members} members are needed; not reachable: {names}"
-            ));
-        }
-        if self.patience.is_cut_off() {
-            return Some(format!("no leader: {quorum} members are needed, and fewer are heard"));
-        }
-        (!self.state.hard.entered)
-            .then(|| format!("no leader: view {} is about to begin", self.state.hard.view))
-    }
-}
-
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, request: Request) {
-        self.take_in(ctx, request);
+        let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
+        self.clients.admit(ctx, request, &self.apply, is_cut_off, is_congested);
     }
 
     fn flush_arrived(&mut self, ctx: &mut Context) {
-        self.bundle_up(ctx);
+        self.clients.flush(ctx, &self.core, &mut self.batcher);
         self.settle(ctx);
     }
 
     fn let_in_large(&mut self, ctx: &mut Context) {
-        self.let_in(ctx);
-        self.settle(ctx);
+        self.clients.intake.admit_large(ctx);
+        self.flush_arrived(ctx);
     }
 
     fn frame(
@@ -72,36 +50,76 @@ impl Member for Replica {
         header: &ExtendedHeader,
         frame: &Frame,
     ) -> Result<(), WireError> {
-        self.take(ctx, from, header, frame)?;
+        let (_, body) = PbftBody::decode(header, &frame.body)?;
+        let malformed = |why| WireError::Body { of: header.message_type, why };
+        self.receive(ctx, from, body, &frame.body).map_err(malformed)?;
         self.settle(ctx);
         Ok(())
     }
 
     fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
-        self.written(ctx, ticket);
+        self.core.trace(ctx, || PbftFact::Durable(ticket));
+        let mut actions = Vec::new();
+        self.outbox.durable(ticket, &mut actions);
+        self.timer.disk_wait = (self.outbox.pending() > 0).then_some(ctx.now);
+        self.execute(ctx, actions, &NO_PAYLOAD);
         self.settle(ctx);
     }
 
     fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
+        let core = &self.core;
         match outcome {
             Outcome::Applied { through, answers, content } => {
-                self.note(ctx, || PbftFact::Applied(content));
-                self.applied(ctx, through, answers);
+                core.trace(ctx, || PbftFact::Applied(content));
+                self.apply.done(ctx, through);
+                if ctx.tells_applied {
+                    ctx.out.applied.push((core.group, through.index));
+                }
+                self.clients.on_applied(ctx, core, &self.log.tail, through, answers);
+                self.clients.intake.run_reads(ctx, self.apply.given);
+                self.clients.flush(ctx, core, &mut self.batcher);
+                self.log.evict(ctx, self.apply.applied.index, self.is_busy());
             }
-            Outcome::Proposes { commands, .. } if self.leads() => self.propose_own(ctx, commands),
+            // Of the commands that time brings about, only the primary's are proposed.
+            Outcome::Proposes { commands, .. } if core.leads() => {
+                for command in commands {
+                    let request = machine_request(ctx, command);
+                    self.request(ctx, request);
+                }
+                self.clients.flush(ctx, &self.core, &mut self.batcher);
+            }
             Outcome::Installed { applied, .. } => {
-                self.note(ctx, || PbftFact::Installed(applied));
+                core.trace(ctx, || PbftFact::Installed(applied));
                 self.apply.done(ctx, applied);
             }
-            Outcome::SnapshotOpened { transfer, .. } => self.view_opened(ctx, transfer.number),
-            Outcome::SnapshotChunk { transfer, chunk } => {
-                self.view_read(ctx, transfer.number, chunk)
+            Outcome::SnapshotOpened { transfer, .. } => {
+                if self.checkpoints.is_hashing(Snapshot(transfer.number)) {
+                    Snapshot(transfer.number).read(ctx, core, 0);
+                }
             }
-            Outcome::SnapshotGone { transfer, .. } => self.view_gone(ctx, transfer.number),
-            Outcome::StageWants { transfer, sequence } => self.stage_wants(ctx, transfer, sequence),
-            Outcome::Staged { transfer, epoch, .. } => self.staged(ctx, transfer, epoch),
-            Outcome::StageRefused { transfer, .. } => self.stage_over(transfer),
-            // Queries are answered by the shard; the others end a life that is over.
+            Outcome::SnapshotChunk { transfer, chunk } => {
+                if !self.checkpoints.is_hashing(Snapshot(transfer.number)) {
+                    self.state_sender.send_chunk(ctx, core, Snapshot(transfer.number), &chunk);
+                } else if let Some(vote) = self.checkpoints.hash(ctx, core, &chunk) {
+                    self.count_checkpoint(ctx, core.state.id, vote);
+                }
+            }
+            Outcome::SnapshotGone { transfer, .. } => {
+                self.state_sender.on_snapshot_gone(ctx, core, Snapshot(transfer.number));
+                self.checkpoints.on_snapshot_gone(Snapshot(transfer.number));
+            }
+            Outcome::StageWants { transfer, sequence } => {
+                self.state_receiver.pull(ctx, core, transfer, sequence);
+            }
+            Outcome::Staged { transfer, epoch, .. } => {
+                if let Some(event) = self.state_receiver.on_staged(transfer, epoch) {
+                    self.step(ctx, event, &NO_PAYLOAD);
+                    // If the step has not taken the state, it is not needed any more.
+                    self.state_receiver.abort(ctx, &self.core);
+                }
+            }
+            Outcome::StageRefused { transfer, .. } => self.state_receiver.on_refused(transfer),
+            // The shard answers queries, and opens and closes groups.
             Outcome::Proposes { .. }
             | Outcome::Answered { .. }
             | Outcome::Behind { .. }
@@ -116,38 +134,79 @@ impl Member for Replica {
     }
 
     fn log_read(&mut self, ctx: &mut Context, read: &LogRead, entries: Vec<Entry>) {
-        match read.purpose {
-            ReadFor::Apply => self.read_for_machine(ctx, read.from, entries),
-            ReadFor::Send(to) => self.read_to_send(ctx, to, entries),
+        if let ReadFor::Send(to) = read.purpose {
+            self.fetch_server.on_read(ctx, &self.core, to, &entries);
+        } else if let Some(entries) =
+            apply::on_log_read(ctx, self.core.key, &mut self.apply, read.from, entries)
+        {
+            self.give(ctx, entries);
+            self.pump_apply(ctx);
         }
         self.settle(ctx);
     }
 
     fn pump_apply(&mut self, ctx: &mut Context) {
-        self.pump(ctx);
+        let key = self.core.key;
+        while let Some(entries) = apply::next_entries(ctx, key, &mut self.apply, &self.log.tail)
+            && self.give(ctx, entries)
+        {}
     }
 
     fn on_tick(&mut self, ctx: &mut Context) {
-        self.tick(ctx);
+        let core = &self.core;
+        self.timer.ticks_since_commit += 1;
+        if ctx.pace.beats(core.key.local.0) || self.is_busy() {
+            core.multicast(ctx, &PbftBody::Standing(self.standing()));
+        }
+        self.clients.expire(ctx);
+        self.clients.flush(ctx, core, &mut self.batcher);
+
+        let needs_state =
+            self.timer.is_stalled() && self.catch_up.needs_state(ctx, core, &self.peers);
+        self.state_sender.tick(ctx, core);
+        self.state_receiver.tick(ctx, core, needs_state);
+        if self.is_checkpoint_wanted()
+            && self.checkpoints.add_unordered(ctx, &self.log, self.apply.given)
+        {
+            self.take_checkpoint(ctx);
+        }
+        let core = &self.core;
+        self.checkpoints.check_overdue(ctx, core, &self.log);
+
+        self.timer.update(ctx, core, &self.peers, &self.batcher);
+        if self.timer.poll_retransmit(ctx, core) {
+            self.sender.retransmit(ctx, core, &self.log);
+        }
+        let oldest = self.clients.bundles.oldest(core.committed());
+        if self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue) {
+            self.clients.multicast(ctx, core);
+            self.step(ctx, Event::Impatient, &NO_PAYLOAD);
+        }
+        if !self.is_busy() {
+            self.log.evict(ctx, self.apply.applied.index, false);
+            self.log.tail.rest();
+            self.outbox.rest();
+            self.sender.proposal = Default::default();
+        }
         self.settle(ctx);
     }
 
-    // Patience is looked at with each tick.
+    // The view-change timer is polled with each tick.
     fn on_timer(&mut self, _: &mut Context) {}
 
     fn campaign(&mut self, _: &mut Context) {}
 
-    // What was lost is said again when nothing moves.
+    // Retransmission covers the frames that were lost.
     fn unreachable(&mut self, _: &mut Context, peer: NodeId) {
-        self.checkpoints.has_lost_member |= self.others().contains(&peer);
+        self.checkpoints.has_lost_member |= self.core.others().any(|other| other == peer);
     }
 
     fn bulk_lost(&mut self, _: &mut Context, _: NodeId) {}
 
     fn absent_at(&mut self, peer: NodeId) {
-        if self.absent_at.insert(peer) {
+        if self.peers.absent.insert(peer) {
             tracing::warn!(
-                group = %self.group,
+                group = %self.core.group,
                 %peer,
                 "the member does not have this group; add it there, with the same generation and \
                  members"
@@ -160,73 +219,106 @@ impl Member for Replica {
     }
 
     fn state_durable(&mut self, at: EntryId) {
-        self.data_durable(at);
+        self.checkpoints.durable = self.checkpoints.durable.max(at);
     }
 
+    // The log before a stable checkpoint must stay until the state there is durable.
     fn wants_checkpoint(&self, _: &Context) -> bool {
-        self.lacks_durable_state()
+        self.checkpoints.stable() > Some(self.checkpoints.durable.index)
     }
 
     fn compact_if_long(&mut self, ctx: &mut Context) {
-        self.compact(ctx);
+        self.checkpoints.compact(ctx, &self.core, &mut self.log);
     }
 
     fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
-        self.checkpoints.asked = true; // whether there is one is up to the primary
-        self.compact(ctx);
-        self.first.prev()
+        self.checkpoints.requested = true; // whether there is one is up to the primary
+        self.compact_if_long(ctx);
+        self.log.first.prev()
     }
 
     fn leads(&self) -> bool {
-        self.leads()
+        self.core.leads()
     }
 
     fn leader(&self) -> Option<NodeId> {
-        (self.state.hard.entered && !self.patience.is_cut_off()).then(|| self.primary())
+        (self.core.state.hard.entered && !self.timer.is_cut_off).then(|| self.core.primary())
     }
 
     fn is_busy(&self) -> bool {
-        self.is_waited_for()
+        !self.clients.intake.is_empty()
+            || !self.clients.bundles.is_empty()
+            || self.outbox.pending() > 0
+            || self.core.has_uncommitted()
     }
 
     fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
-        self.answer_all(ctx, rejection);
+        self.clients.abandon_bundles(ctx, STOPPED);
+        self.clients.intake.dismiss(ctx, rejection);
     }
 
     fn release(&mut self, ctx: &mut Context) {
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(self.tail.bytes());
+        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(self.log.tail.bytes());
         self.apply.release(ctx);
     }
 
     fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
-        let Extent { first, last, commit } = self.extent();
+        let (Extent { first, last, commit }, core) = (self.extent(), &self.core);
         status.state = GroupState::Running;
-        status.role = match (Member::leader(self).is_some(), self.leads()) {
-            (false, _) => Role::Candidate,
-            (true, true) => Role::Leader,
-            (true, false) => Role::Follower,
+        status.role = match self.leader() {
+            None => Role::Candidate,
+            Some(_) if core.leads() => Role::Leader,
+            Some(_) => Role::Follower,
         };
-        status.leader = Member::leader(self).map(|leader| leader.0);
-        status.epoch = self.state.hard.view.0;
+        status.leader = self.leader().map(|leader| leader.0);
+        status.epoch = core.view().0;
         (status.first, status.last, status.commit) = (first.0, last.0, commit.0);
         status.applied = self.apply.applied.index.0;
-        status.snapshot = self.checkpoints.stable.as_ref().map_or(0, |stable| stable.at.index.0);
+        status.snapshot = self.checkpoints.stable().unwrap_or_default().0;
         status.queues = Queues {
-            mailbox: self.gathered.len() as u64,
+            mailbox: self.batcher.queue.len() as u64,
             persist: self.outbox.pending() as u64,
             apply: commit.0.saturating_sub(self.apply.applied.index.0),
-            ..self.intake.queues(self.requests.len())
+            ..self.clients.intake.queues(self.clients.bundles.len())
         };
-        status.equivocations = self.equivocations();
-        status.unavailable = self.unavailable(ctx);
+        let evidence = self.log.record.evidence.iter();
+        status.equivocations = evidence.map(|both| equivocation(core, both)).collect();
+        status.unavailable = self.unavailable(ctx).map(|why| format!("no leader: {why}"));
     }
 
     fn extent(&self) -> Extent {
-        let commit = self.state.log.committed().index;
-        Extent { first: self.first, last: self.state.log.last().index, commit }
+        let last = self.core.state.log.last().index;
+        Extent { first: self.log.first, last, commit: self.core.committed() }
     }
 
     fn broken(&mut self) -> Option<String> {
         self.broken.take()
+    }
+}
+
+impl Replica {
+    /// This member's status message.
+    fn standing(&self) -> Standing {
+        let Hard { view, entered, .. } = self.core.state.hard;
+        let Extent { first, last, commit: committed } = self.extent();
+        let is_overdue = self.checkpoints.overdue.is_some();
+        let wants_checkpoint = is_overdue || self.state_sender.wants_checkpoint();
+        Standing { view, entered, committed, last, first, wants_checkpoint }
+    }
+
+    /// Why the group has no leader just now.
+    fn unavailable(&self, ctx: &Context) -> Option<String> {
+        let core = &self.core;
+        let (quorum, members) = (core.quorum(), core.params.members().len());
+        let is_away = |id: &NodeId| !ctx.links.contains(id) || self.peers.absent.contains(id);
+        let away: Vec<String> = core.others().filter(is_away).map(|id| id.to_string()).collect();
+        if core.others().count() + 1 - away.len() < quorum {
+            let away = away.join(", ");
+            Some(format!("{quorum} of {members} members are needed; not reachable: {away}"))
+        } else if self.timer.is_cut_off {
+            Some(format!("{quorum} members are needed, and fewer are heard"))
+        } else {
+            (!core.state.hard.entered).then(|| format!("view {} is about to begin", core.view()))
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! What a member must not forget besides its view and its log: its lock, and who signed for it.
+//! A member's durable state besides its view and its log: its lock (the highest prepared
+//! certificate that it knows) with the signatures, and what it needs to restart.
 
 use bytes::Bytes;
 use roadstead_spec::{
@@ -11,26 +12,25 @@ use serde::{Deserialize, Serialize};
 /// Stored as the group's own record ([`roadstead_store::Write::Keep`]).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
-    /// The highest certificate that this member knows.
     pub(super) lock: Certificate,
-    /// The quorum that signed it. Empty for the empty log, for which nobody needs to.
+    /// The PREPAREs of the quorum that signed the lock. The empty log needs none.
     pub(super) votes: Vec<Vote>,
     /// The log was committed through here: at the next start its digests are computed from here on.
     pub(super) committed: Position,
-    /// The same of a state that is being installed: it takes the place of the log, and either both
-    /// are there at the next start or neither.
+    /// The position of a state that is being installed. The next start begins there if the state
+    /// has replaced the log by then, and otherwise at `committed`.
     pub(super) restored: Option<Position>,
-    /// Locked entries that this member's log has lost since: a later view may begin with them, and
+    /// Locked entries that were truncated from the log: a later view may begin with them, and
     /// perhaps nobody else has them.
-    pub(super) lost: Lost,
-    /// At most one contradiction of each member. Stored behind the rest, where older records end.
+    pub(super) truncated: Truncated,
+    /// At most one equivocation of each member. Stored behind the rest, where older records end.
     #[serde(skip)]
     pub(super) evidence: Vec<[Proposal; 2]>,
 }
 
 /// Consecutive entries that the log does not have any more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Lost {
+pub(super) struct Truncated {
     /// The entry before the first.
     pub(super) after: Index,
     /// The entries, packed.
@@ -38,19 +38,11 @@ pub(super) struct Lost {
 }
 
 impl Record {
-    /// Where the digests begin, of a log whose entries behind `since` are there.
-    pub(super) fn begins(&self, since: Index) -> Option<Position> {
-        let known = [Some(self.committed), self.restored];
-        known.into_iter().flatten().find(|at| at.index == since)
-    }
-
-    /// As it is stored.
     pub(super) fn to_bytes(&self) -> Bytes {
         // Numbers and bytes always encode.
         postcard::to_stdvec(&(self, &self.evidence)).unwrap_or_default().into()
     }
 
-    /// Reads what was stored.
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let read = postcard::take_from_bytes(bytes).and_then(|(record, rest)| match rest {
             [] => Ok(record),

@@ -1,86 +1,126 @@
-//! Steps the core, and carries out what it says: writes, and what may leave behind them.
+//! Steps the core and carries out its effects. Writes and messages pass through the outbox, which
+//! holds a message back until the write that it depends on is durable.
 
 use super::{
-    Replica, batch::pack, chain::Chain, checkpoints::Ordered, lead::note, record::Lost, stored,
+    Replica,
+    batch::{header, whole},
+    checkpoints::Point,
+    stored,
 };
-use crate::{context::Context, progress::weight, tail::Tail};
+use crate::{comparisons, context::Context, member::Member};
 use roadstead_applier::Work;
 use roadstead_spec::{
-    EntryId, Index,
+    EntryId, Index, NodeId,
     outbox::{Action, Ticket, Write},
-    pbft::{self, Certificate, Event, Message, Paper, Rules},
+    pbft::{self, Event, Message},
     raft::{Append, Effect, HardState, Invariant, Mark, Origin, Run},
-    trace::{Digest, PbftFact},
-    wire::body::Bundle,
+    wire::body::Checkpoint,
 };
-use roadstead_store::{EntryKind, LogSize, entry::Entry, submission, submission::Submission};
+use roadstead_store::{EntryKind, Protocol, entry::Entry, submission};
 
-/// Entries that came with an event. They follow entry `after`.
+/// Entries that come with an event, since the core sees only digests. They follow entry `after`.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Brought {
+pub(super) struct Payload {
     pub(super) after: Index,
     pub(super) entries: Vec<Entry>,
 }
 
-/// What most events bring.
-pub(super) const NOTHING: Brought = Brought { after: Index(0), entries: Vec::new() };
-
-/// Entries that are committed behind the last record of it, after which it is written anew: so many
-/// are read at a start.
-const UNRECORDED_MAX: u64 = 10_000;
+pub(super) const NO_PAYLOAD: Payload = Payload { after: Index(0), entries: Vec::new() };
 
 impl Replica {
-    /// Steps the core.
-    pub(super) fn step(&mut self, ctx: &mut Context, event: Event, brought: &Brought) {
-        let before = self.state.hard;
-        let mut out = Vec::new();
-        let recorded = ctx.records.is_whole().then(|| event.clone());
-        pbft::step(&self.params, &mut self.state, event, &mut out);
-        if let Some(event) = recorded {
-            let after = Digest::of_state(&self.state);
-            self.note(ctx, || PbftFact::Stepped { event, effects: out.clone(), after });
+    /// Steps the events that the parts have ready, until there are none.
+    pub(super) fn settle(&mut self, ctx: &mut Context) {
+        while self.broken.is_none() {
+            if let Some(signed) = self.sender.loopback.pop_front() {
+                self.votes.insert(self.core.quorum(), &signed);
+                if matches!(signed.message, Message::NewView { .. }) {
+                    self.votes.new_view = Some(signed.clone());
+                }
+                let event = Event::Receive { from: signed.by, message: signed.message };
+                self.step(ctx, event, &NO_PAYLOAD);
+            } else if let Some((event, entries)) =
+                self.propose(ctx).or_else(|| self.catch_up.poll(&self.core, &self.log.chain))
+            {
+                self.step(ctx, event, &entries);
+            } else {
+                return self.catch_up.fetch(ctx, &self.core, &self.peers, self.timer.is_stalled());
+            }
         }
-        let mut effects = Vec::new();
-        out.into_iter().for_each(|effect| self.translate(effect, &mut effects));
-        self.accept(ctx, effects, brought);
-        self.follow(ctx, before);
     }
 
-    /// The outbox knows writes and messages; the rest is done here.
+    fn propose(&mut self, ctx: &Context) -> Option<(Event, Payload)> {
+        let is_wanted = self.is_checkpoint_wanted();
+        let is_due = self.checkpoints.is_due(ctx, &self.core, &self.log, is_wanted);
+        let batch = self.batcher.next_batch(ctx, &self.core, &self.outbox, is_due)?;
+        let branch = self.log.chain.branch(batch.after, &batch.entries);
+        let Some(end) = branch.and_then(|branch| branch.ends.last().copied()) else {
+            self.halt("the log and its digests do not fit; this is a defect of Roadstead");
+            return None;
+        };
+        self.batcher.proposed = end.index;
+        Some((Event::Propose { end }, batch))
+    }
+
+    pub(super) fn step(&mut self, ctx: &mut Context, event: Event, new: &Payload) {
+        let before = self.core.state.hard;
+        let (mut effects, mut actions) = (Vec::new(), Vec::new());
+        for effect in self.core.step(ctx, event) {
+            self.translate(effect, &mut effects);
+        }
+        self.outbox.accept(effects, &mut actions);
+        self.execute(ctx, actions, new);
+
+        let core = &self.core;
+        if core.committed() > self.log.chain.committed().index {
+            self.log.commit(ctx, core.state.log.committed());
+            self.timer.on_commit(ctx.now, core.view());
+        }
+        let pbft::Hard { view, entered, .. } = core.state.hard;
+        if (view, entered) != (before.view, before.entered) {
+            self.votes.on_view_change(view);
+            self.batcher.on_view_change(core, self.outbox.issued());
+            self.timer.on_view_change(ctx.now);
+            ctx.counters.elections += u64::from(view != before.view);
+            let primary = core.primary();
+            tracing::info!(group = %core.group, %view, entered, %primary, "view changed");
+            if entered {
+                self.clients.on_new_view(ctx, core, &mut self.batcher);
+            }
+        }
+    }
+
+    /// Turns an effect of the PBFT core into those of Raft, which the outbox takes.
     fn translate(&mut self, effect: pbft::Effect, out: &mut Vec<Effect<Message>>) {
+        let core = &self.core;
         match effect {
             pbft::Effect::Persist { hard, truncate_from, append } => {
-                let newest = self.locks.iter().rev().flatten().next();
-                let known = newest.copied().unwrap_or(self.record.lock);
-                self.locks.push_back(hard.map(|hard| hard.lock).filter(|lock| *lock != known));
-                let view = self.state.hard.view;
-                let append = append.map(|append| Append {
-                    runs: [Run { term: view, first: append.after.next() }].into_iter().collect(),
-                    last: append.end.index,
+                self.log.queue_lock(hard.map(|hard| hard.lock));
+                let append = append.map(|it| Append {
+                    runs: [Run { term: core.view(), first: it.after.next() }].into_iter().collect(),
+                    last: it.end.index,
                     origin: Origin::Received,
                     configs: Default::default(),
                 });
-                let hard = hard.map(|hard| stored(hard, Paper::primary(&self.params, hard.view)));
+                let hard = hard.map(|hard| stored(&core.params, hard));
                 out.push(Effect::Persist { hard, truncate_from, append, mark: Mark::default() });
             }
             pbft::Effect::Restore { at } => {
-                self.locks.push_back(None);
+                self.log.queue_lock(None);
                 out.push(Effect::InstallSnapshot {
-                    hard: stored(self.state.hard, self.primary()),
-                    at: EntryId { term: self.restored_view(), index: at.index },
+                    hard: stored(&core.params, core.state.hard),
+                    at: EntryId { term: self.state_receiver.view(), index: at.index },
                     keep_suffix: false,
                     mark: Mark::default(),
                     configs: Default::default(),
                 });
             }
             pbft::Effect::Broadcast { message, gate } => {
-                let members = self.params.members().iter();
                 let send = |to| Effect::Send { to, message: message.clone(), gate };
-                out.extend(members.map(send));
+                out.extend(core.params.members().iter().map(send));
             }
             pbft::Effect::Fetch { wanted } => self.catch_up.want(wanted),
             pbft::Effect::Apply { through } => out.push(Effect::Apply { through }),
-            // Asked for only when it may be done.
+            // The batcher proposes only when the core accepts it.
             pbft::Effect::Refuse { .. } => {}
             pbft::Effect::Halt { invariant: pbft::Invariant::CommittedEntryChanged } => {
                 out.push(Effect::Halt { invariant: Invariant::CommittedEntryChanged })
@@ -88,47 +128,34 @@ impl Replica {
         }
     }
 
-    /// Gives effects to the outbox, and does what it lets out.
-    pub(super) fn accept(
-        &mut self,
-        ctx: &mut Context,
-        effects: Vec<Effect<Message>>,
-        brought: &Brought,
-    ) {
-        let mut actions = Vec::new();
-        self.outbox.accept(effects, &mut actions);
-        self.execute(ctx, actions, brought);
-    }
-
-    /// The disk has everything through `ticket`.
-    pub(super) fn written(&mut self, ctx: &mut Context, ticket: Ticket) {
-        self.note(ctx, || PbftFact::Durable(ticket));
-        let mut actions = Vec::new();
-        self.outbox.durable(ticket, &mut actions);
-        self.waits_for_disk = (self.outbox.pending() > 0).then_some(ctx.now);
-        self.execute(ctx, actions, &NOTHING);
-    }
-
-    fn execute(&mut self, ctx: &mut Context, actions: Vec<Action<Message>>, brought: &Brought) {
-        for action in actions {
+    /// Does what the outbox has released.
+    pub(super) fn execute(&mut self, ctx: &mut Context, all: Vec<Action<Message>>, new: &Payload) {
+        for action in all {
             match action {
-                Action::Write { ticket, write } => self.write(ctx, ticket, write, brought),
+                Action::Write { ticket, write } => self.write(ctx, ticket, write, new),
                 Action::Send(released) => {
                     let (to, message) = released.into_parts();
-                    self.say(ctx, to, message, brought);
+                    self.send(ctx, to, message, &new.entries);
                 }
                 Action::Apply { through } => {
                     self.apply.released = through;
-                    self.pump(ctx);
+                    self.pump_apply(ctx);
                 }
-                Action::Installed { at } => self.installed(ctx, at),
+                Action::Installed { at } => {
+                    ctx.out.job(self.core.key, Work::Install { epoch: self.epoch });
+                    self.apply.released = self.apply.released.max(at.index);
+                    self.apply.given = at.index;
+                    self.apply.reading = false;
+                    self.checkpoints.durable = at;
+                    self.pump_apply(ctx);
+                }
                 Action::Overflow { .. } => ctx.counters.dropped += 1,
                 Action::Halt { .. } => self.halt(
                     "something else was committed than this member has committed: more members lie \
                      than the group tolerates, or this node's disk does; keep the data folder, and \
                      compare the logs of all members (`roadstead log show`)",
                 ),
-                // Raft's alone.
+                // Only Raft has these.
                 Action::Persisted { .. }
                 | Action::Compact { .. }
                 | Action::ReadReady { .. }
@@ -139,42 +166,73 @@ impl Replica {
         }
     }
 
-    fn write(&mut self, ctx: &mut Context, ticket: Ticket, write: Write, brought: &Brought) {
+    pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, new: &[Entry]) {
+        let signed = self.sender.sign(ctx, &self.core, &self.log, &self.votes, message);
+        self.sender.send(ctx, &self.core, to, signed, new);
+    }
+
+    fn write(&mut self, ctx: &mut Context, ticket: Ticket, write: Write, new: &Payload) {
+        let lock = self.log.locks.pop_front().flatten();
+        self.timer.disk_wait.get_or_insert(ctx.now);
         let (hard, truncate_from, append) = match write {
             Write::Persist { hard, truncate_from, append } => (hard, truncate_from, append),
             Write::InstallSnapshot { hard, at, .. } => return self.restore(ctx, ticket, hard, at),
         };
         if let Some(from) = truncate_from {
-            self.truncate(ctx, from);
+            self.evidence.on_truncate(ctx, &self.core, from);
+            self.log.truncate(ctx, from);
+            self.clients.bundles.on_truncate(from);
+            self.checkpoints.ordered.retain(|ordered| ordered.at.index < from);
+            self.batcher.on_truncate();
         }
-        if let Some(lock) = self.locks.pop_front().flatten() {
-            self.lock(ctx, lock);
+        if let Some(lock) = lock {
+            self.log.lock(ctx, lock, self.votes.prepares(lock));
+            self.votes.on_lock(lock);
         }
-        let append = append.map(|append| self.append(ctx, &append, brought));
-        // A lock alone changes neither view nor vote, and is no reason to write the witness.
-        let hard = hard.filter(|hard| self.hard.replace(*hard) != Some(*hard));
-        self.waits_for_disk.get_or_insert(ctx.now);
-        self.submit(ctx, ticket, submission::Write::Persist { hard, truncate_from, append });
+        let append = append.map(|append| self.append(ctx, &append, new));
+        let hard = self.log.changed(hard);
+        self.log.submit(ctx, ticket, submission::Write::Persist { hard, truncate_from, append });
     }
 
-    /// The log begins anew behind a state.
+    fn append(&mut self, ctx: &mut Context, range: &Append, new: &Payload) -> submission::Append {
+        let first = range.runs.first().map_or(range.last, |run| run.first);
+        let known = first.0.saturating_sub(new.after.0 + 1) as usize;
+        let count = (range.last.0 + 1).saturating_sub(first.0) as usize;
+        let entries: Vec<Entry> = new.entries.iter().skip(known).take(count).cloned().collect();
+        if entries.len() < count {
+            self.halt(
+                "entries were to be written that are not there; this is a defect of Roadstead",
+            );
+        }
+        self.log.append(ctx, first, &entries);
+        for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
+            if let Some(header) = header(entry) {
+                self.batcher.on_append(&header);
+                if (header.by, header.boot) == (self.core.state.id, ctx.options.boot) {
+                    self.clients.bundles.on_append(header.number, index);
+                }
+            } else if entry.kind == EntryKind::Checkpoint
+                && let Some(at) = self.log.chain.at(index)
+            {
+                self.checkpoints.on_append(ctx.now, Point { at, view: entry.term });
+            }
+        }
+        submission::Append { first, entries }
+    }
+
+    /// Replaces the log with a transferred state.
     fn restore(&mut self, ctx: &mut Context, ticket: Ticket, hard: HardState, at: EntryId) {
-        self.locks.pop_front();
-        let Some((position, epoch)) = self.take_staged(at.index) else {
+        let Some((position, epoch)) = self.state_receiver.take_staged(at.index) else {
             return self.halt(
                 "a state was to be installed that is not there; this is a defect of Roadstead",
             );
         };
-        self.forget_requests(ctx, "a state replaced the log here; the write may be part of it");
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(self.tail.bytes());
-        (self.tail, self.size) = (Tail::behind(at.index), LogSize::default());
-        self.chain = Chain::behind(position, at.term);
+        let why = "a state replaced the log here; the write may be part of it";
+        self.clients.abandon_bundles(ctx, why);
         self.checkpoints.ordered.clear();
-        self.in_log.clear();
-        (self.first, self.epoch) = (at.index.next(), epoch);
-        self.record.restored = Some(position);
-        self.keep(ctx);
-        self.waits_for_disk.get_or_insert(ctx.now);
+        self.batcher.on_truncate();
+        self.log.restore(ctx, position, at.term);
+        self.epoch = epoch;
         let install = submission::Write::Install {
             history: Default::default(),
             hard,
@@ -183,131 +241,40 @@ impl Replica {
             state_epoch: epoch.0,
             configs: Default::default(),
         };
-        self.submit(ctx, ticket, install);
+        self.log.submit(ctx, ticket, install);
     }
 
-    /// It is durable: the state machine goes on from it.
-    fn installed(&mut self, ctx: &mut Context, at: EntryId) {
-        ctx.out.job(self.key, Work::Install { epoch: self.epoch });
-        self.apply.released = self.apply.released.max(at.index);
-        self.apply.given = at.index;
-        self.apply.reading = false;
-        self.durable = at;
-        self.pump(ctx);
-    }
-
-    pub(super) fn submit(&self, ctx: &mut Context, ticket: Ticket, write: submission::Write) {
-        let (local, incarnation) = (self.key.local, self.key.incarnation);
-        ctx.out.submissions.push(Submission { local, incarnation, ticket: ticket.0, write });
-    }
-
-    /// Writes the record of the lock. What rests on it waits for a later write, and writes are
-    /// durable in their order.
-    pub(super) fn keep(&self, ctx: &mut Context) {
-        let (record, since) = (self.record.to_bytes(), self.record.committed.index);
-        self.submit(ctx, Ticket::NONE, submission::Write::Keep { record, since });
-    }
-
-    fn lock(&mut self, ctx: &mut Context, lock: Certificate) {
-        self.record.votes = self.votes.of(lock);
-        self.record.lock = lock;
-        self.record.lost = Lost::default();
-        self.record.committed = self.chain.committed();
-        self.record.restored = None;
-        self.votes.locked(lock);
-        self.keep(ctx);
-    }
-
-    /// Cuts the log. Locked entries stay readable: a later view may begin with them, and perhaps
-    /// nobody else has them.
-    fn truncate(&mut self, ctx: &mut Context, from: Index) {
-        self.show_cut(ctx, from);
-        let lock = self.record.lock.at;
-        if from <= lock.index && self.chain.holds(lock) {
-            let entries = self.tail.range(from, lock.index).into_iter().flatten();
-            self.record.lost = Lost { after: from.prev(), packed: pack(entries) };
-            self.keep(ctx);
+    /// Gives the state machine the whole bundles among these entries; whether there were any.
+    pub(super) fn give(&mut self, ctx: &mut Context, mut entries: Vec<Entry>) -> bool {
+        entries.truncate(whole(&entries));
+        let Some(last) = entries.last().map(|entry| entry.kind) else {
+            self.halt("committed entries are no whole bundles; this is a defect of Roadstead");
+            return false;
+        };
+        self.apply.give(ctx, self.core.key, entries, self.clients.bundles.first());
+        if last == EntryKind::Checkpoint {
+            self.take_checkpoint(ctx);
         }
-        let before = self.tail.bytes();
-        self.tail.truncate_from(from);
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(before) + self.tail.bytes();
-        self.size.truncate(from);
-        self.chain.cut(from.prev());
-        self.requests.cut(from);
-        self.checkpoints.ordered.retain(|ordered| ordered.at.index < from);
-        self.in_log.clear(); // at worst somebody's bundle is proposed twice, and executed once
+        self.clients.intake.run_reads(ctx, self.apply.given);
+        true
     }
 
-    fn append(
-        &mut self,
-        ctx: &mut Context,
-        append: &Append,
-        brought: &Brought,
-    ) -> submission::Append {
-        let first = append.runs.first().map_or(append.last, |run| run.first);
-        let known = first.0.saturating_sub(brought.after.0 + 1) as usize;
-        let count = (append.last.0 + 1).saturating_sub(first.0) as usize;
-        let entries: Vec<Entry> = brought.entries.iter().skip(known).take(count).cloned().collect();
-        if entries.len() < count {
-            self.halt(
-                "entries were to be written that are not there; this is a defect of Roadstead",
-            );
-        }
-        let before = self.tail.bytes();
-        for (entry, index) in entries.iter().zip(first.0..) {
-            self.chain.push(entry);
-            self.tail.push(Index(index), entry.clone());
-            if entry.kind == EntryKind::Checkpoint {
-                let (at, view) = (self.chain.last(), entry.term);
-                self.checkpoint_seen(ctx.now, Ordered { at, view });
-            }
-            if let Some(Bundle { by, boot, number, .. }) = note(&mut self.in_log, entry)
-                && (by, boot) == (self.state.id, ctx.options.boot)
-            {
-                self.requests.placed(number, Index(index));
-            }
-        }
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(before) + self.tail.bytes();
-        self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
-        submission::Append { first, entries }
-    }
-
-    /// After a step: what moved, and what follows from that.
-    fn follow(&mut self, ctx: &mut Context, before: pbft::Hard) {
-        let committed = self.state.log.committed();
-        if committed.index > self.chain.committed().index {
-            self.chain.commit(committed.index);
-            self.patience.progress(ctx.now, self.state.hard.view);
-            if committed.index.0 - self.record.committed.index.0 > UNRECORDED_MAX {
-                self.record.committed = committed;
-                self.record.restored = None;
-                self.keep(ctx);
-            }
-        }
-        let is = self.state.hard;
-        if (is.view, is.entered) != (before.view, before.entered) {
-            self.votes.turn_to(is.view);
-            self.gathered.clear();
-            self.patience.turn(ctx.now);
-            ctx.counters.elections += u64::from(is.view != before.view);
-            tracing::info!(
-                group = %self.group,
-                view = %is.view,
-                entered = is.entered,
-                primary = %self.primary(),
-                "view changed"
-            );
-            if is.entered {
-                (self.entered_by, self.proposed) = (self.outbox.issued(), Index(0));
-                self.send_unplaced(ctx);
-            }
+    pub(super) fn take_checkpoint(&mut self, ctx: &mut Context) {
+        if let Some(checkpoint) = self.checkpoints.take(ctx, &self.core, self.apply.given) {
+            self.state_sender.on_checkpoint(ctx, &self.core, checkpoint);
         }
     }
 
-    /// Does what earlier steps left to do, until nothing is.
-    pub(super) fn settle(&mut self, ctx: &mut Context) {
-        while self.broken.is_none() && (self.hear_own(ctx) || self.propose(ctx) || self.pursue(ctx))
-        {
+    /// Counts a CHECKPOINT. This member's own may come first or last, so each one is followed by
+    /// the comparison of its state with the quorum's.
+    pub(super) fn count_checkpoint(&mut self, ctx: &mut Context, by: NodeId, vote: Checkpoint) {
+        let proof = self.checkpoints.count(&self.core, by, vote);
+        if proof.votes.len() >= self.core.weak_quorum() {
+            self.state_sender.offer(ctx, &self.core, &proof);
+        }
+        if let Some(at) = self.checkpoints.outvoted_at(&self.core) {
+            ctx.out.job(self.core.key, Work::MarkCorrupt { at });
+            self.halt(comparisons::outvoted(self.core.group, Protocol::Pbft, at));
         }
     }
 }

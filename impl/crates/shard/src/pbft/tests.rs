@@ -1,10 +1,10 @@
-//! What members check before they believe. The protocol as a whole is searched by `model/src/pbft`,
-//! and run by `conformance/src/sim`.
+//! Tests of signatures, batches and pending bundles. The protocol as a whole is checked by
+//! `model/src/pbft`, and simulated by `conformance/src/sim`.
 
 use super::{
     batch::{batch, bundle, check_bundle, checkpoint, is_batch, unpack, whole},
-    requests::{Own, Requests, Waiting},
-    seal::{Seal, Statement},
+    bundles::{PendingBundle, PendingBundles, Waiter},
+    signer::{Signer, Statement},
     votes::{Votes, is_proved},
 };
 use crate::{io::ReplyTo, timers::Millis};
@@ -24,12 +24,12 @@ fn secret(node: u32) -> SecretKey {
     SecretKey::from_bytes([node as u8; 32])
 }
 
-/// The seal of one of four members, or of a fifth node.
-fn seal(node: u32, cluster: u128) -> Seal {
-    seal_in(node, cluster, (7, 1))
+/// The signer of one of four members, or of a fifth node.
+fn signer(node: u32, cluster: u128) -> Signer {
+    signer_in(node, cluster, (7, 1))
 }
 
-fn seal_in(node: u32, cluster: u128, (group, generation): (i32, u64)) -> Seal {
+fn signer_in(node: u32, cluster: u128, (group, generation): (i32, u64)) -> Signer {
     let nodes = (1..=5).map(|id| (NodeId(id), secret(id).public())).collect();
     let keys = Arc::new(Keyring::new(cluster, secret(node), nodes));
     let record = GroupRecord {
@@ -42,7 +42,7 @@ fn seal_in(node: u32, cluster: u128, (group, generation): (i32, u64)) -> Seal {
         members: (1..=4).map(NodeId).collect(),
         genesis: String::new(),
     };
-    Seal::new(&keys, NodeId(node), &record).unwrap()
+    Signer::new(&keys, NodeId(node), &record).unwrap()
 }
 
 fn at(index: u64, branch: u8) -> Position {
@@ -50,7 +50,7 @@ fn at(index: u64, branch: u8) -> Position {
 }
 
 fn signed(by: u32, message: Message) -> Signed {
-    let signature = seal(by, 1).sign(&Statement::of(&message));
+    let signature = signer(by, 1).sign(&Statement::of(&message));
     Signed { by: NodeId(by), message, signature, lock: Vec::new(), changes: Vec::new() }
 }
 
@@ -68,8 +68,8 @@ fn a_signature_stands_for_one_thing() {
     let view = Term(2);
     let prepare = Message::Prepare { view, at: at(5, 1) };
     let Signed { signature, .. } = signed(2, prepare.clone());
-    let seal_of_all = seal(1, 1);
-    assert!(seal_of_all.has_signed(NodeId(2), &Statement::of(&prepare), &signature));
+    let verifier = signer(1, 1);
+    assert!(verifier.has_signed(NodeId(2), &Statement::of(&prepare), &signature));
     let others = [
         Message::Commit { view, at: at(5, 1) },
         Message::PrePrepare { view, prev: at(4, 1), end: at(5, 1) },
@@ -80,19 +80,16 @@ fn a_signature_stands_for_one_thing() {
         Message::Complaint { view },
     ];
     for other in others {
-        assert!(
-            !seal_of_all.has_signed(NodeId(2), &Statement::of(&other), &signature),
-            "{other:?}"
-        );
+        assert!(!verifier.has_signed(NodeId(2), &Statement::of(&other), &signature), "{other:?}");
     }
-    assert!(!seal_of_all.has_signed(NodeId(3), &Statement::of(&prepare), &signature));
-    assert!(!seal(1, 2).has_signed(NodeId(2), &Statement::of(&prepare), &signature), "a cluster");
+    assert!(!verifier.has_signed(NodeId(3), &Statement::of(&prepare), &signature));
+    assert!(!signer(1, 2).has_signed(NodeId(2), &Statement::of(&prepare), &signature), "a cluster");
     for other in [(8, 1), (7, 2)] {
-        let seal = seal_in(1, 1, other);
-        assert!(!seal.has_signed(NodeId(2), &Statement::of(&prepare), &signature), "{other:?}");
+        let signer = signer_in(1, 1, other);
+        assert!(!signer.has_signed(NodeId(2), &Statement::of(&prepare), &signature), "{other:?}");
     }
     let committed = Statement::committed(at(5, 1));
-    assert!(!seal_of_all.has_signed(NodeId(2), &committed, &signature));
+    assert!(!verifier.has_signed(NodeId(2), &committed, &signature));
 }
 
 /// Goal: a lock counts with a quorum of good signatures, whatever lies beside them (CometBFT
@@ -102,7 +99,7 @@ fn a_lock_needs_a_quorum_that_signed_it() {
     let lock = Certificate { view: Term(1), at: at(5, 1) };
     let change = |votes| {
         let message = Message::ViewChange { view: Term(2), lock };
-        is_proved(&seal(1, 1), QUORUM, &Signed { lock: votes, ..signed(4, message) })
+        is_proved(&signer(1, 1), QUORUM, &Signed { lock: votes, ..signed(4, message) })
     };
     assert!(change(votes(&[1, 2, 3], lock)));
     let bad = Vote { by: NodeId(4), signature: Signature([[7; 32]; 2]) };
@@ -114,7 +111,7 @@ fn a_lock_needs_a_quorum_that_signed_it() {
     let other = Certificate { view: Term(1), at: at(5, 2) };
     assert!(!change(votes(&[1, 2, 3], other)));
     let empty = Message::ViewChange { view: Term(2), lock: Certificate::default() };
-    assert!(is_proved(&seal(1, 1), QUORUM, &signed(4, empty)), "everybody has the empty log");
+    assert!(is_proved(&signer(1, 1), QUORUM, &signed(4, empty)), "everybody has the empty log");
 }
 
 /// Goal: one invalid VIEW-CHANGE among valid ones spoils a NEW-VIEW, and so does a highest lock
@@ -132,7 +129,7 @@ fn a_new_view_shows_what_its_members_signed() {
     let shown = |signatures: Vec<Signature>, lock: Vec<Vote>| {
         let message = Message::NewView { view, changes: changes.clone() };
         let signed = Signed { lock, changes: signatures, ..signed(2, message) };
-        is_proved(&seal(3, 1), QUORUM, &signed)
+        is_proved(&signer(3, 1), QUORUM, &signed)
     };
     assert!(shown(signatures.clone(), votes(&[1, 2, 4], lock)));
     assert!(!shown(signatures.clone(), votes(&[1, 2], lock)));
@@ -148,15 +145,15 @@ fn commands(count: usize) -> Vec<(EntryKind, Bytes)> {
 /// Goal: a primary can neither invent commands nor change, drop or repeat them within a bundle.
 #[test]
 fn a_batch_holds_what_its_nodes_signed() {
-    let (own, view, prev) = (seal(2, 1), Term(3), at(8, 1));
+    let (own, view, prev) = (signer(2, 1), Term(3), at(8, 1));
     let bundled = bundle(&own, NodeId(2), (1, 5), commands(3));
     let header = check_bundle(&own, &bundled).unwrap();
     assert_eq!((header.by, header.boot, header.number, header.count), (NodeId(2), 1, 5, 3));
     let good = batch(prev, view, [bundled, bundle(&own, NodeId(2), (1, 6), [])].concat());
-    let is_good = |entries: &[Entry]| is_batch(&seal(4, 1), prev, view, entries);
+    let is_good = |entries: &[Entry]| is_batch(&signer(4, 1), prev, view, entries);
     assert!(is_good(&good) && is_good(&checkpoint(prev, view)));
-    assert!(!is_batch(&seal(4, 1), at(8, 2), view, &good), "it follows another log");
-    assert!(!is_batch(&seal(4, 1), prev, Term(4), &good), "of another view");
+    assert!(!is_batch(&signer(4, 1), at(8, 2), view, &good), "it follows another log");
+    assert!(!is_batch(&signer(4, 1), prev, Term(4), &good), "of another view");
     // Leaving out a whole bundle, as the empty one at the end, is a choice that a primary has.
     for (place, entry) in good.iter().enumerate().take(5).skip(1) {
         let mut without = good.clone();
@@ -181,7 +178,7 @@ fn a_batch_holds_what_its_nodes_signed() {
 /// Goal: a state machine is never given half a bundle, nor what lies behind a checkpoint.
 #[test]
 fn jobs_end_where_a_bundle_ends() {
-    let own = seal(2, 1);
+    let own = signer(2, 1);
     let two = [
         bundle(&own, NodeId(2), (1, 1), commands(2)),
         bundle(&own, NodeId(2), (1, 2), commands(1)),
@@ -194,52 +191,52 @@ fn jobs_end_where_a_bundle_ends() {
     assert!(unpack(&Bytes::from_static(b"rubbish of a stranger")).is_err());
 }
 
-fn own(count: usize, number: u64) -> Own {
-    let entries = bundle(&seal(2, 1), NodeId(2), (1, number), commands(count));
-    let waiting = |token| {
+fn own(count: usize, number: u64) -> PendingBundle {
+    let entries = bundle(&signer(2, 1), NodeId(2), (1, number), commands(count));
+    let waiter = |token| {
         let (since, deadline) = (Millis(0), Millis(9));
-        Some(Waiting { reply: ReplyTo::Local(token as u64), since, deadline, bytes: 1 })
+        Some(Waiter { reply: ReplyTo::Local(token as u64), since, deadline, bytes: 1 })
     };
-    Own { entries, waiting: (0..count).map(waiting).collect(), since: Millis(0), place: None }
+    PendingBundle { entries, waiters: (0..count).map(waiter).collect(), since: Millis(0), at: None }
 }
 
 /// Goal: every command is answered once. One whose bundle was passed over comes back to be asked
 /// anew; one that was executed never does, wherever else the bundle lies in the log.
 #[test]
 fn a_command_is_answered_or_comes_back() {
-    let mut requests = Requests::default();
+    let mut pending = PendingBundles::default();
     for count in [2, 1] {
-        let number = requests.next();
-        requests.push(own(count, number));
+        let number = pending.next();
+        pending.push(own(count, number));
     }
-    requests.placed(1, Index(5));
-    requests.placed(2, Index(8));
-    requests.placed(1, Index(20)); // proposed twice, after a view change
-    assert_eq!(requests.first(), Some(Index(6)));
-    assert!(requests.applied(Index(6), vec![]).reached.is_empty(), "the first one is not whole");
+    pending.on_append(1, Index(5));
+    pending.on_append(2, Index(8));
+    pending.on_append(1, Index(20)); // proposed twice, after a view change
+    assert_eq!(pending.first(), Some(Index(6)));
+    assert!(pending.on_applied(Index(6), vec![]).bundles.is_empty(), "the first one is not whole");
     let answers = vec![(Index(6), Bytes::from("a")), (Index(7), Bytes::from("b"))];
-    let ended = requests.applied(Index(9), answers);
-    let answered: Vec<_> = ended.answered.iter().map(|it| (it.index, &it.answer[..])).collect();
+    let applied = pending.on_applied(Index(9), answers);
+    let answered: Vec<_> = applied.answered.iter().map(|it| (it.index, &it.answer[..])).collect();
     assert_eq!(answered, [(Index(6), &b"a"[..]), (Index(7), &b"b"[..])]);
-    assert_eq!(ended.reached, [(1, Index(5)), (2, Index(8))]);
-    let [passed_over] = &ended.passed_over[..] else { panic!("one was passed over") };
-    assert_eq!(passed_over.reply, ReplyTo::Local(0));
-    assert!(requests.is_empty() && requests.applied(Index(30), vec![]).passed_over.is_empty());
+    assert_eq!(applied.bundles, [(1, Index(5)), (2, Index(8))]);
+    let [skipped] = &applied.skipped[..] else { panic!("one was passed over") };
+    assert_eq!(skipped.reply, ReplyTo::Local(0));
+    assert!(pending.is_empty() && pending.on_applied(Index(30), vec![]).skipped.is_empty());
 }
 
 /// Goal: a bundle that was lost or overtaken does not keep its place among those under way. With
 /// four of them its node would serve nobody any more.
 #[test]
 fn a_bundle_that_never_reaches_the_log_comes_back() {
-    let mut requests = Requests::default();
+    let mut pending = PendingBundles::default();
     for count in [2, 1, 3] {
-        let number = requests.next();
-        requests.push(own(count, number));
+        let number = pending.next();
+        pending.push(own(count, number));
     }
-    requests.placed(2, Index(5));
-    assert!(requests.applied(Index(4), vec![]).passed_over.is_empty(), "the log may be cut");
-    let ended = requests.applied(Index(6), vec![(Index(6), Bytes::new())]);
-    assert_eq!((ended.answered.len(), ended.passed_over.len(), requests.len()), (1, 2, 3));
+    pending.on_append(2, Index(5));
+    assert!(pending.on_applied(Index(4), vec![]).skipped.is_empty(), "the log may be cut");
+    let applied = pending.on_applied(Index(6), vec![(Index(6), Bytes::new())]);
+    assert_eq!((applied.answered.len(), applied.skipped.len(), pending.len()), (1, 2, 3));
 }
 
 /// Goal: a member that votes for a thousand logs crowds out nobody else's votes.
@@ -247,11 +244,11 @@ fn a_bundle_that_never_reaches_the_log_comes_back() {
 fn votes_of_each_member_are_bounded() {
     let mut kept = Votes::default();
     let lock = Certificate { view: Term(1), at: at(1, 1) };
-    kept.keep(3, &signed(1, Message::Prepare { view: lock.view, at: lock.at }));
+    kept.insert(3, &signed(1, Message::Prepare { view: lock.view, at: lock.at }));
     let Signed { signature, .. } = signed(2, Message::Complaint { view: Term(1) });
     let mut say = |by, message| {
         let (lock, changes) = (Vec::new(), Vec::new());
-        kept.keep(3, &Signed { by: NodeId(by), message, signature, lock, changes });
+        kept.insert(3, &Signed { by: NodeId(by), message, signature, lock, changes });
     };
     let view = Term(1);
     for by in [1, 3] {
@@ -266,7 +263,7 @@ fn votes_of_each_member_are_bounded() {
     }
     let (committed, proof) = kept.committed(3).expect("three members signed it");
     assert_eq!((committed, proof.len()), (at(6, 1), 3));
-    assert_eq!(kept.of(lock).len(), 1);
-    assert!(kept.of(Certificate { view: Term(1), at: at(0, 2) }).is_empty());
-    assert_eq!(kept.of(Certificate { view: Term(1), at: at(999, 2) }).len(), 1);
+    assert_eq!(kept.prepares(lock).len(), 1);
+    assert!(kept.prepares(Certificate { view: Term(1), at: at(0, 2) }).is_empty());
+    assert_eq!(kept.prepares(Certificate { view: Term(1), at: at(999, 2) }).len(), 1);
 }

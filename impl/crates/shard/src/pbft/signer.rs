@@ -1,5 +1,5 @@
-//! What members sign. Always these bytes, never a frame, so that no signature of one kind, group,
-//! view, place or member can stand for another:
+//! Signs and verifies for one group. Members sign these bytes, never a frame, so that a signature
+//! is valid for only one kind of message, group, view, position and member:
 //!
 //! ```text
 //! "roadstead pbft 1" 16 · genesis 32 · kind 1 · signer 4 · view 8 · index 8 · digest 32 · other 32
@@ -34,7 +34,7 @@ enum Kind {
     Checkpoint = 9,
 }
 
-/// What somebody signs, without its name and group.
+/// What a member signs, apart from its id and its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Statement {
     kind: Kind,
@@ -86,7 +86,7 @@ impl Statement {
         Self::new(Kind::Committed, 0, at)
     }
 
-    /// "My state is this, where the log ends so", with an entry that `view` made.
+    /// A CHECKPOINT: the digest of the state after the entry `at`, which was proposed in `view`.
     pub fn checkpoint(at: Position, view: View, state: StateDigest) -> Self {
         let both = Sha256::new_with_prefix(state.bytes.to_le_bytes()).chain_update(state.hash);
         Self { other: both.finalize().into(), ..Self::new(Kind::Checkpoint, view.0, at) }
@@ -99,23 +99,23 @@ impl Statement {
     }
 }
 
-/// Signs and checks for one group.
+/// The keys of one group's members.
 #[derive(Debug)]
-pub struct Seal {
+pub struct Signer {
     keys: Arc<Keyring>,
     node: NodeId,
     /// Other nodes have keys, too, and theirs count for nothing here.
     members: Vec<NodeId>,
-    /// Names the group, its members and their keys: members that were configured differently do not
-    /// believe each other.
+    /// Digest of the group, its members and their keys: members that were configured differently
+    /// reject each other's signatures.
     genesis: [u8; 32],
 }
 
-impl Seal {
-    /// Of a group whose members all have keys.
+impl Signer {
+    /// The signer of `node` in this group.
     ///
     /// # Errors
-    /// When one has none.
+    /// When a member has no key.
     pub fn new(keys: &Arc<Keyring>, node: NodeId, record: &GroupRecord) -> Result<Self, String> {
         let mut hash = Sha256::new();
         hash.update(DOMAIN);

@@ -1,0 +1,59 @@
+//! Finds the next committed entries for the state machine: in memory, or else by a read of the log.
+
+use super::{
+    batch::whole,
+    catch_up::{SEGMENT_BYTES, SEGMENT_ENTRIES},
+};
+use crate::{
+    context::Context,
+    io::{LogRead, ReadFor},
+    progress::Progress,
+    tail::Tail,
+};
+use roadstead_applier::GroupKey;
+use roadstead_spec::{Index, wire::ENTRY_BYTES_MAX};
+use roadstead_store::entry::Entry;
+
+/// `None` if there are none, if they are being read, or while the applier exerts backpressure.
+pub(super) fn next_entries(
+    ctx: &mut Context,
+    key: GroupKey,
+    apply: &mut Progress,
+    tail: &Tail,
+) -> Option<Vec<Entry>> {
+    if apply.given >= apply.released || apply.reading || apply.is_full(ctx) {
+        return None;
+    }
+    let Some(entries) = tail.range(apply.given.next(), apply.released) else {
+        read(ctx, key, apply, SEGMENT_BYTES);
+        return None;
+    };
+    Some(entries.take(SEGMENT_ENTRIES).cloned().collect())
+}
+
+/// Those of the entries that were read from `from` on that the state machine may get now.
+pub(super) fn on_log_read(
+    ctx: &mut Context,
+    key: GroupKey,
+    apply: &mut Progress,
+    from: Index,
+    mut entries: Vec<Entry>,
+) -> Option<Vec<Entry>> {
+    if !apply.reading || from != apply.given.next() {
+        return None;
+    }
+    apply.reading = false;
+    entries.truncate((apply.released.0 + 1).saturating_sub(from.0) as usize);
+    if whole(&entries) == 0 {
+        read(ctx, key, apply, ENTRY_BYTES_MAX as usize);
+        return None;
+    }
+    Some(entries)
+}
+
+fn read(ctx: &mut Context, key: GroupKey, apply: &mut Progress, bytes_max: usize) {
+    apply.reading = true;
+    let (purpose, from) = (ReadFor::Apply, apply.given.next());
+    let entries_max = SEGMENT_ENTRIES.min((apply.released.0 + 1 - from.0) as usize);
+    ctx.out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
+}

@@ -1,0 +1,138 @@
+//! Batching: the primary queues the bundles of all members, and proposes them in batches.
+
+use super::{
+    batch::{BATCH_ENTRIES_MAX, batch, bytes_of, check_bundle, checkpoint, header},
+    core::Core,
+    step::Payload,
+};
+use crate::context::Context;
+use roadstead_spec::{
+    Index, NodeId,
+    outbox::{Outbox, Ticket},
+    pbft::{Hard, Message, Paper, Rules},
+    wire::body::Bundle,
+};
+use roadstead_store::entry::Entry;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Batches that a primary keeps in flight: one that is being agreed on, and one on its way. More
+/// would make each smaller, and every batch costs the same signatures.
+const IN_FLIGHT_MAX: usize = 2;
+
+/// Boot and number of a bundle. They rise from each bundle of a node to the next.
+pub(super) type BundleId = (u64, u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Batcher {
+    pub(super) queue: VecDeque<Vec<Entry>>,
+    queue_bytes: usize,
+    /// The newest bundle of each member that was queued in this view.
+    queued: BTreeMap<NodeId, BundleId>,
+    /// The newest bundle of each member that is known to be in the log.
+    logged: BTreeMap<NodeId, BundleId>,
+    /// The write with which this member entered the view.
+    entered_by: Ticket,
+    /// The end of what it has proposed in the view.
+    pub(super) proposed: Index,
+}
+
+impl Batcher {
+    pub(super) fn new(log: &[Entry]) -> Self {
+        let mut batcher = Self { entered_by: Ticket::NONE.next(), ..Self::default() };
+        log.iter().filter_map(header).for_each(|header| batcher.on_append(&header));
+        batcher
+    }
+
+    /// A bundle was appended to the log.
+    pub(super) fn on_append(&mut self, header: &Bundle) {
+        let newest = self.logged.entry(header.by).or_default();
+        *newest = (*newest).max((header.boot, header.number));
+    }
+
+    /// Entries have left the log. At worst a bundle is now proposed twice; it is executed once.
+    pub(super) fn on_truncate(&mut self) {
+        self.logged.clear();
+    }
+
+    /// Whether this bundle of a member, or a later one, is in the log.
+    pub(super) fn is_logged(&self, by: NodeId, bundle: BundleId) -> bool {
+        self.logged.get(&by).is_some_and(|newest| *newest >= bundle)
+    }
+
+    /// Empties the queue: each member sends its bundles to the new primary itself.
+    pub(super) fn on_view_change(&mut self, core: &Core, last_write: Ticket) {
+        (self.queue, self.queue_bytes, self.queued) = Default::default();
+        if core.state.hard.entered {
+            (self.entered_by, self.proposed) = (last_write, Index(0));
+        }
+    }
+
+    /// Admission: the header of a bundle, if its node has signed it and it is no duplicate.
+    pub(super) fn admit(&self, ctx: &mut Context, core: &Core, bundle: &[Entry]) -> Option<Bundle> {
+        let header = check_bundle(&core.signer, bundle);
+        ctx.counters.malformed += u64::from(header.is_none());
+        header.filter(|&Bundle { by, boot, number, .. }| {
+            !self.is_logged(by, (boot, number)) && self.queued.get(&by) < Some(&(boot, number))
+        })
+    }
+
+    /// Queues a bundle at the primary, unless it is invalid or the queue is over its quota.
+    pub(super) fn push(&mut self, ctx: &mut Context, core: &Core, bundle: Vec<Entry>) {
+        if let Some(header) = self.admit(ctx, core, &bundle)
+            && self.queue_bytes <= ctx.options.limits.group_write_bytes
+        {
+            self.queued.insert(header.by, (header.boot, header.number));
+            self.queue_bytes += bytes_of(&bundle);
+            self.queue.push_back(bundle);
+        }
+    }
+
+    /// The next batch, if there is something to propose and this member may do so now.
+    pub(super) fn next_batch(
+        &mut self,
+        ctx: &Context,
+        core: &Core,
+        outbox: &Outbox<Message>,
+        is_checkpoint_due: bool,
+    ) -> Option<Payload> {
+        if (self.queue.is_empty() && !is_checkpoint_due)
+            || core.state.log.open().len() >= IN_FLIGHT_MAX
+            || !Paper::may_propose(&core.params, &core.state)
+            || self.may_equivocate(core, outbox)
+            || outbox.is_congested()
+        {
+            return None;
+        }
+        let prev = core.state.log.last();
+        let entries = if is_checkpoint_due {
+            checkpoint(prev, core.view())
+        } else {
+            batch(prev, core.view(), self.take(ctx.options.limits.max_frame_bytes))
+        };
+        Some(Payload { after: prev.index, entries })
+    }
+
+    /// Two proposals for one position would be [evidence](super::evidence) against this member. It
+    /// could make them if a crash lost the view before it is durable, or if a transferred state has
+    /// replaced the proposals in its log.
+    fn may_equivocate(&self, core: &Core, outbox: &Outbox<Message>) -> bool {
+        let last = core.state.log.last().index;
+        let is_first = (core.view(), last) == (Hard::FIRST.view, Index(0));
+        last < self.proposed || (outbox.newest_durable() < self.entered_by && !is_first)
+    }
+
+    /// Takes bundles for one batch: at most this many bytes, but at least one bundle.
+    fn take(&mut self, bytes_max: usize) -> Vec<Entry> {
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while let Some(entries) = self.queue.pop_front_if(|entries| {
+            let fits = bytes + bytes_of(entries) <= bytes_max
+                && taken.len() + entries.len() < BATCH_ENTRIES_MAX;
+            taken.is_empty() || fits
+        }) {
+            bytes += bytes_of(&entries);
+            taken.extend(entries);
+        }
+        self.queue_bytes = self.queue_bytes.saturating_sub(bytes);
+        taken
+    }
+}

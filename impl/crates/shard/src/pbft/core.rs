@@ -1,0 +1,101 @@
+//! The protocol's state and this member's identity: what every part of a replica may read. Only
+//! [`Core::step`] changes it.
+
+use super::signer::Signer;
+use crate::context::{Context, encoded};
+use roadstead_applier::GroupKey;
+use roadstead_spec::{
+    GroupId, Index, NodeId,
+    pbft::{self, Effect, Event, Paper, Params, Rules, State, View},
+    trace::{Digest, PbftFact},
+    wire::{
+        Lane,
+        body::{PbftBody, Route},
+    },
+};
+
+pub(super) struct Core {
+    pub(super) group: GroupId,
+    pub(super) key: GroupKey,
+    pub(super) params: Params,
+    pub(super) state: State,
+    pub(super) signer: Signer,
+}
+
+impl Core {
+    pub(super) fn step(&mut self, ctx: &mut Context, event: Event) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        let traced = ctx.records.is_whole().then(|| event.clone());
+        pbft::step(&self.params, &mut self.state, event, &mut effects);
+        if let Some(event) = traced {
+            let after = Digest::of_state(&self.state);
+            self.trace(ctx, || PbftFact::Stepped { event, effects: effects.clone(), after });
+        }
+        effects
+    }
+
+    /// Adds a record to the trace, if the run is traced.
+    pub(super) fn trace(&self, ctx: &mut Context, fact: impl FnOnce() -> PbftFact) {
+        ctx.records.pbft(self.group, self.key.incarnation, fact);
+    }
+
+    pub(super) fn view(&self) -> View {
+        self.state.hard.view
+    }
+
+    pub(super) fn committed(&self) -> Index {
+        self.state.log.committed().index
+    }
+
+    pub(super) fn has_uncommitted(&self) -> bool {
+        self.state.log.last() != self.state.log.committed()
+    }
+
+    pub(super) fn primary(&self) -> NodeId {
+        Paper::primary(&self.params, self.view())
+    }
+
+    /// Whether this member is the primary, and has entered its view.
+    pub(super) fn leads(&self) -> bool {
+        self.state.hard.entered && self.primary() == self.state.id
+    }
+
+    pub(super) fn quorum(&self) -> usize {
+        Paper::quorum(self.params.members().len())
+    }
+
+    /// f + 1: so many members include a correct one.
+    pub(super) fn weak_quorum(&self) -> usize {
+        Paper::weak_quorum(self.params.members().len())
+    }
+
+    pub(super) fn others(&self) -> impl Iterator<Item = NodeId> {
+        self.params.members().iter().filter(|member| *member != self.state.id)
+    }
+
+    /// Picks one of the connected members, round robin.
+    pub(super) fn nth_connected(&self, ctx: &Context, nth: usize) -> Option<NodeId> {
+        let connected: Vec<NodeId> = self.others().filter(|it| ctx.links.contains(it)).collect();
+        connected.get(nth % connected.len().max(1)).copied()
+    }
+
+    /// Sends a frame, or drops it if there is no connection: retransmission covers the loss.
+    pub(super) fn send(&self, ctx: &mut Context, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
+        if ctx.links.contains(&to) {
+            let (from, incarnation) = (self.state.id, self.key.incarnation);
+            let route = Route { from, to, group: self.group, incarnation };
+            ctx.counters.messages_sent += 1;
+            encoded(body.encode(&route, ctx.out.peer(to, lane)));
+        }
+    }
+
+    /// Sends a small frame to all other members.
+    pub(super) fn multicast(&self, ctx: &mut Context, body: &PbftBody<'_>) {
+        self.others().for_each(|to| self.send(ctx, to, Lane::Control, body));
+    }
+}
+
+/// The election timeout in milliseconds: the unit of PBFT's timeouts.
+pub(super) fn timeout_ms(ctx: &Context) -> u64 {
+    ctx.options.timers.election_timeout.as_millis() as u64
+}

@@ -1,0 +1,34 @@
+//! What the other members last reported about themselves, and when each was last heard. The reports
+//! ([`Standing`], PBFT's status message) are not signed.
+
+use super::core::Core;
+use crate::{context::Context, timers::Millis};
+use roadstead_spec::{Index, NodeId, wire::body::Standing};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    pub(super) standings: BTreeMap<NodeId, Standing>,
+    pub(super) last_heard: BTreeMap<NodeId, Millis>,
+    /// Members that have answered that they do not have this group.
+    pub(super) absent: BTreeSet<NodeId>,
+}
+
+impl Peers {
+    /// How far at least one correct member has committed.
+    pub(super) fn committed(&self, core: &Core) -> Index {
+        let mut committed: Vec<Index> = self.standings.values().map(|it| it.committed).collect();
+        committed.sort_unstable_by(|one, other| other.cmp(one));
+        committed.get(core.weak_quorum() - 1).copied().unwrap_or_default()
+    }
+
+    /// How many connected members have this committed entry in their logs.
+    pub(super) fn holding(&self, ctx: &Context, index: Index) -> usize {
+        let connected = self.standings.iter().filter(|(id, _)| ctx.links.contains(id));
+        connected.filter(|(_, it)| (it.first..=it.committed).contains(&index)).count()
+    }
+
+    pub(super) fn want_checkpoint(&self) -> bool {
+        self.standings.values().any(|standing| standing.wants_checkpoint)
+    }
+}

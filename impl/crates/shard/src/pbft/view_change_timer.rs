@@ -1,0 +1,136 @@
+//! The view-change timer: when a member complains about its view. It expires if a request is not
+//! committed in time, the primary is silent, or the next view does not begin. Paper §4.4, §4.5.2.
+//!
+//! The timeout doubles with each view that ends without a commit, so that it becomes long enough
+//! for any network. The same clocks tell when to retransmit, and whether the group is stalled.
+
+use super::{
+    batcher::{Batcher, BundleId},
+    core::{Core, timeout_ms},
+    peers::Peers,
+};
+use crate::{context::Context, timers::Millis};
+use roadstead_spec::{
+    NodeId,
+    pbft::{Phase, View},
+};
+use std::collections::BTreeMap;
+
+/// How often the timeout doubles at most.
+const DOUBLINGS_MAX: u64 = 6;
+/// Election timeouts that a request may take at first.
+const REQUEST_TIMEOUTS: u64 = 2;
+/// Election timeouts that a checkpoint may take: it waits for the digest of the one before.
+const CHECKPOINT_TIMEOUTS: u64 = 60;
+
+#[derive(Debug, Default)]
+pub(super) struct ViewChangeTimer {
+    /// When something was last committed, in which view, and the ticks since.
+    committed: Millis,
+    committed_in: View,
+    pub(super) ticks_since_commit: u64,
+    /// The last tick at which nothing was open: the time before it does not count.
+    idle: Millis,
+    /// When this member moved to the current view, or entered it.
+    view_changed: Millis,
+    complained: Millis,
+    retransmitted: Millis,
+    /// One bundle of each member that was relayed to the primary and is not in the log, and when.
+    relayed: BTreeMap<NodeId, (BundleId, Millis)>,
+    /// Since when a write waits for the disk.
+    pub(super) disk_wait: Option<Millis>,
+    /// No quorum has been heard for a while. The member stays in its view, since nobody leaves one
+    /// alone, but for its clients there is no primary.
+    pub(super) is_cut_off: bool,
+}
+
+impl ViewChangeTimer {
+    /// A restart forgets how many views have failed.
+    pub(super) fn new(now: Millis, view: View) -> Self {
+        let mut timer = Self { complained: now, retransmitted: now, ..Self::default() };
+        timer.on_commit(now, view);
+        timer.on_view_change(now);
+        timer
+    }
+
+    pub(super) fn on_commit(&mut self, now: Millis, view: View) {
+        (self.committed, self.committed_in, self.ticks_since_commit) = (now, view, 0);
+    }
+
+    pub(super) fn on_view_change(&mut self, now: Millis) {
+        self.view_changed = now;
+        self.relayed.clear();
+    }
+
+    pub(super) fn on_relay(&mut self, now: Millis, by: NodeId, bundle: BundleId) {
+        self.relayed.entry(by).or_insert((bundle, now));
+    }
+
+    /// Whether nothing was committed for a whole tick.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.ticks_since_commit > 1
+    }
+
+    /// Stops waiting for bundles that have reached the log, and checks whether a quorum is heard.
+    pub(super) fn update(&mut self, ctx: &Context, core: &Core, peers: &Peers, batcher: &Batcher) {
+        self.relayed.retain(|by, (bundle, _)| !batcher.is_logged(*by, *bundle));
+        let is_recent = |at: &&Millis| ctx.now.since(**at) < REQUEST_TIMEOUTS * timeout_ms(ctx);
+        let heard = peers.last_heard.values().filter(is_recent).count();
+        self.is_cut_off = heard + 1 < core.quorum() && !is_recent(&&self.view_changed);
+    }
+
+    /// Whether it is time to retransmit; if so, that interval starts again.
+    pub(super) fn poll_retransmit(&mut self, ctx: &Context, core: &Core) -> bool {
+        if core.state.phase != Phase::Changing && !core.has_uncommitted() {
+            self.idle = ctx.now;
+            return false;
+        }
+        let since = self.committed.max(self.idle).max(self.retransmitted);
+        let is_due = ctx.now.since(since) >= timeout_ms(ctx) / 2;
+        if is_due {
+            self.retransmitted = ctx.now;
+        }
+        is_due
+    }
+
+    /// Whether it is time to complain; if so, that interval starts again. `request`: since when
+    /// this node's oldest bundle waits. `checkpoint`: since when one is overdue.
+    pub(super) fn poll_expired(
+        &mut self,
+        ctx: &Context,
+        core: &Core,
+        peers: &Peers,
+        request: Option<Millis>,
+        checkpoint: Option<Millis>,
+    ) -> bool {
+        let (timeout, view_changed) = (timeout_ms(ctx), self.view_changed);
+        let doublings = core.view().0.saturating_sub(self.committed_in.0 + 1).min(DOUBLINGS_MAX);
+        // The start of a wait, if it has lasted `ms` in this view.
+        let lasted = |since: Option<Millis>, ms: u64| {
+            since.map(|since| since.max(view_changed)).filter(|since| ctx.now.since(*since) >= ms)
+        };
+        let request_timeout = (REQUEST_TIMEOUTS * timeout) << doublings;
+        let open = core.has_uncommitted().then(|| self.committed.max(self.idle));
+        let oldest = self.relayed.values().map(|(_, since)| *since).chain(request).chain(open);
+        let waiting = lasted(oldest.min(), request_timeout);
+        let failing = if !core.state.hard.entered {
+            lasted(Some(view_changed), request_timeout)
+        } else if core.leads() {
+            // A primary that may have forgotten proposals, or whose disk stalls, resigns at once.
+            // If no backup follows it, they may be in a later view.
+            let has_restarted = matches!(core.state.phase, Phase::Active { resumed: true });
+            let stall = ctx.options.timers.disk_stall.as_millis() as u64;
+            let stalled = self.disk_wait.filter(|since| ctx.now.since(*since) >= stall);
+            has_restarted.then_some(Millis(0)).or(stalled).or(waiting)
+        } else {
+            let heard = peers.last_heard.get(&core.primary()).copied().or(Some(view_changed));
+            let silent = lasted(heard, timeout << doublings);
+            silent.or(waiting).or(lasted(checkpoint, CHECKPOINT_TIMEOUTS * timeout))
+        };
+        let is_due = failing.is_some_and(|it| ctx.now.since(it.max(self.complained)) >= timeout);
+        if is_due {
+            self.complained = ctx.now;
+        }
+        is_due
+    }
+}
