@@ -17,7 +17,7 @@ use roadstead::{
 use std::{hint::black_box, ops::ControlFlow, ops::Range, time::Duration, time::Instant};
 
 #[expect(dead_code, reason = "the tests use the rest")]
-#[path = "../../impl/tests/kv/member.rs"]
+#[path = "../../impl/crates/kv/tests/kv/member.rs"]
 mod kv_member;
 
 const BATCH: u64 = 1_000;

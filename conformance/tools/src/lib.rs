@@ -5,6 +5,9 @@
 //! failure: there everything runs.
 
 pub mod dns;
+mod ports;
+
+pub use ports::free_address;
 
 use std::{
     collections::BTreeMap,

@@ -23,7 +23,7 @@ struct Cluster {
 /// The first of three ports in a row that no other test gets.
 fn free_port() -> u16 {
     loop {
-        let [first, _, last] = [(); 3].map(|()| crate::free_port::free_address().port());
+        let [first, _, last] = [(); 3].map(|()| roadstead_tools::free_address().port());
         if last == first + 2 {
             return first;
         }

@@ -4,8 +4,6 @@ mod admin;
 mod bench;
 mod dev;
 mod etcd_server;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod node;
 mod old_nodes;
 mod silent;

@@ -22,7 +22,7 @@ struct Node {
 const GROUP: &str = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
 
 fn free_endpoint() -> String {
-    crate::free_port::free_address().to_string()
+    roadstead_tools::free_address().to_string()
 }
 
 fn node(group: &str) -> Node {

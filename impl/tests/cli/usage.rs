@@ -25,7 +25,7 @@ fn check(args: &[&str], code: i32, expected: &[&str]) {
 
 /// A port that refuses: its listener is gone again.
 fn dead_endpoint() -> String {
-    crate::free_port::free_address().to_string()
+    roadstead_tools::free_address().to_string()
 }
 
 #[test]

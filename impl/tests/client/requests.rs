@@ -136,7 +136,7 @@ fn committed(outcome: Outcome) -> Bytes {
 }
 
 fn nobody() -> SocketAddr {
-    crate::free_port::free_address()
+    roadstead_tools::free_address()
 }
 
 #[test]

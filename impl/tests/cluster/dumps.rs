@@ -1,7 +1,6 @@
 //! What a node leaves behind when something is wrong with it.
 
 use crate::{
-    free_port::free_address,
     legacy_wire::{Hand, alone, append_from_the_start},
     protocols::{self, on_both_protocols},
     support::{Cluster, DEADLINE, until, until_group_failed},
@@ -20,6 +19,7 @@ use roadstead_spec::{
     raft::{Effect, Event, Invariant, Message, step},
     trace::{Fact, What},
 };
+use roadstead_tools::free_address;
 use std::{
     fs,
     path::{Path, PathBuf},

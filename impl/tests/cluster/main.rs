@@ -5,8 +5,6 @@
 mod admin;
 mod alarms;
 mod dumps;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod legacy;
 mod legacy_wire;
 mod memory;

@@ -1,6 +1,6 @@
 //! A cluster to test with: every node a launcher of its own, on ports that were free a moment ago.
 
-use crate::{free_port::free_address, protocols};
+use crate::protocols;
 use bytes::Bytes;
 use roadstead::{
     api::types::GroupState,
@@ -10,6 +10,7 @@ use roadstead::{
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{GroupId, NodeId};
+use roadstead_tools::free_address;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,

@@ -107,8 +107,8 @@ async fn answers_are_those_of_etcd(protocol: Protocol) {
     }
     let mut cases = own_cases(include_str!("cases.txt"));
     let own = cases.len();
-    cases.extend(scripts(include_str!("../kv/semantics.rs")));
-    cases.extend(scripts(include_str!("../kv/transactions.rs")));
+    cases.extend(scripts(include_str!("../../crates/kv/tests/kv/semantics.rs")));
+    cases.extend(scripts(include_str!("../../crates/kv/tests/kv/transactions.rs")));
     assert!(own >= CASES_MIN && cases.len() > own, "{own} cases, {} with the scripts", cases.len());
     for case in &cases {
         pair.run(case).await;

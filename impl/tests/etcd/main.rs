@@ -5,13 +5,11 @@ mod auth;
 mod backup;
 mod cluster;
 mod compare;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod gateway;
 mod language;
 mod leases;
 mod locks;
-#[path = "../kv/member.rs"]
+#[path = "../../crates/kv/tests/kv/member.rs"]
 #[allow(dead_code, reason = "the language's tests use it; here only requests are parsed")]
 mod member;
 mod memory;
@@ -20,7 +18,7 @@ mod permissions;
 #[path = "../protocols/mod.rs"]
 mod protocols;
 mod routed;
-#[path = "../kv/script.rs"]
+#[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]
 mod script;
 mod server;

@@ -1,12 +1,13 @@
 //! The two servers, and one request to either.
 
-use crate::{free_port::free_address, language::Sent, support::connect};
+use crate::{language::Sent, support::connect};
 use roadstead_proto::{
     etcdserverpb::{
         self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, response_op,
     },
     mvccpb,
 };
+use roadstead_tools::free_address;
 use std::{
     net::{SocketAddr, TcpStream},
     process::{Child, Command, Stdio},

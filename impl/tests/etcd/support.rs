@@ -1,6 +1,6 @@
 //! Three nodes in this process, and clients as etcd's are.
 
-use crate::{free_port::free_address, protocols};
+use crate::protocols;
 use roadstead::{
     GroupId, NodeId,
     config::{EtcdConfig, Protocol, Route, Timers},
@@ -8,6 +8,7 @@ use roadstead::{
     node::{GroupOptions, NodeOptions},
 };
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
+use roadstead_tools::free_address;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,

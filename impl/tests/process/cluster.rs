@@ -445,7 +445,7 @@ fn free_endpoints(count: usize) -> Vec<String> {
 }
 
 pub(crate) fn free_endpoint() -> String {
-    crate::free_port::free_address().to_string()
+    roadstead_tools::free_address().to_string()
 }
 
 /// Runs a command of the program to its end.

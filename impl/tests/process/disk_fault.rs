@@ -1,13 +1,14 @@
 //! Disks that hang, fail or crawl: the others go on, within a bound, and nothing acknowledged is
 //! lost.
 
-use crate::{cluster::until, embedded::Embedded, fault_file, free_port::free_address};
+use crate::{cluster::until, embedded::Embedded, fault_file};
 use roadstead::{
     GroupId, NodeId,
     config::Timers,
     launcher::Launcher,
     node::{GroupOptions, NodeOptions},
 };
+use roadstead_tools::free_address;
 use std::time::{Duration, Instant};
 
 /// What a busy machine may add to a bound.

@@ -32,7 +32,7 @@ pub(crate) struct Embedded {
 impl Embedded {
     /// Three running nodes with one group that has a leader.
     pub(crate) fn start(timers: Timers) -> Self {
-        let addresses = IDS.map(|id| (id, crate::free_port::free_address())).into();
+        let addresses = IDS.map(|id| (id, roadstead_tools::free_address())).into();
         let mut cluster = Self {
             folder: TempDir::new().unwrap(),
             timers,

@@ -2,7 +2,8 @@
 //! the test, which can hold back what flows in one direction. What was held back is delivered when
 //! the link heals, late, as by a network that comes back: a node must stand that, too.
 
-use crate::{cluster::Cluster, free_port::free_address};
+use crate::cluster::Cluster;
+use roadstead_tools::free_address;
 use std::{
     collections::BTreeMap,
     io::{ErrorKind, Read, Write},

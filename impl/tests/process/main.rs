@@ -15,8 +15,6 @@ mod embedded;
 #[path = "../../../conformance/src/nemesis/faulty_disk.rs"]
 mod fault_file;
 mod founders;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod groups;
 mod headers;
 mod kill;

@@ -7,8 +7,6 @@ mod admin;
 #[expect(dead_code, reason = "the tests of processes use the rest")]
 mod cluster;
 mod data;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod interfaces;
 mod library;
 #[path = "../process/mounts.rs"]

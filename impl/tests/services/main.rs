@@ -8,8 +8,6 @@ mod admin;
 mod cluster;
 mod contract;
 mod eth;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod genesis;
 mod graphql;
 mod ledger;

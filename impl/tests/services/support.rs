@@ -86,7 +86,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn start(service: &str, genesis: String) -> Self {
-        let listen = crate::free_port::free_address();
+        let listen = roadstead_tools::free_address();
         let group = GroupOptions::raft(GroupId::new(1).unwrap(), service, &[NodeId(1)]);
         let groups = vec![GroupOptions { genesis, ..group }];
         let options = NodeOptions { groups, ..NodeOptions::in_memory(NodeId(1), listen) };

@@ -1,6 +1,6 @@
 //! Three nodes that speak TLS with each other and with everybody else.
 
-use crate::{Certificates, HOST, free_port::free_address};
+use crate::{Certificates, HOST};
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     client::{Client, ClientOptions, KvClient},
@@ -9,6 +9,7 @@ use roadstead::{
     service::kv::PutRequest,
     tls::{Demands, Protection, TlsError, TlsOptions},
 };
+use roadstead_tools::free_address;
 use roadstead_tools::{Tool, has};
 use std::{
     collections::BTreeMap,

@@ -2,15 +2,14 @@
 //! for what.
 
 use crate::{
-    Certificates,
-    free_port::free_address,
-    secured,
+    Certificates, secured,
     support::{Node, run},
 };
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     tls::{Demands, Protection, TlsOptions, authority::Signed},
 };
+use roadstead_tools::free_address;
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
     crypto::ring,

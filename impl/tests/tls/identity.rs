@@ -2,9 +2,7 @@
 //! certificates name.
 
 use crate::{
-    Certificates,
-    free_port::free_address,
-    secured,
+    Certificates, secured,
     support::{Node, frame, options, peer, run},
 };
 use roadstead::{
@@ -13,6 +11,7 @@ use roadstead::{
     tls::{Demands, NodeTls, Protection, TlsOptions},
 };
 use roadstead_spec::wire::{Lane, MessageType, Version};
+use roadstead_tools::free_address;
 use std::net::SocketAddr;
 
 /// Options of nodes 1 and 2 that know each other's address, with or without TLS.

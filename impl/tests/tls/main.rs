@@ -4,13 +4,11 @@
 #[cfg(all(feature = "etcd", feature = "evm", feature = "graphql"))]
 mod access;
 mod cluster;
-#[path = "../free_port/mod.rs"]
-mod free_port;
 mod handshakes;
 mod http;
 mod identity;
 mod refusals;
-#[path = "../port/support.rs"]
+#[path = "../../crates/net/tests/port/support.rs"]
 mod support;
 
 use roadstead::{

@@ -249,7 +249,7 @@ impl Drop for Supervisor {
 }
 
 fn dev() -> Lines {
-    let address = crate::free_port::free_address();
+    let address = roadstead_tools::free_address();
     let mut session = Session::new(&[address.to_string()]);
     let (port, file) = (address.port(), session.folder.path().join("out"));
     let mut lines = Lines::new();

@@ -1,8 +1,8 @@
 //! Web pages of other origins, and names that are not the node's.
 
 use super::{Caller, Site, base64, options, rows, walk::methods};
-use crate::free_port::free_address;
 use roadstead::{Launcher, config::NodeConfig, tls::Demands};
+use roadstead_tools::free_address;
 use serde_json::json;
 use std::{
     io::{BufRead, BufReader, Write},

@@ -8,13 +8,14 @@ mod operators;
 mod walk;
 
 use self::caller::{Answer, Caller};
-use crate::{Certificates, free_port::free_address, http::config};
+use crate::{Certificates, http::config};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     config::Timers,
     tls::{Demands, TlsOptions},
 };
+use roadstead_tools::free_address;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 

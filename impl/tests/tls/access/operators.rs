@@ -1,10 +1,7 @@
 //! Who may change groups and members.
 
 use super::{ADMIN_TOKEN, Caller, PASSWORD, Site, base64, turn_users_on};
-use crate::{
-    free_port::free_address,
-    http::{config, config_showing},
-};
+use crate::http::{config, config_showing};
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     client::{Client, ClientOptions, KvClient},
@@ -12,6 +9,7 @@ use roadstead::{
     service::kv::{AuthRequest, Request},
     tls::Demands,
 };
+use roadstead_tools::free_address;
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
