@@ -270,9 +270,9 @@ fn two_targets_take_turns_and_their_results_can_be_drawn() {
     let svg = std::fs::read_to_string(folder.path().join("r.svg")).unwrap();
     assert!(
         svg.contains("Four and one")
-            && svg.contains(">four<")
+            && svg.contains(">\nfour\n<")
             && svg.contains("puts, 4 clients")
-            && svg.contains("puts, 1 client<"),
+            && svg.contains("puts, 1 client\n<"),
         "{svg}"
     );
 }
