@@ -1,5 +1,6 @@
 //! `roadstead node` as a process: how it starts, serves, refuses and ends.
 
+use roadstead_harness::cluster::{free_endpoint, roadstead};
 use std::{
     fs,
     io::Read,
@@ -7,10 +8,6 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
-
-fn roadstead(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_roadstead")).args(args).output().unwrap()
-}
 
 /// A folder with the configuration of a single node; `group` is the table of its one group.
 struct Node {
@@ -20,10 +17,6 @@ struct Node {
 }
 
 const GROUP: &str = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
-
-fn free_endpoint() -> String {
-    roadstead_tools::free_address().to_string()
-}
 
 fn node(group: &str) -> Node {
     let dir = tempfile::tempdir().unwrap();

@@ -1,5 +1,6 @@
 //! What the command says and how it ends when it is used wrongly, or when nobody answers.
 
+use roadstead_harness::cluster::free_endpoint;
 use std::process::{Command, Output};
 
 fn roadstead(args: &[&str]) -> Output {
@@ -21,11 +22,6 @@ fn check(args: &[&str], code: i32, expected: &[&str]) {
     for part in expected {
         assert!(stderr.contains(part), "{args:?} lacks {part:?}:\n{stderr}");
     }
-}
-
-/// A port that refuses: its listener is gone again.
-fn dead_endpoint() -> String {
-    roadstead_tools::free_address().to_string()
 }
 
 #[test]
@@ -55,7 +51,7 @@ fn wrong_usage_ends_with_2() {
 
 #[test]
 fn nobody_answering_ends_with_1_and_says_what_to_do() {
-    let endpoint = dead_endpoint();
+    let endpoint = free_endpoint();
     for command in
         [&["status"][..], &["group", "list"], &["group", "remove", "3", "--yes"], &["log", "show"]]
     {
@@ -70,7 +66,7 @@ fn nobody_answering_ends_with_1_and_says_what_to_do() {
 
 #[test]
 fn errors_are_json_when_asked_for() {
-    let output = roadstead(&["--json", "status", "--endpoints", &dead_endpoint()]);
+    let output = roadstead(&["--json", "status", "--endpoints", &free_endpoint()]);
     let error: serde_json::Value = serde_json::from_slice(&output.stderr).unwrap();
     assert_eq!(
         (&error["code"], output.status.code()),

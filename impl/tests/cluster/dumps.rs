@@ -209,8 +209,8 @@ async fn a_dump_goes_where_the_options_say() {
 /// Goal: whoever asks a stopped group for a snapshot is told why there is none, and does not wait.
 async fn a_stopped_group_refuses_a_snapshot(protocol: Protocol) {
     let cluster = Cluster::smallest(protocol, &[]).await;
-    let options = protocols::group(protocol, 1, "fragile", &cluster.nodes());
-    for node in cluster.nodes() {
+    let options = protocols::group(protocol, 1, "fragile", &cluster.running());
+    for node in cluster.running() {
         cluster.node(node).add_group(options.clone(), Fragile::default()).await.unwrap();
     }
     let (leader, group) = (cluster.leader(1).await, cluster.group(NodeId(1), 1).await);

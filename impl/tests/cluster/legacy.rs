@@ -19,7 +19,7 @@ use roadstead_spec::{GroupId, NodeId};
 async fn group_0_works_over_the_legacy_header() {
     for headers in [[Legacy, Legacy, Legacy], [Auto, Legacy, Legacy], [Auto, Auto, Legacy]] {
         let mut cluster = Cluster::start_with(3, &[0], Legacy).await;
-        for (node, header) in cluster.nodes().into_iter().zip(headers) {
+        for (node, header) in cluster.running().into_iter().zip(headers) {
             if header != Legacy {
                 cluster.stop_node(node).await;
                 cluster.set_header(node, header);
@@ -28,7 +28,7 @@ async fn group_0_works_over_the_legacy_header() {
         }
         cluster.leader(0).await;
         let mut sum = 0;
-        for node in cluster.nodes() {
+        for node in cluster.running() {
             for _ in 0..10 {
                 sum += 1;
                 assert_eq!(
@@ -37,7 +37,7 @@ async fn group_0_works_over_the_legacy_header() {
                     "{headers:?}"
                 );
             }
-            for reader in cluster.nodes() {
+            for reader in cluster.running() {
                 let read = cluster.group(reader, 0).await.query("get").await;
                 assert_eq!(
                     answer(read),
@@ -67,7 +67,7 @@ async fn group_0_works_over_the_legacy_header() {
 async fn a_snapshot_travels_over_the_legacy_header() {
     let mut cluster = Cluster::start_with(3, &[0], Legacy).await;
     let leader = cluster.leader(0).await;
-    let away = cluster.nodes().into_iter().find(|node| *node != leader).unwrap();
+    let away = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     cluster.stop_node(away).await;
     let group = cluster.group(leader, 0).await;
     for _ in 0..support::SNAPSHOT_ENTRIES * 2 {
@@ -199,7 +199,7 @@ async fn other_groups_over_the_legacy_header_are_refused_by_name() {
         matches!(&zero, Outcome::Committed { answer, .. } if answer == "5"),
         "group 0 is not disturbed, nor did it get group 7's: {zero:?}"
     );
-    for node in cluster.nodes() {
+    for node in cluster.running() {
         cluster.stop_node(node).await;
         cluster.set_header(node, Auto);
         cluster.start_node(node).await;

@@ -460,7 +460,7 @@ async fn old_client_to_new_server_is_served_from_group_0() {
     assert_eq!(applied.await, 1, "no other group got anything: the opening entry is all");
 
     // A follower does not pass it on; it names the leader, as NuRaft does.
-    let follower = cluster.nodes().into_iter().find(|node| *node != leader).unwrap();
+    let follower = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     let (header, code, _) =
         outcome(&Hand::to(cluster.address(follower)).await.ask(&write(b"add 1")).await);
     assert_eq!(

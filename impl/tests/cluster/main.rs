@@ -1,8 +1,5 @@
 //! Nodes in one process, on real sockets and real disks.
 
-#[expect(dead_code, reason = "shared with the tests of processes")]
-#[path = "../process/admin.rs"]
-mod admin;
 mod alarms;
 mod dumps;
 mod legacy;
@@ -11,8 +8,6 @@ mod memory;
 #[path = "../../../spec/tests/wire/nuraft_frames/mod.rs"]
 mod nuraft_frames;
 mod once;
-#[path = "../protocols/mod.rs"]
-mod protocols;
 mod sizes;
 mod support;
 
@@ -24,6 +19,7 @@ use roadstead::{
     shard::Response,
     store::RegistryError,
 };
+use roadstead_harness::{admin, protocols};
 use roadstead_spec::NodeId;
 use std::time::Duration;
 use support::{Cluster, Counter, until};
@@ -54,7 +50,7 @@ async fn a_write_is_replicated_and_read_back_through_every_node(protocol: Protoc
     for group in [1, 2] {
         let leader = cluster.leader(group).await;
         assert_eq!(answer(cluster.group(leader, group).await.write("add 5").await), "5");
-        for node in cluster.nodes() {
+        for node in cluster.running() {
             let read = cluster.group(node, group).await.query("get").await;
             assert_eq!(
                 answer(read),
@@ -70,7 +66,7 @@ async fn a_follower_passes_writes_on_to_the_leader(protocol: Protocol) {
     let cluster = Cluster::of(protocol, &[1]).await;
     let leader = cluster.leader(1).await;
     for (follower, sum) in
-        cluster.nodes().into_iter().filter(|node| *node != leader).zip(["1", "2"])
+        cluster.running().into_iter().filter(|node| *node != leader).zip(["1", "2"])
     {
         assert_eq!(write_until_done(&cluster.group(follower, 1).await, "add 1").await, sum);
     }
@@ -99,7 +95,7 @@ async fn reads_on_followers_outlive_their_leader(protocol: Protocol) {
         let mut cluster = Cluster::of(protocol, &[1]).await;
         let leader = cluster.leader(1).await;
         assert_eq!(write_until_done(&cluster.group(leader, 1).await, "add 2").await, "2");
-        let mut followers = cluster.nodes();
+        let mut followers = cluster.running();
         followers.retain(|node| *node != leader);
         let [first, second, ..] = followers[..] else { panic!("two followers") };
         let (first, second) = (cluster.group(first, 1).await, cluster.group(second, 1).await);
@@ -120,7 +116,7 @@ async fn a_follower_that_was_away_for_longer_than_the_log_reaches_gets_a_snapsho
 ) {
     let mut cluster = Cluster::of(protocol, &[1]).await;
     let leader = cluster.leader(1).await;
-    let away = cluster.nodes().into_iter().find(|node| *node != leader).unwrap();
+    let away = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     cluster.stop_node(away).await;
     let group = cluster.group(leader, 1).await;
     for _ in 0..support::SNAPSHOT_ENTRIES * 2 {
@@ -153,8 +149,8 @@ async fn a_follower_that_was_away_for_longer_than_the_log_reaches_gets_a_snapsho
 
 async fn groups_come_and_go_at_run_time_and_survive_a_restart(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol, &[1]).await;
-    let options = protocols::group(protocol, i32::MAX, "counter", &cluster.nodes());
-    for node in cluster.nodes() {
+    let options = protocols::group(protocol, i32::MAX, "counter", &cluster.running());
+    for node in cluster.running() {
         cluster.node(node).add_group_of_service(options.clone()).await.unwrap();
     }
     let leader = cluster.leader(i32::MAX).await;
@@ -167,7 +163,7 @@ async fn groups_come_and_go_at_run_time_and_survive_a_restart(protocol: Protocol
     })
     .await;
 
-    for node in cluster.nodes() {
+    for node in cluster.running() {
         cluster.node(node).remove_group(options.group).await.unwrap();
         assert!(cluster.node(node).group(options.group).await.is_none());
         assert_eq!(
@@ -215,11 +211,11 @@ async fn a_group_alone_on_one_node_needs_nobody() {
 
 async fn a_service_of_the_embedder_is_added_over_the_admin_api(protocol: Protocol) {
     let cluster = Cluster::smallest(protocol, &[]).await;
-    let members: Vec<u32> = cluster.nodes().iter().map(|node| node.0).collect();
+    let members: Vec<u32> = cluster.running().iter().map(|node| node.0).collect();
     let group = serde_json::json!({
         "id": 9, "service": "counter", "members": members, "consensus_protocol": protocol.name()
     });
-    for node in cluster.nodes() {
+    for node in cluster.running() {
         admin::send(&cluster.address(node).to_string(), "POST", "/v1/groups", &group).unwrap();
     }
     assert_eq!(write_until_done(&cluster.group(NodeId(1), 9).await, "add 4").await, "4");
@@ -228,8 +224,8 @@ async fn a_service_of_the_embedder_is_added_over_the_admin_api(protocol: Protoco
 
 async fn a_group_brings_its_own_state_machine_and_claims_it_after_a_restart(protocol: Protocol) {
     let mut cluster = Cluster::smallest(protocol, &[]).await;
-    let options = protocols::group(protocol, 5, "of the embedder", &cluster.nodes());
-    for node in cluster.nodes() {
+    let options = protocols::group(protocol, 5, "of the embedder", &cluster.running());
+    for node in cluster.running() {
         cluster.node(node).add_group(options.clone(), Counter).await.unwrap();
     }
     let group = cluster.group(NodeId(1), 5).await;
@@ -261,7 +257,7 @@ async fn a_group_brings_its_own_state_machine_and_claims_it_after_a_restart(prot
 
 async fn what_cannot_be_a_group_is_refused_and_changes_nothing(protocol: Protocol) {
     let cluster = Cluster::smallest(protocol, &[1]).await;
-    let (node, all) = (cluster.node(NodeId(1)), cluster.nodes());
+    let (node, all) = (cluster.node(NodeId(1)), cluster.running());
     let with = |members: &[NodeId]| protocols::group(protocol, 9, "counter", members);
     let and = |member| with(&[&all[..], &[NodeId(member)]].concat());
     let others = with(&[2, 3, 4, 5].map(NodeId));

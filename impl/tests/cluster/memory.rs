@@ -14,7 +14,7 @@ async fn a_cluster_in_memory_replicates_compacts_and_reads_everywhere(protocol: 
     for sum in 1..=2 * SNAPSHOT_ENTRIES {
         assert_eq!(write_until_done(&group, "add 1").await, sum.to_string());
     }
-    for node in cluster.nodes() {
+    for node in cluster.running() {
         assert_eq!(
             answer(cluster.group(node, 1).await.query("get").await),
             (2 * SNAPSHOT_ENTRIES).to_string()
@@ -36,7 +36,7 @@ async fn the_successor_of_a_node_in_memory_is_refused() {
     let mut cluster = Cluster::start_in_memory(Protocol::Raft, &[1]).await;
     let leader = cluster.leader(1).await;
     assert_eq!(write_until_done(&cluster.group(leader, 1).await, "add 3").await, "3");
-    let gone = cluster.nodes().into_iter().find(|node| *node != leader).unwrap();
+    let gone = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     cluster.stop_node(gone).await;
     cluster.start_node(gone).await;
     let reason = until("the refusal", || async {

@@ -94,7 +94,7 @@ async fn a_verifying_client_outvotes_a_member_that_lies_or_is_silent() {
         tokio::join!(Cluster::of(Protocol::Pbft, &[1]), Cluster::of(Protocol::Pbft, &[1]));
     crate::write_until_done(&other.group(NodeId(1), 1).await, "add 100").await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let keys = protocols::keys(0, &cluster.nodes(), NodeId(1));
+    let keys = protocols::keys(0, &cluster.running(), NodeId(1));
     let client = |addresses: [SocketAddr; 4]| {
         let members = addresses.iter().map(ToString::to_string).zip(keys.nodes.values().copied());
         let options =

@@ -16,16 +16,12 @@ use support::{Cluster, until};
 /// Bytes of one entry, or one answer, that every node takes from the others.
 const MOST: usize = ENTRY_BYTES_MAX as usize;
 
-fn follower(cluster: &Cluster, leader: NodeId) -> NodeId {
-    cluster.nodes().into_iter().find(|node| *node != leader).expect("three nodes")
-}
-
 /// A change of `max_entry_bytes` has reached one node, and its leader accepts an entry that this
 /// node would refuse from a client.
 async fn a_member_takes_what_its_leader_has_accepted(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol, &[1]).await;
     let leader = cluster.leader(1).await;
-    let small = follower(&cluster, leader);
+    let small = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     cluster.stop_node(small).await;
     cluster.set_limits(small, Limits { max_entry_bytes: 1 << 10, ..Limits::default() });
     cluster.start_node(small).await;
@@ -51,7 +47,7 @@ async fn a_member_takes_what_its_leader_has_accepted(protocol: Protocol) {
 #[tokio::test]
 async fn large_answers_to_forwarded_writes_cost_no_link() {
     let cluster = Cluster::start(3, &[1]).await;
-    let group = cluster.group(follower(&cluster, cluster.leader(1).await), 1).await;
+    let group = cluster.group(cluster.follower(1).await, 1).await;
     write_until_done(&group, "add 1").await;
     let large = group.write(format!("say {}", 20 << 20));
     let (said, sum) = tokio::join!(large, group.write("add 1"));
@@ -121,7 +117,7 @@ async fn a_snapshot_passes_the_smallest_limits(protocol: Protocol) {
         cluster.start_node(node).await;
     }
     let leader = cluster.leader(1).await;
-    let away = follower(&cluster, leader);
+    let away = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     cluster.stop_node(away).await;
     let group = cluster.group(cluster.leader(1).await, 1).await;
     for number in [5000, 300_000, 7 << 20] {

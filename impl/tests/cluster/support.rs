@@ -1,29 +1,21 @@
-//! A cluster to test with: every node a launcher of its own, on ports that were free a moment ago.
+//! Clusters whose groups run a counter.
 
-use crate::protocols;
 use bytes::Bytes;
 use roadstead::{
     api::types::GroupState,
-    config::{HeaderPolicy, Limits, Protocol, Timers},
-    launcher::{Group, Launcher},
+    config::{HeaderPolicy, Limits, Protocol},
+    launcher::Group,
     node::{Data, GroupOptions, NodeOptions, Services},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
+use roadstead_harness::{embedded::Nodes, protocols};
 use roadstead_spec::{GroupId, NodeId};
-use roadstead_tools::free_address;
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
-    path::PathBuf,
-    time::{Duration, Instant},
+    ops::{Deref, DerefMut},
 };
-use tempfile::TempDir;
 
-/// Number of the cluster.
-const CLUSTER: u128 = 7;
-
-/// Anything that has not happened by then counts as failed.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) use roadstead_harness::embedded::{DEADLINE, until};
 
 /// Entries after which a log is compacted: few, so that a test sees it.
 pub(crate) const SNAPSHOT_ENTRIES: u64 = 100;
@@ -84,15 +76,12 @@ fn read(state: &dyn StateRead) -> Result<u64, StateMachineError> {
     Ok(stored.and_then(|bytes| String::from_utf8_lossy(&bytes).parse().ok()).unwrap_or(0))
 }
 
-/// A running cluster.
+/// Nodes, and what they start with.
 pub(crate) struct Cluster {
-    folder: TempDir,
-    addresses: BTreeMap<NodeId, SocketAddr>,
+    nodes: Nodes,
     groups: Vec<GroupOptions>,
     headers: BTreeMap<NodeId, HeaderPolicy>,
     limits: BTreeMap<NodeId, Limits>,
-    running: BTreeMap<NodeId, Launcher>,
-    data: fn(PathBuf) -> Data,
     adjust: Box<dyn Fn(&mut NodeOptions)>,
 }
 
@@ -128,7 +117,8 @@ impl Cluster {
 
     /// Nodes that forget everything with their end.
     pub(crate) async fn start_in_memory(protocol: Protocol, groups: &[i32]) -> Self {
-        let mut cluster = Self { data: |_| Data::Memory, ..Self::prepare_of(protocol, groups) };
+        let mut cluster = Self::prepare_of(protocol, groups);
+        cluster.adjust(|options| options.data = Data::Memory);
         cluster.start_all().await;
         cluster
     }
@@ -141,46 +131,26 @@ impl Cluster {
     }
 
     pub(crate) async fn start_all(&mut self) {
-        for id in self.addresses.keys().copied().collect::<Vec<_>>() {
+        for id in self.ids() {
             self.start_node(id).await;
         }
     }
 
     /// Nodes that are not started yet.
     pub(crate) fn prepare(nodes: u32, groups: &[i32], header: HeaderPolicy) -> Self {
-        let ids: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-        let addresses = ids.iter().map(|id| (*id, free_address())).collect();
+        let nodes = Nodes::new(nodes as usize);
+        let ids = nodes.ids();
         let groups = groups
             .iter()
             .map(|id| GroupOptions::raft(GroupId::new(*id).unwrap(), "counter", &ids))
             .collect();
         let headers = ids.iter().map(|id| (*id, header)).collect();
-        Self {
-            folder: TempDir::new().unwrap(),
-            addresses,
-            groups,
-            headers,
-            limits: BTreeMap::new(),
-            running: BTreeMap::new(),
-            data: Data::Folder,
-            adjust: Box::new(|_| ()),
-        }
+        Self { nodes, groups, headers, limits: BTreeMap::new(), adjust: Box::new(|_| ()) }
     }
 
     pub(crate) async fn start_node(&mut self, id: NodeId) {
-        let ids: Vec<NodeId> = self.addresses.keys().copied().collect();
-        let peers = self
-            .addresses
-            .iter()
-            .filter(|(other, _)| **other != id)
-            .map(|(other, address)| (*other, address.to_string()))
-            .collect();
         let mut options = NodeOptions {
-            peers,
-            cluster: CLUSTER,
-            keys: Some(protocols::keys(CLUSTER, &ids, id)),
             header: self.headers[&id],
-            timers: Timers::fast(),
             limits: Limits {
                 snapshot_entries: SNAPSHOT_ENTRIES,
                 snapshot_keep_entries: 0,
@@ -188,12 +158,10 @@ impl Cluster {
             },
             groups: self.groups.clone(),
             services: Services::default().with("counter", || Box::new(Counter)),
-            data: (self.data)(self.data(id)),
-            ..NodeOptions::in_memory(id, self.addresses[&id])
+            ..self.options(id)
         };
         (self.adjust)(&mut options);
-        let launcher = Launcher::bind(self.addresses[&id], options).await.unwrap();
-        self.running.insert(id, launcher);
+        self.launch(options).await;
     }
 
     /// The header that the node speaks with its peers from its next start on.
@@ -211,49 +179,22 @@ impl Cluster {
         self.limits.insert(id, limits);
     }
 
-    /// The data folder of a node.
-    pub(crate) fn data(&self, id: NodeId) -> PathBuf {
-        self.folder.path().join(format!("n{id}"))
+    pub(crate) async fn shutdown(self) {
+        self.nodes.shutdown().await;
     }
+}
 
-    pub(crate) fn address(&self, id: NodeId) -> SocketAddr {
-        self.addresses[&id]
+impl Deref for Cluster {
+    type Target = Nodes;
+
+    fn deref(&self) -> &Nodes {
+        &self.nodes
     }
+}
 
-    pub(crate) async fn stop_node(&mut self, id: NodeId) {
-        self.running.remove(&id).unwrap().shutdown(Duration::from_secs(1)).await.unwrap();
-    }
-
-    pub(crate) fn nodes(&self) -> Vec<NodeId> {
-        self.running.keys().copied().collect()
-    }
-
-    pub(crate) fn node(&self, id: NodeId) -> &Launcher {
-        &self.running[&id]
-    }
-
-    pub(crate) async fn group(&self, node: NodeId, group: i32) -> Group {
-        self.running[&node].group(GroupId::new(group).unwrap()).await.unwrap()
-    }
-
-    /// The node that leads, once exactly one of the running ones says so and the others agree.
-    pub(crate) async fn leader(&self, group: i32) -> NodeId {
-        until("a leader that all nodes know", || async {
-            let mut leaders = Vec::new();
-            for launcher in self.running.values() {
-                leaders.push(launcher.handle().group(GroupId::new(group)?).await?.leader?);
-            }
-            leaders.dedup();
-            let [leader] = leaders[..] else { return None };
-            self.running.contains_key(&NodeId(leader)).then_some(NodeId(leader))
-        })
-        .await
-    }
-
-    pub(crate) async fn shutdown(mut self) {
-        for (_, launcher) in std::mem::take(&mut self.running) {
-            launcher.shutdown(Duration::from_secs(1)).await.unwrap();
-        }
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut Nodes {
+        &mut self.nodes
     }
 }
 
@@ -263,19 +204,4 @@ pub(crate) async fn until_group_failed(group: &Group) {
         group.status().await.filter(|status| matches!(status.state, GroupState::Failed { .. }))
     })
     .await;
-}
-
-/// Waits for a condition, with a deadline.
-pub(crate) async fn until<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    mut condition: impl FnMut() -> F,
-) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(value) = condition().await {
-            return value;
-        }
-        assert!(begun.elapsed() < DEADLINE, "waited in vain for {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }

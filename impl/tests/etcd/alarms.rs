@@ -10,7 +10,7 @@ use roadstead_proto::etcdserverpb::{
 /// Goal: an alarm holds in all groups, on all members, until it is disarmed.
 async fn alarms_refuse_requests_until_they_are_disarmed(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol).await;
-    let (asked, other) = (cluster.nodes()[0], cluster.nodes()[1]);
+    let (asked, other) = (cluster.ids()[0], cluster.ids()[1]);
     let mut maintenance = MaintenanceClient::new(cluster.channel(asked).await);
     let mut ask = async |action: AlarmAction, kind: AlarmType| {
         let request = pb::AlarmRequest { action: action.into(), member_id: 9, alarm: kind.into() };

@@ -319,7 +319,7 @@ async fn users_hold_everywhere(protocol: Protocol) {
     assert!(left > 0, "it has not ended in the group where it has no keys");
     let routed = format!("{ROUTED}1");
     for restarted in [false, true] {
-        for node in cluster.nodes() {
+        for node in cluster.ids() {
             if restarted {
                 cluster.stop_node(node).await;
                 cluster.start_node(node).await;

@@ -32,7 +32,7 @@ use tonic::{IntoRequest, transport::Channel};
 async fn any_node_serves_reads_and_writes(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;
     let term = cluster.node(NODES[0]).handle().group(group(1)).await.unwrap().epoch;
-    for writer in cluster.nodes() {
+    for writer in cluster.ids() {
         let written = cluster
             .kv(writer)
             .await
@@ -43,7 +43,7 @@ async fn any_node_serves_reads_and_writes(protocol: Protocol) {
             .header
             .unwrap();
         assert_eq!((written.member_id, written.raft_term), (writer.0.into(), term));
-        for reader in cluster.nodes() {
+        for reader in cluster.ids() {
             let read = cluster.kv(reader).await.range(get("key")).await.unwrap().into_inner();
             assert_eq!(pairs(&read), [("key".to_owned(), writer.to_string())]);
             let header = read.header.unwrap();
@@ -65,7 +65,7 @@ async fn a_lone_member_answers_serializable_reads_only(protocol: Protocol) {
     let mut kv = cluster.kv(last).await;
     kv.put(put("key", "value")).await.unwrap();
     kv.range(get("key")).await.unwrap(); // it has applied the write, too
-    for id in cluster.nodes().into_iter().filter(|id| *id != last) {
+    for id in cluster.ids().into_iter().filter(|id| *id != last) {
         cluster.stop_node(id).await;
     }
     let serializable = pb::RangeRequest { serializable: true, ..get("key") };
@@ -194,7 +194,7 @@ async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
             .starts_with("InvalidArgument roadstead: roadstead-group: ")
     );
     // A group that comes at run time is served as soon as it is there.
-    for id in cluster.nodes() {
+    for id in cluster.ids() {
         cluster.node(id).add_group_of_service(cluster.group_of_all(9)).await.unwrap();
     }
     kv.put(with("roadstead-group", "9", put("a", "1"))).await.unwrap();
@@ -328,7 +328,7 @@ async fn maintenance_tells_how_things_are(protocol: Protocol) {
     let leader = cluster.leader(1).await;
     cluster.kv(leader).await.put(put("a", "1")).await.unwrap();
     let mut hashes = Vec::new();
-    for id in cluster.nodes() {
+    for id in cluster.ids() {
         let channel = cluster.channel(id).await;
         cluster.kv(id).await.range(get("a")).await.unwrap(); // it has applied the write
         hashes.push(hash(&channel, 2).await);
@@ -353,10 +353,10 @@ async fn maintenance_tells_how_things_are(protocol: Protocol) {
             .unwrap()
             .into_inner();
         let listed_ids: Vec<u64> = listed.members.iter().map(|member| member.id).collect();
-        assert_eq!(listed_ids, cluster.nodes().iter().map(|id| id.0.into()).collect::<Vec<u64>>());
+        assert_eq!(listed_ids, cluster.ids().iter().map(|id| id.0.into()).collect::<Vec<u64>>());
         let urls: Vec<String> =
             listed.members.iter().flat_map(|member| member.peer_ur_ls.clone()).collect();
-        assert_eq!(urls, cluster.nodes().iter().map(|id| cluster.url(*id)).collect::<Vec<_>>());
+        assert_eq!(urls, cluster.ids().iter().map(|id| cluster.url(*id)).collect::<Vec<_>>());
         let mut health = HealthClient::new(channel.clone());
         assert_eq!(health.check(HealthCheckRequest::default()).await.unwrap().get_ref().status, 1);
         let unknown = HealthCheckRequest { service: "nonsense".into() };

@@ -173,7 +173,7 @@ async fn an_earlier_call_does_not_take_the_place_of_a_later_one(protocol: Protoc
         tokio::spawn(async move { acquire(&channel, lease).await })
     };
     let version = async || {
-        let found = cluster.kv(cluster.nodes()[0]).await.range(get("job/7")).await;
+        let found = cluster.kv(cluster.ids()[0]).await.range(get("job/7")).await;
         found.unwrap().into_inner().kvs.first().map(|kv| kv.version)
     };
     let (first, other) = (wait(7), wait(0));

@@ -15,8 +15,6 @@ mod member;
 mod memory;
 mod odd;
 mod permissions;
-#[path = "../protocols/mod.rs"]
-mod protocols;
 mod routed;
 #[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]
@@ -26,3 +24,5 @@ mod sessions;
 mod support;
 mod users;
 mod watch;
+
+use roadstead_harness::protocols;

@@ -1,6 +1,7 @@
 //! The two servers, and one request to either.
 
 use crate::{language::Sent, support::connect};
+use roadstead_harness::cluster::until;
 use roadstead_proto::{
     etcdserverpb::{
         self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, response_op,
@@ -11,7 +12,6 @@ use roadstead_tools::free_address;
 use std::{
     net::{SocketAddr, TcpStream},
     process::{Child, Command, Stdio},
-    time::{Duration, Instant},
 };
 use tempfile::TempDir;
 use tonic::{Status, transport::Channel};
@@ -61,18 +61,11 @@ impl Etcd {
             )
         });
         let mut etcd = Self { process, _folder: folder, address: client };
-        etcd.wait();
+        until("etcd to accept connections", || {
+            assert!(etcd.process.try_wait().unwrap().is_none(), "etcd ended");
+            TcpStream::connect(client).ok()
+        });
         etcd
-    }
-
-    /// Until its port accepts.
-    fn wait(&mut self) {
-        let begun = Instant::now();
-        while TcpStream::connect(self.address).is_err() {
-            assert!(self.process.try_wait().unwrap().is_none(), "etcd ended");
-            assert!(begun.elapsed() < Duration::from_secs(30), "etcd does not accept connections");
-            std::thread::sleep(Duration::from_millis(10));
-        }
     }
 }
 

@@ -1,24 +1,23 @@
 //! Three nodes in this process, and clients as etcd's are.
 
-use crate::protocols;
 use roadstead::{
     GroupId, NodeId,
     config::{EtcdConfig, Protocol, Route, Timers},
-    launcher::Launcher,
     node::{GroupOptions, NodeOptions},
 };
-use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
-use roadstead_tools::free_address;
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    time::{Duration, Instant},
+use roadstead_harness::{
+    embedded::{DEADLINE, Nodes},
+    protocols,
 };
-use tempfile::TempDir;
+use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
+use std::{
+    net::SocketAddr,
+    ops::{Deref, DerefMut},
+    time::Duration,
+};
 use tonic::{Request, Status, transport::Channel};
 
-/// What has not happened by then counts as failed.
-const DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) use roadstead_harness::embedded::until;
 
 /// How long a node lets a request wait in tests that wait for that.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,9 +25,6 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a client may stall: short, for the same reason, and far longer than a busy machine
 /// makes a client stall.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Number of the cluster.
-const CLUSTER: u128 = 7;
 
 /// Those of a Raft cluster.
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -51,9 +47,7 @@ pub(crate) fn routes(default: i32, routes: &[(&str, i32)]) -> EtcdConfig {
 pub(crate) struct Cluster {
     protocol: Protocol,
     timers: Timers,
-    folder: TempDir,
-    addresses: BTreeMap<NodeId, SocketAddr>,
-    running: BTreeMap<NodeId, Launcher>,
+    nodes: Nodes,
     /// The groups, each with its members, and the routes of the nodes that start from now on.
     pub(crate) groups: Vec<(i32, Vec<NodeId>)>,
     pub(crate) etcd: EtcdConfig,
@@ -96,102 +90,67 @@ impl Cluster {
             election_timeout: Timers::default().election_timeout,
             ..Timers::fast()
         };
-        let nodes = protocols::nodes(protocol);
-        let addresses = nodes.iter().map(|id| (*id, free_address())).collect();
-        let (folder, running) = (TempDir::new().unwrap(), BTreeMap::new());
-        let mut cluster = Self { protocol, timers, folder, addresses, running, groups, etcd };
-        for id in nodes {
+        let nodes = Nodes::new(protocols::nodes(protocol).len());
+        let mut cluster = Self { protocol, timers, nodes, groups, etcd };
+        for id in cluster.ids() {
             cluster.start_node(id).await;
         }
         cluster
     }
 
-    pub(crate) fn nodes(&self) -> Vec<NodeId> {
-        self.addresses.keys().copied().collect()
-    }
-
     /// A group of all nodes.
     pub(crate) fn group_of_all(&self, id: i32) -> GroupOptions {
-        protocols::group(self.protocol, id, "kv", &self.nodes())
+        protocols::group(self.protocol, id, "kv", &self.ids())
     }
 
     pub(crate) async fn start_node(&mut self, id: NodeId) {
-        let peers = self
-            .addresses
-            .iter()
-            .filter(|(other, _)| **other != id)
-            .map(|(other, at)| (*other, at.to_string()))
-            .collect();
         let groups = self.groups.iter().filter(|(_, members)| members.contains(&id));
         let options = NodeOptions {
-            peers,
-            cluster: CLUSTER,
             timers: self.timers,
             groups: groups
                 .map(|(group, members)| protocols::group(self.protocol, *group, "kv", members))
                 .collect(),
-            keys: Some(protocols::keys(CLUSTER, &self.nodes(), id)),
             etcd: self.etcd.clone(),
-            ..NodeOptions::new(id, self.addresses[&id], self.folder.path().join(format!("n{id}")))
+            ..self.options(id)
         };
-        self.running.insert(id, Launcher::bind(self.addresses[&id], options).await.unwrap());
-    }
-
-    pub(crate) async fn stop_node(&mut self, id: NodeId) {
-        self.running.remove(&id).unwrap().shutdown(Duration::from_secs(1)).await.unwrap();
-    }
-
-    pub(crate) fn node(&self, id: NodeId) -> &Launcher {
-        &self.running[&id]
+        self.launch(options).await;
     }
 
     pub(crate) fn url(&self, id: NodeId) -> String {
-        format!("http://{}", self.addresses[&id])
-    }
-
-    pub(crate) fn address(&self, id: NodeId) -> SocketAddr {
-        self.addresses[&id]
+        format!("http://{}", self.address(id))
     }
 
     /// A connection of its own.
     pub(crate) async fn channel(&self, id: NodeId) -> Channel {
-        connect(self.addresses[&id]).await
+        connect(self.address(id)).await
     }
 
     pub(crate) async fn kv(&self, id: NodeId) -> KvClient<Channel> {
         KvClient::new(self.channel(id).await)
     }
 
-    /// The node that leads, once all running ones agree on a running one.
-    pub(crate) async fn leader(&self, id: i32) -> NodeId {
-        until("a leader that all nodes know", || async {
-            let mut leaders = Vec::new();
-            for launcher in self.running.values() {
-                leaders.push(launcher.handle().group(group(id)).await?.leader?);
-            }
-            leaders.dedup();
-            let [leader] = leaders[..] else { return None };
-            self.running.contains_key(&NodeId(leader)).then_some(NodeId(leader))
-        })
-        .await
+    pub(crate) async fn shutdown(self) {
+        self.nodes.shutdown().await;
     }
+}
 
-    pub(crate) async fn follower(&self, id: i32) -> NodeId {
-        let leader = self.leader(id).await;
-        self.running.keys().copied().find(|node| *node != leader).unwrap()
+impl Deref for Cluster {
+    type Target = Nodes;
+
+    fn deref(&self) -> &Nodes {
+        &self.nodes
     }
+}
 
-    pub(crate) async fn shutdown(mut self) {
-        for (_, launcher) in std::mem::take(&mut self.running) {
-            launcher.shutdown(Duration::from_secs(1)).await.unwrap();
-        }
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut Nodes {
+        &mut self.nodes
     }
 }
 
 /// Group 1 alone, on as few nodes as its protocol allows, of which clients know one.
 pub(crate) struct Alone {
-    _folder: TempDir,
-    nodes: Vec<Launcher>,
+    nodes: Nodes,
     pub(crate) address: SocketAddr,
 }
 
@@ -208,50 +167,24 @@ impl Alone {
                 Timers { request_timeout: DEADLINE, ..Timers::default() },
             ),
         };
-        let addresses: BTreeMap<_, _> = ids.iter().map(|id| (*id, free_address())).collect();
-        let (folder, mut nodes) = (TempDir::new().unwrap(), Vec::new());
+        let mut nodes = Nodes::new(ids.len());
         // The first one starts last, and finds all others.
-        for (id, address) in addresses.iter().rev() {
-            let peers = addresses.iter().filter(|(other, _)| *other != id);
-            let options = NodeOptions {
-                timers,
-                cluster: CLUSTER,
-                peers: peers.map(|(other, at)| (*other, at.to_string())).collect(),
-                groups: vec![protocols::group(protocol, 1, "kv", &ids)],
-                keys: Some(protocols::keys(CLUSTER, &ids, *id)),
-                etcd: etcd.clone(),
-                ..NodeOptions::new(*id, *address, folder.path().join(id.to_string()))
-            };
-            nodes.push(Launcher::bind(*address, options).await.unwrap());
+        for id in ids.iter().rev() {
+            let groups = vec![protocols::group(protocol, 1, "kv", &ids)];
+            let options = NodeOptions { timers, groups, etcd: etcd.clone(), ..nodes.options(*id) };
+            nodes.launch(options).await;
         }
-        Self { _folder: folder, nodes, address: addresses[&ids[0]] }
+        Self { address: nodes.address(ids[0]), nodes }
     }
 
     pub(crate) async fn shutdown(self) {
-        for node in self.nodes {
-            node.shutdown(Duration::from_secs(1)).await.unwrap();
-        }
+        self.nodes.shutdown().await;
     }
 }
 
 /// A client's connection to any server of etcd's interface.
 pub(crate) async fn connect(address: SocketAddr) -> Channel {
     Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
-}
-
-/// Waits for a condition, with a deadline.
-pub(crate) async fn until<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    mut condition: impl FnMut() -> F,
-) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(value) = condition().await {
-            return value;
-        }
-        assert!(begun.elapsed() < DEADLINE, "waited in vain for {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }
 
 pub(crate) fn put(key: &str, value: &str) -> pb::PutRequest {

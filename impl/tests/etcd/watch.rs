@@ -333,7 +333,7 @@ async fn a_large_revision_comes_in_fragments(protocol: Protocol) {
 /// Goal: a client that requires a leader does not stay with a member that is cut off.
 async fn a_stream_that_requires_a_leader_ends_without_one(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol).await;
-    let nodes = cluster.nodes();
+    let nodes = cluster.ids();
     let request_union = Some(RequestUnion::CreateRequest(watch("a", "")));
     let requests = tonic::codegen::tokio_stream::once(pb::WatchRequest { request_union });
     let mut client = WatchClient::new(cluster.channel(nodes[0]).await);

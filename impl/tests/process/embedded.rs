@@ -11,72 +11,58 @@ use roadstead::{
     api::types::{GroupStatus, Role},
     client::{Client, ClientOptions},
     config::Timers,
-    launcher::{Fatal, Launcher},
+    launcher::Fatal,
     node::{GroupOptions, NodeOptions},
 };
-use std::{collections::BTreeMap, fs, net::SocketAddr, path::PathBuf, time::Duration};
-use tempfile::TempDir;
+use roadstead_harness::embedded::Nodes;
+use std::{fs, path::PathBuf, time::Duration};
 
 pub(crate) const GROUP: i32 = 1;
 const IDS: [u32; 3] = [1, 2, 3];
 
 /// The cluster.
 pub(crate) struct Embedded {
-    folder: TempDir,
     pub(crate) timers: Timers,
-    addresses: BTreeMap<u32, SocketAddr>,
-    running: BTreeMap<u32, Launcher>,
+    nodes: Nodes,
     runtime: Background,
 }
 
 impl Embedded {
     /// Three running nodes with one group that has a leader.
     pub(crate) fn start(timers: Timers) -> Self {
-        let addresses = IDS.map(|id| (id, roadstead_tools::free_address())).into();
-        let mut cluster = Self {
-            folder: TempDir::new().unwrap(),
-            timers,
-            addresses,
-            running: BTreeMap::new(),
-            runtime: Background::start(),
-        };
+        let nodes = Nodes::new(IDS.len());
+        let mut cluster = Self { timers, nodes, runtime: Background::start() };
         IDS.iter().for_each(|id| cluster.start_node(*id));
         cluster.leader();
         cluster
     }
 
     pub(crate) fn start_node(&mut self, id: u32) {
-        let peers = self.addresses.iter().filter(|(peer, _)| **peer != id);
         let options = NodeOptions {
-            peers: peers.map(|(peer, address)| (NodeId(*peer), address.to_string())).collect(),
+            keys: None,
             timers: self.timers,
             groups: vec![GroupOptions::raft(GroupId::new(GROUP).unwrap(), "kv", &IDS.map(NodeId))],
             engines: fault_file::governed_by(self.fault_file(id)),
-            ..NodeOptions::new(
-                NodeId(id),
-                self.addresses[&id],
-                self.folder.path().join(format!("n{id}")),
-            )
+            ..self.nodes.options(NodeId(id))
         };
-        let launcher = self.runtime.block_on(Launcher::bind(self.addresses[&id], options)).unwrap();
-        self.running.insert(id, launcher);
+        self.runtime.block_on(self.nodes.launch(options));
     }
 
     fn fault_file(&self, id: u32) -> PathBuf {
-        self.folder.path().join(format!("fault-{id}"))
+        self.nodes.data(NodeId(id)).with_extension("fault")
     }
 
     /// What the node's disk does from now on; an empty fault is none.
     pub(crate) fn fault(&self, id: u32, fault: &str) {
         // Never half a line: the disk reads the file at any moment.
-        let fresh = self.folder.path().join("fault");
+        let fresh = self.fault_file(id).with_extension("fresh");
         fs::write(&fresh, fault).unwrap();
         fs::rename(fresh, self.fault_file(id)).unwrap();
     }
 
     /// Waits for an end that comes by itself.
     pub(crate) fn ended(&mut self, id: u32) -> Result<(), Fatal> {
-        let mut launcher = self.running.remove(&id).unwrap();
+        let mut launcher = self.nodes.take(NodeId(id));
         self.runtime
             .block_on(async {
                 tokio::time::timeout(crate::cluster::DEADLINE, launcher.ended()).await
@@ -87,7 +73,7 @@ impl Embedded {
     pub(crate) fn client(&self, patience: Duration) -> Client {
         Client::new(ClientOptions {
             timeout: patience,
-            ..ClientOptions::of(self.addresses.values().map(ToString::to_string))
+            ..ClientOptions::of(self.nodes.endpoints())
         })
     }
 
@@ -97,19 +83,13 @@ impl Embedded {
 
     /// The group as this node sees it.
     pub(crate) fn group(&self, id: u32) -> Option<GroupStatus> {
-        self.runtime.block_on(self.running[&id].handle().group(GroupId::new(GROUP).unwrap()))
+        self.runtime
+            .block_on(self.nodes.node(NodeId(id)).handle().group(GroupId::new(GROUP).unwrap()))
     }
 
     /// The running node that all running nodes take for the leader.
     pub(crate) fn leader(&self) -> u32 {
-        until("a leader that all running nodes know", || {
-            let known: Option<Vec<u32>> =
-                self.running.keys().map(|id| self.group(*id)?.leader).collect();
-            let known = known?;
-            let leader = *known.first()?;
-            (known.iter().all(|other| *other == leader) && self.running.contains_key(&leader))
-                .then_some(leader)
-        })
+        until("a leader", || self.runtime.block_on(self.nodes.leader_now(GROUP))).0
     }
 
     /// The node among these that leads.

@@ -13,8 +13,21 @@ const ADD: &str = "group add 9 --members 1 --consensus-protocol raft";
 const IN_FILE: &str =
     "[etcd]\ndefault_group = 9\n[[group]]\nid = 9\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
 
-impl Cluster {
+/// Steps that these tests share.
+trait Founding {
     /// Three running nodes. `extra` is added to the file of node 1.
+    fn with_founder(extra: &str) -> Self;
+    /// Runs a command against one node; what it prints, if it succeeds.
+    fn at(&self, node: u32, line: &str) -> Option<String>;
+    fn put_at(&self, node: u32, key: &str, value: &str);
+    fn grow_to(&self, others: &[u32]);
+    /// What node 1 itself has.
+    fn stale(&self) -> Option<String>;
+    fn wait_until_the_founder_agrees(&self);
+    fn wait_until_fenced(&self);
+}
+
+impl Founding for Cluster {
     fn with_founder(extra: &str) -> Self {
         let mut cluster = Self::new(&[], "");
         let file = fs::read_to_string(cluster.nodes[0].config()).unwrap();
@@ -28,7 +41,6 @@ impl Cluster {
         cluster
     }
 
-    /// Runs a command against one node; what it prints, if it succeeds.
     fn at(&self, node: u32, line: &str) -> Option<String> {
         let words = line.split(' ').chain(["--endpoints", self.endpoint(node), "--timeout", "2"]);
         let output = roadstead(&Vec::from_iter(words));
@@ -47,7 +59,6 @@ impl Cluster {
         self.put_at(1, "key", "group");
     }
 
-    /// What node 1 itself has.
     fn stale(&self) -> Option<String> {
         self.at(1, "kv get key --group 9 --consistency stale --value-only")
     }

@@ -1,10 +1,8 @@
 //! Nodes as processes, on real sockets and real disks, and what goes wrong with those: killed,
 //! stopped, full of rubbish, started wrongly.
 
-mod admin;
 mod bulk;
 mod clock;
-mod cluster;
 mod copies;
 mod crowd;
 mod damage;
@@ -24,7 +22,6 @@ mod links;
 mod load;
 mod members;
 mod meter;
-mod mounts;
 mod names;
 mod network;
 mod noise;
@@ -41,3 +38,5 @@ mod start;
 mod transcripts;
 mod usage;
 mod writers;
+
+use roadstead_harness::{admin, cluster, mounts};

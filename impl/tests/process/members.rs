@@ -14,37 +14,32 @@ use std::{fs, time::Duration};
 const SHORT_LOGS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 10";
 const PATIENCE: Duration = Duration::from_secs(60);
 
-impl Cluster {
-    /// Runs a command against all nodes: whether it succeeds, and what it says.
-    pub(crate) fn command(&self, line: &str) -> (bool, String) {
-        let endpoints = self.endpoints().join(",");
-        let options = ["--endpoints", &endpoints, "--timeout", "30"];
-        let words: Vec<&str> = line.split(' ').chain(options).collect();
-        let output = roadstead(&words);
-        let said = if output.status.success() { output.stdout } else { output.stderr };
-        (output.status.success(), String::from_utf8_lossy(&said).into_owned())
-    }
-
-    #[track_caller]
-    pub(crate) fn does(&self, line: &str) -> String {
-        let (is_done, said) = self.command(line);
-        assert!(is_done, "{line}: {said}");
-        said
-    }
-
-    #[track_caller]
-    pub(crate) fn refuses(&self, line: &str, why: &str) {
-        let (is_done, said) = self.command(line);
-        assert!(!is_done && said.contains(why), "{line}: {said}");
-    }
-
+/// Steps that these tests share.
+trait Membership {
     /// The members that a command shows. An election may begin at any time.
+    fn shows(&self, line: &str) -> String;
+    /// A follower may still be applying when the command looks.
+    fn wait_for_equal_digests(&self);
+    /// Followers that know their leader need not have reached each other yet.
+    fn wait_until_connected(&self);
+    /// Starts one more node, and has the others dial it.
+    fn grow(&mut self, extra: &str);
+    /// Who leads group 1 by its own word, and what it says.
+    fn leading(&self) -> Option<(u32, GroupStatus)>;
+    /// Asks the leader of group 1 for these voters; `Some` when it has them.
+    fn head_for(&self, voters: &[u32]) -> Option<()>;
+    fn wait_until_met(&mut self, node: u32, peer: u32);
+    /// Starts node 3 with an empty folder, and a file that names node 4.
+    fn start_3_wiped(&mut self);
+    fn deletions(&mut self, node: u32) -> usize;
+}
+
+impl Membership for Cluster {
     #[track_caller]
     fn shows(&self, line: &str) -> String {
         self.does(line).replace("; no leader: an election is under way", "")
     }
 
-    /// A follower may still be applying when the command looks.
     fn wait_for_equal_digests(&self) {
         until("equal digests", || {
             let (is_done, said) = self.command("group digest 1");
@@ -53,7 +48,6 @@ impl Cluster {
         });
     }
 
-    /// Followers that know their leader need not have reached each other yet.
     fn wait_until_connected(&self) {
         for node in &self.nodes {
             for peer in self.nodes.iter().filter(|peer| peer.id != node.id) {
@@ -64,7 +58,6 @@ impl Cluster {
         }
     }
 
-    /// Starts one more node, and has the others dial it.
     fn grow(&mut self, extra: &str) {
         let id = self.add_node(extra);
         self.node(id).start();
@@ -72,7 +65,6 @@ impl Cluster {
         self.does(&format!("node address {id} {}", self.endpoint(id)));
     }
 
-    /// Who leads group 1 by its own word, and what it says.
     fn leading(&self) -> Option<(u32, GroupStatus)> {
         let views = self.nodes.iter().filter_map(|node| {
             Some((node.id, serde_json::from_value::<GroupStatus>(node.group(1)?).ok()?))
@@ -80,7 +72,6 @@ impl Cluster {
         views.filter(|(_, it)| it.role == Role::Leader).max_by_key(|(_, it)| it.epoch)
     }
 
-    /// Asks the leader of group 1 for these voters; `Some` when it has them.
     fn head_for(&self, voters: &[u32]) -> Option<()> {
         let (leader, status) = self.leading()?;
         let on = status.configuration.as_ref()?.index;
@@ -93,7 +84,6 @@ impl Cluster {
         until("the link", || (self.node(node).peer(peer)?["state"] == "connected").then_some(()));
     }
 
-    /// Starts node 3 with an empty folder, and a file that names node 4.
     fn start_3_wiped(&mut self) {
         let peer = format!("[[peer]]\nid = 4\naddr = \"{}\"\n", self.endpoint(4));
         let node = self.node(3);

@@ -4,19 +4,16 @@ use crate::{Certificates, HOST};
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     client::{Client, ClientOptions, KvClient},
-    config::Timers,
     node::StartError,
     service::kv::PutRequest,
     tls::{Demands, Protection, TlsError, TlsOptions},
 };
-use roadstead_tools::free_address;
-use roadstead_tools::{Tool, has};
+use roadstead_harness::{cluster::roadstead, embedded::Nodes};
+use roadstead_tools::{Tool, free_address, has};
 use std::{
-    collections::BTreeMap,
     fs,
-    net::SocketAddr,
     path::PathBuf,
-    process::{Command, Output, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
@@ -25,17 +22,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 struct Cluster {
     certificates: Certificates,
-    addresses: BTreeMap<NodeId, SocketAddr>,
-    running: BTreeMap<NodeId, Launcher>,
+    nodes: Nodes,
 }
 
 impl Cluster {
     async fn start() -> Self {
-        let mut cluster = Self {
-            certificates: Certificates::new(),
-            addresses: (1..=3).map(|node| (NodeId(node), free_address())).collect(),
-            running: BTreeMap::new(),
-        };
+        let mut cluster = Self { certificates: Certificates::new(), nodes: Nodes::new(3) };
         for node in 1..=3 {
             cluster.start_node(NodeId(node)).await;
         }
@@ -43,26 +35,13 @@ impl Cluster {
     }
 
     async fn start_node(&mut self, node: NodeId) {
-        let listen = self.addresses[&node];
-        let peers = self.addresses.iter().filter(|(peer, _)| **peer != node);
-        let members: Vec<NodeId> = self.addresses.keys().copied().collect();
         let options = NodeOptions {
-            cluster: 7,
-            peers: peers.map(|(peer, address)| (*peer, address.to_string())).collect(),
-            timers: Timers::fast(),
-            groups: vec![GroupOptions::raft(GROUP, "kv", &members)],
+            keys: None,
+            groups: vec![GroupOptions::raft(GROUP, "kv", &self.nodes.ids())],
             tls: Some(self.certificates.options(node.0)),
-            ..NodeOptions::new(
-                node,
-                listen,
-                self.certificates.folder.path().join(format!("n{node}")),
-            )
+            ..self.nodes.options(node)
         };
-        self.running.insert(node, Launcher::bind(listen, options).await.unwrap());
-    }
-
-    fn endpoints(&self) -> Vec<String> {
-        self.addresses.values().map(ToString::to_string).collect()
+        self.nodes.launch(options).await;
     }
 
     /// The files of a client's certificate.
@@ -80,18 +59,12 @@ async fn three_nodes_elect_write_and_lose_their_leader() {
     let options = ClientOptions {
         timeout: PATIENCE,
         tls: Some(cluster.certificates.client("ada", 1)),
-        ..ClientOptions::of(cluster.endpoints())
+        ..ClientOptions::of(cluster.nodes.endpoints())
     };
     let kv = KvClient::new(Client::new(options).group(GROUP));
     kv.put(PutRequest::new("hello", "world")).await.unwrap();
-    let leader = loop {
-        let group = cluster.running[&NodeId(1)].group(GROUP).await.unwrap();
-        if let Some(leader) = group.status().await.and_then(|status| status.leader) {
-            break NodeId(leader);
-        }
-        tokio::task::yield_now().await;
-    };
-    cluster.running.remove(&leader).unwrap().shutdown(Duration::from_secs(1)).await.unwrap();
+    let leader = cluster.nodes.leader(1).await;
+    cluster.nodes.stop_node(leader).await;
     kv.put(PutRequest::new("hello", "again")).await.unwrap();
     cluster.start_node(leader).await;
     assert_eq!(kv.get("hello").await.unwrap().as_deref(), Some(&b"again"[..]));
@@ -100,15 +73,11 @@ async fn three_nodes_elect_write_and_lose_their_leader() {
     assert_eq!(kv.get("large").await.unwrap().unwrap(), large);
 }
 
-fn roadstead(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_roadstead")).args(args).output().unwrap()
-}
-
 /// The command line and etcd's own, with the same files.
 #[tokio::test]
 async fn commands_speak_tls() {
     let cluster = Cluster::start().await;
-    let endpoints = cluster.endpoints().join(",https://");
+    let endpoints = cluster.nodes.endpoints().join(",https://");
     let endpoints = format!("https://{endpoints}");
     let (ca, (cert, key)) = (cluster.certificates.ca(), cluster.identity());
     let [ca, cert, key] = [&ca, &cert, &key].map(|file| file.to_str().unwrap());
@@ -152,7 +121,7 @@ async fn other_programs_speak_tls() {
         return;
     }
     let cluster = Cluster::start().await;
-    let address = cluster.endpoints()[0].clone();
+    let address = cluster.nodes.endpoints()[0].clone();
     let (ca, (cert, key)) = (cluster.certificates.ca(), cluster.identity());
     let [ca, cert, key] = [&ca, &cert, &key].map(|file| file.to_str().unwrap());
     let run = |program: &str, args: &[&str]| {

@@ -9,11 +9,15 @@ use roadstead::{
     service::kv::{AuthRequest, Request},
     tls::Demands,
 };
+use roadstead_harness::{
+    cluster::{Process, until},
+    embedded,
+};
 use roadstead_tools::free_address;
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
-    process::{Child, Command},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -131,22 +135,6 @@ async fn the_root_of_another_group_is_no_operator() {
     }
 }
 
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
-async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let begun = Instant::now();
-    while !is_so().await {
-        assert!(begun.elapsed() < Duration::from_secs(60), "waiting for {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 /// Goal: with users on, the commands work with a password; root, and nobody else, repairs the users'
 /// group when it has no quorum; the log warns of open peers and holds no secret. Method: two nodes,
 /// of which the second is lost.
@@ -165,13 +153,11 @@ async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
         fs::write(&file, text).map(|()| file).unwrap()
     });
     let (program, log) = (env!("CARGO_BIN_EXE_roadstead"), folder.path().join("log"));
-    let mut node = Command::new(program);
-    node.args(["node", "--log-level", "trace", "--config"]).arg(one);
-    let _first = Process(node.stderr(fs::File::create(&log).unwrap()).spawn().unwrap());
+    let _first = Process::spawn(&one, &log, &Default::default(), &["--log-level", "trace"]);
     let lost = Launcher::bind(second, NodeOptions::from(NodeConfig::load(&two).unwrap()));
     let lost = lost.await.unwrap();
     let kv = KvClient::new(Client::new(ClientOptions::of([first.to_string()])).group(super::GROUP));
-    until("a leader", async || kv.get("x").await.is_ok()).await;
+    embedded::until("a leader", || async { kv.get("x").await.ok() }).await;
     turn_users_on(&Caller::connect(first, None).await.with("origin", "https://app.example")).await;
 
     let run = |user: &str, words: &str| {
@@ -205,12 +191,11 @@ async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
     refused("", &address, "takes the role root");
     refused("ann", recover, "takes the role root");
     run("root", &address).unwrap();
-    until("the recovery", async || run("root", recover).inspect_err(|it| println!("{it}")).is_ok())
-        .await;
+    until("the recovery", || run("root", recover).inspect_err(|it| println!("{it}")).ok());
     assert_eq!(run("ann", "kv get mine/a --value-only").unwrap(), "1\n");
 
     let read = || fs::read_to_string(&log).unwrap();
-    until("the warning", async || read().contains("can pose as a peer")).await;
+    until("the warning", || read().find("can pose as a peer"));
     for secret in [PASSWORD, super::SECRET, "$2a$", "$2b$", &basic("root", PASSWORD)] {
         assert!(!read().contains(secret), "{secret}");
     }

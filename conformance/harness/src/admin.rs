@@ -1,4 +1,4 @@
-//! The admin API as a stranger sees it: one request, one connection, the JSON that comes back.
+//! The admin API as any HTTP client sees it: one request, one connection, the JSON that comes back.
 
 use serde_json::Value;
 use std::{
@@ -11,17 +11,17 @@ use std::{
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The body of `GET path`, or an error if the node is down or does not say that all is well.
-pub(crate) fn get(endpoint: &str, path: &str) -> io::Result<Value> {
+pub fn get(endpoint: &str, path: &str) -> io::Result<Value> {
     serde_json::from_str(&ask(endpoint, "GET", path, "", "")?).map_err(io::Error::other)
 }
 
 /// Sends a JSON body; an error unless the node says that all is well.
-pub(crate) fn send(endpoint: &str, method: &str, path: &str, body: &Value) -> io::Result<Value> {
+pub fn send(endpoint: &str, method: &str, path: &str, body: &Value) -> io::Result<Value> {
     send_with(endpoint, method, path, "", body)
 }
 
 /// The same with further lines for the head, each with its CRLF.
-pub(crate) fn send_with(
+pub fn send_with(
     endpoint: &str,
     method: &str,
     path: &str,
@@ -33,12 +33,12 @@ pub(crate) fn send_with(
 }
 
 /// The body of `GET path` as text.
-pub(crate) fn text(endpoint: &str, path: &str) -> io::Result<String> {
+pub fn text(endpoint: &str, path: &str) -> io::Result<String> {
     ask(endpoint, "GET", path, "", "")
 }
 
 /// The value of a metric without labels.
-pub(crate) fn metric(endpoint: &str, name: &str) -> io::Result<f64> {
+pub fn metric(endpoint: &str, name: &str) -> io::Result<f64> {
     let metrics = text(endpoint, "/metrics")?;
     let value =
         metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());

@@ -2,13 +2,13 @@
 //! case.
 
 use crate::{admin, mounts::is_root};
-use roadstead::{
-    client::{Client, ClientOptions},
-    keys::{PublicKey, SecretKey},
-};
+use roadstead_base::keys::{PublicKey, SecretKey};
+use roadstead_client::{Client, ClientOptions};
+use roadstead_tools::free_address;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{
+    env,
     fs::{self, File},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
@@ -18,23 +18,26 @@ use tempfile::TempDir;
 
 /// What has not happened by then counts as failed. Far longer than anything takes on a machine that
 /// has something else to do as well.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The members of every group that the tests configure.
-pub(crate) const MEMBERS: &str = "[1, 2, 3]";
+const MEMBERS: &str = "[1, 2, 3]";
 
 /// A node's folder, address and, while it runs, process.
-pub(crate) struct Node {
-    pub(crate) id: u32,
-    pub(crate) endpoint: String,
-    pub(crate) folder: PathBuf,
+pub struct Node {
+    /// Counted from 1.
+    pub id: u32,
+    /// Where it listens.
+    pub endpoint: String,
+    /// Holds its configuration, its log and its data folder.
+    pub folder: PathBuf,
     around: Around,
     process: Option<Process>,
 }
 
 /// What a process runs in, if not in what the test runs in.
 #[derive(Default)]
-pub(crate) struct Around {
+pub struct Around {
     /// Process in whose mount namespace it runs.
     within: Option<u32>,
     /// Name of its network namespace.
@@ -46,31 +49,36 @@ pub(crate) struct Around {
 }
 
 /// Three nodes, or four with pbft groups.
-pub(crate) struct Cluster {
-    pub(crate) nodes: Vec<Node>,
-    pub(crate) groups: Vec<i32>,
+pub struct Cluster {
+    /// In the order of their ids.
+    pub nodes: Vec<Node>,
+    /// The groups that the methods for waiting look at.
+    pub groups: Vec<i32>,
     _folder: TempDir,
 }
 
 /// A process that does not outlive the test: killed by its id when dropped, and by the end of its
 /// stdin if the test itself is killed.
-pub(crate) struct Process(Child);
+pub struct Process(Child);
 
 impl Process {
-    pub(crate) fn spawn(config: &Path, log: &Path, around: &Around, more: &[&str]) -> Self {
+    /// Starts `roadstead node` with more arguments; its stderr is appended to `log`.
+    pub fn spawn(config: &Path, log: &Path, around: &Around, more: &[&str]) -> Self {
         let log = File::options().create(true).append(true).open(log).unwrap();
-        let program = env!("CARGO_BIN_EXE_roadstead");
+        let program = &program();
         let mut command = match around.within {
             None if let Some(network) = &around.network => {
                 let mut command = Command::new("ip");
-                command.args(["netns", "exec", network, program]);
+                command.args(["netns", "exec", network]).arg(program);
                 command
             }
             None => match around.open_files {
                 None => Command::new(program),
                 Some(limit) => {
                     let mut command = Command::new("sh");
-                    command.args(["-c", &format!("ulimit {limit}; exec \"$0\" \"$@\""), program]);
+                    command
+                        .args(["-c", &format!("ulimit {limit}; exec \"$0\" \"$@\"")])
+                        .arg(program);
                     command
                 }
             },
@@ -91,20 +99,23 @@ impl Process {
         Self(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().unwrap())
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
+    /// Sends it a signal.
+    pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.0), signal).unwrap();
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    /// Its process id.
+    pub fn pid(&self) -> u32 {
         self.0.id()
     }
 
     /// Waits until it has ended by itself.
-    pub(crate) fn wait(&mut self) -> ExitStatus {
+    pub fn wait(&mut self) -> ExitStatus {
         until("the process to end", || self.0.try_wait().unwrap())
     }
 
-    pub(crate) fn has_ended(&mut self) -> bool {
+    /// Whether it has ended; does not wait.
+    pub fn has_ended(&mut self) -> bool {
         self.0.try_wait().unwrap().is_some()
     }
 }
@@ -118,32 +129,28 @@ impl Drop for Process {
 
 impl Cluster {
     /// Three nodes with these groups, not started. `extra` is added to each configuration.
-    pub(crate) fn new(groups: &[i32], extra: &str) -> Self {
+    pub fn new(groups: &[i32], extra: &str) -> Self {
         Self::linked(groups, extra, |_, _, address| address.to_owned())
     }
 
     /// Four nodes with pbft groups, and keys.
-    pub(crate) fn pbft(groups: &[i32], extra: &str) -> Self {
+    pub fn pbft(groups: &[i32], extra: &str) -> Self {
         Self::pbft_of(4, groups, extra)
     }
 
     /// The same with more.
-    pub(crate) fn pbft_of(nodes: usize, groups: &[i32], extra: &str) -> Self {
+    pub fn pbft_of(nodes: usize, groups: &[i32], extra: &str) -> Self {
         Self::placed(&free_endpoints(nodes), groups, extra, |_, _, address| address.to_owned())
     }
 
     /// The same as [`Cluster::new`]; `link` says where a node reaches a peer, given both ids and
     /// where the peer really is.
-    pub(crate) fn linked(
-        groups: &[i32],
-        extra: &str,
-        link: impl FnMut(u32, u32, &str) -> String,
-    ) -> Self {
+    pub fn linked(groups: &[i32], extra: &str, link: impl FnMut(u32, u32, &str) -> String) -> Self {
         Self::placed(&free_endpoints(3), groups, extra, link)
     }
 
     /// The same; node N listens on the Nth of these endpoints. Four nodes have keys.
-    pub(crate) fn placed(
+    pub fn placed(
         endpoints: &[String],
         groups: &[i32],
         extra: &str,
@@ -175,7 +182,7 @@ impl Cluster {
 
     /// With the default timers, for tests that allow no election: under load a debug build may
     /// stall for longer than the fast ones allow.
-    pub(crate) fn steady(self) -> Self {
+    pub fn steady(self) -> Self {
         for node in &self.nodes {
             let text = fs::read_to_string(node.config()).unwrap();
             fs::write(node.config(), text.replace("profile = \"fast\"\n", "")).unwrap();
@@ -184,27 +191,27 @@ impl Cluster {
     }
 
     /// The same, started.
-    pub(crate) fn start_steady(self) -> Self {
+    pub fn start_steady(self) -> Self {
         let mut cluster = self.steady();
         cluster.start_all();
         cluster
     }
 
     /// Three running nodes whose groups have leaders.
-    pub(crate) fn start(groups: &[i32], extra: &str) -> Self {
+    pub fn start(groups: &[i32], extra: &str) -> Self {
         let mut cluster = Self::new(groups, extra);
         cluster.start_all();
         cluster
     }
 
     /// Starts all three nodes and waits for leaders.
-    pub(crate) fn start_all(&mut self) {
+    pub fn start_all(&mut self) {
         self.nodes.iter_mut().for_each(Node::start);
         self.wait_for_leaders();
     }
 
     /// One more node, not started, that knows the others and has no group.
-    pub(crate) fn add_node(&mut self, extra: &str) -> u32 {
+    pub fn add_node(&mut self, extra: &str) -> u32 {
         let id = self.nodes.len() as u32 + 1;
         let (endpoint, folder) =
             (free_endpoint(), self.nodes[0].folder.with_file_name(format!("n{id}")));
@@ -217,29 +224,57 @@ impl Cluster {
     }
 
     /// SIGKILL to every node.
-    pub(crate) fn kill_all(&mut self) {
+    pub fn kill_all(&mut self) {
         self.nodes.iter_mut().for_each(Node::kill);
     }
 
-    pub(crate) fn node(&mut self, id: u32) -> &mut Node {
+    /// The node with this id.
+    pub fn node(&mut self, id: u32) -> &mut Node {
         &mut self.nodes[id as usize - 1]
     }
 
-    pub(crate) fn endpoint(&self, id: u32) -> &str {
+    /// Where a node listens.
+    pub fn endpoint(&self, id: u32) -> &str {
         &self.nodes[id as usize - 1].endpoint
     }
 
-    pub(crate) fn endpoints(&self) -> Vec<String> {
+    /// Where all nodes listen.
+    pub fn endpoints(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.endpoint.clone()).collect()
     }
 
+    /// Runs a command against all nodes: whether it succeeds, and what it says.
+    pub fn command(&self, line: &str) -> (bool, String) {
+        let endpoints = self.endpoints().join(",");
+        let options = ["--endpoints", &endpoints, "--timeout", "30"];
+        let words: Vec<&str> = line.split(' ').chain(options).collect();
+        let output = roadstead(&words);
+        let said = if output.status.success() { output.stdout } else { output.stderr };
+        (output.status.success(), String::from_utf8_lossy(&said).into_owned())
+    }
+
+    /// Runs a command that must succeed; returns what it prints.
+    #[track_caller]
+    pub fn does(&self, line: &str) -> String {
+        let (is_done, said) = self.command(line);
+        assert!(is_done, "{line}: {said}");
+        said
+    }
+
+    /// Runs a command that must fail for this reason.
+    #[track_caller]
+    pub fn refuses(&self, line: &str, why: &str) {
+        let (is_done, said) = self.command(line);
+        assert!(!is_done && said.contains(why), "{line}: {said}");
+    }
+
     /// A native client that knows all nodes.
-    pub(crate) fn client(&self, timeout: Duration) -> Client {
+    pub fn client(&self, timeout: Duration) -> Client {
         Client::new(ClientOptions { timeout, ..ClientOptions::of(self.endpoints()) })
     }
 
     /// The running node that leads a group and that every running member takes for the leader.
-    pub(crate) fn leader(&self, group: i32) -> u32 {
+    pub fn leader(&self, group: i32) -> u32 {
         until("a leader that all running nodes know", || self.leader_now(group))
     }
 
@@ -254,20 +289,21 @@ impl Cluster {
         .then_some(leader)
     }
 
-    pub(crate) fn wait_for_leaders(&self) {
+    /// Waits until each group has a leader.
+    pub fn wait_for_leaders(&self) {
         for group in &self.groups {
             self.leader(*group);
         }
     }
 
     /// A running node that does not lead the group.
-    pub(crate) fn follower(&self, group: i32) -> u32 {
+    pub fn follower(&self, group: i32) -> u32 {
         let leader = self.leader(group);
         self.nodes.iter().find(|node| node.id != leader && node.process.is_some()).unwrap().id
     }
 
     /// Waits until each node has applied what any of them knows to be committed.
-    pub(crate) fn wait_until_level(&self) {
+    pub fn wait_until_level(&self) {
         for group in &self.groups {
             let statuses =
                 || self.nodes.iter().map(|node| node.group(*group)).collect::<Option<Vec<Value>>>();
@@ -304,79 +340,83 @@ impl Drop for Cluster {
 }
 
 impl Node {
-    pub(crate) fn config(&self) -> PathBuf {
+    /// Its configuration file.
+    pub fn config(&self) -> PathBuf {
         self.folder.join("node.toml")
     }
 
     /// From its next start on it sees the mounts of this process's namespace.
-    pub(crate) fn enter(&mut self, pid: u32) {
+    pub fn enter(&mut self, pid: u32) {
         self.around.within = Some(pid);
     }
 
     /// From its next start on it runs in the network namespace of this name.
-    pub(crate) fn enter_network(&mut self, name: String) {
+    pub fn enter_network(&mut self, name: String) {
         self.around.network = Some(name);
     }
 
     /// From its next start on it has this variable in its environment.
-    pub(crate) fn set(&mut self, name: &'static str, value: impl Into<PathBuf>) {
+    pub fn set(&mut self, name: &'static str, value: impl Into<PathBuf>) {
         self.around.variables.push((name, value.into()));
     }
 
     /// From its next start on it may open as many files as these arguments of `ulimit` say.
-    pub(crate) fn limit_open_files(&mut self, limit: &'static str) {
+    pub fn limit_open_files(&mut self, limit: &'static str) {
         self.around.open_files = Some(limit);
     }
 
-    pub(crate) fn data(&self) -> PathBuf {
+    /// Its data folder.
+    pub fn data(&self) -> PathBuf {
         self.folder.join("data")
     }
 
     /// Everything that it wrote on stderr, over all its starts.
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         fs::read_to_string(self.folder.join("log")).unwrap_or_default()
     }
 
-    pub(crate) fn start(&mut self) {
+    /// Starts its process, and does not wait for it.
+    pub fn start(&mut self) {
         self.start_with(&[]);
     }
 
     /// Starts it with more arguments.
-    pub(crate) fn start_with(&mut self, more: &[&str]) {
+    pub fn start_with(&mut self, more: &[&str]) {
         assert!(self.process.is_none(), "node {} runs already", self.id);
         self.process =
             Some(Process::spawn(&self.config(), &self.folder.join("log"), &self.around, more));
     }
 
-    pub(crate) fn process(&mut self) -> &mut Process {
+    /// Its process, which must run.
+    pub fn process(&mut self) -> &mut Process {
         self.process.as_mut().unwrap()
     }
 
     /// SIGKILL, and the death awaited.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.process = None;
     }
 
     /// SIGTERM, and the orderly end awaited.
-    pub(crate) fn terminate(&mut self) {
+    pub fn terminate(&mut self) {
         self.process().signal(Signal::TERM);
         assert!(self.wait().success(), "node {} ends in order", self.id);
     }
 
     /// Writes `header` into the configuration, for the next start.
-    pub(crate) fn set_header(&self, header: &str) {
+    pub fn set_header(&self, header: &str) {
         let text = fs::read_to_string(self.config()).unwrap();
         let kept: Vec<&str> = text.lines().filter(|line| !line.starts_with("header = ")).collect();
         fs::write(self.config(), format!("header = \"{header}\"\n{}\n", kept.join("\n"))).unwrap();
     }
 
     /// Waits for an end that comes by itself.
-    pub(crate) fn wait(&mut self) -> ExitStatus {
+    pub fn wait(&mut self) -> ExitStatus {
         self.process.take().unwrap().wait()
     }
 
     /// Whether its port answers.
-    pub(crate) fn wait_until_up(&mut self) {
+    pub fn wait_until_up(&mut self) {
         let endpoint = self.endpoint.clone();
         let process = self.process();
         until("the node to answer", || {
@@ -386,23 +426,23 @@ impl Node {
     }
 
     /// A group as this node sees it; `None` while it does not answer or does not have the group.
-    pub(crate) fn group(&self, group: i32) -> Option<Value> {
+    pub fn group(&self, group: i32) -> Option<Value> {
         admin::get(&self.endpoint, &format!("/v1/groups/{group}")).ok()
     }
 
     /// A peer as this node sees it.
-    pub(crate) fn peer(&self, id: u32) -> Option<Value> {
+    pub fn peer(&self, id: u32) -> Option<Value> {
         let status = admin::get(&self.endpoint, "/v1/status").ok()?;
         status["peers"].as_array()?.iter().find(|peer| peer["id"] == id).cloned()
     }
 
     /// Starts a node that must refuse: exit code, and what it said.
-    pub(crate) fn refused(&mut self) -> (Option<i32>, String) {
+    pub fn refused(&mut self) -> (Option<i32>, String) {
         self.refused_with(&[])
     }
 
     /// The same with more arguments.
-    pub(crate) fn refused_with(&mut self, more: &[&str]) -> (Option<i32>, String) {
+    pub fn refused_with(&mut self, more: &[&str]) -> (Option<i32>, String) {
         let before = self.log().len();
         self.start_with(more);
         let code = self.wait().code();
@@ -444,25 +484,33 @@ fn free_endpoints(count: usize) -> Vec<String> {
     (0..count).map(|_| free_endpoint()).collect()
 }
 
-pub(crate) fn free_endpoint() -> String {
-    roadstead_tools::free_address().to_string()
+/// An address that no other test gets.
+pub fn free_endpoint() -> String {
+    free_address().to_string()
+}
+
+/// The program `roadstead`. Cargo names it to the tests that it runs. A test program that is started
+/// directly lies in `deps`, one folder below it.
+fn program() -> PathBuf {
+    let beside = || env::current_exe().unwrap().parent().unwrap().with_file_name("roadstead");
+    env::var_os("CARGO_BIN_EXE_roadstead").map_or_else(beside, PathBuf::from)
 }
 
 /// Runs a command of the program to its end.
-pub(crate) fn roadstead(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_roadstead")).args(args).output().unwrap()
+pub fn roadstead(args: &[&str]) -> Output {
+    Command::new(program()).args(args).output().unwrap()
 }
 
 /// A number that the environment says.
-pub(crate) fn from_env(name: &str) -> Option<u64> {
-    std::env::var(name)
+pub fn from_env(name: &str) -> Option<u64> {
+    env::var(name)
         .ok()
         .map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
 }
 
 /// Waits for a condition, with a deadline.
 #[track_caller]
-pub(crate) fn until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
+pub fn until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
         if let Some(value) = condition() {

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use roadstead::{
-    config::{PBFT_MEMBERS_MIN, Protocol},
-    keys::{Keyring, SecretKey},
-    node::GroupOptions,
-};
+use roadstead_base::keys::{Keyring, SecretKey};
+use roadstead_config::{PBFT_MEMBERS_MIN, Protocol};
+use roadstead_node::GroupOptions;
 use roadstead_spec::{GroupId, NodeId};
 
 /// Makes two tests of each function, one per protocol.
+#[macro_export]
 macro_rules! on_both_protocols {
     ($($(#[$attribute:meta])* $test:ident),* $(,)?) => {
         mod on_raft {
@@ -28,21 +27,21 @@ macro_rules! on_both_protocols {
         }
     };
 }
-pub(crate) use on_both_protocols;
+pub use on_both_protocols;
 
 /// As many nodes as it takes for one that fails.
-pub(crate) fn nodes(protocol: Protocol) -> Vec<NodeId> {
+pub fn nodes(protocol: Protocol) -> Vec<NodeId> {
     let nodes = if protocol == Protocol::Pbft { PBFT_MEMBERS_MIN as u32 } else { 3 };
     (1..=nodes).map(NodeId).collect()
 }
 
 /// A group of all these nodes.
-pub(crate) fn group(protocol: Protocol, id: i32, service: &str, nodes: &[NodeId]) -> GroupOptions {
+pub fn group(protocol: Protocol, id: i32, service: &str, nodes: &[NodeId]) -> GroupOptions {
     GroupOptions { protocol, ..GroupOptions::raft(GroupId::new(id).unwrap(), service, nodes) }
 }
 
 /// What a node signs with and knows the others by. The keys are no secrets.
-pub(crate) fn keys(cluster: u128, nodes: &[NodeId], own: NodeId) -> Arc<Keyring> {
+pub fn keys(cluster: u128, nodes: &[NodeId], own: NodeId) -> Arc<Keyring> {
     let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
     let public = nodes.iter().map(|node| (*node, key(*node).public())).collect();
     Arc::new(Keyring::new(cluster, key(own), public))

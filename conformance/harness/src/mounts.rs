@@ -8,17 +8,17 @@ use std::{
 };
 
 /// Somebody else is root in a user namespace only, if the system lets him.
-pub(crate) fn is_root() -> bool {
+pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
 /// The process that holds the namespace.
-pub(crate) struct Mounts(Child);
+pub struct Mounts(Child);
 
 impl Mounts {
     /// Runs these lines of shell, which mount something, and has the nodes see it from their next
     /// start on.
-    pub(crate) fn hold(cluster: &mut Cluster, script: &str) -> Self {
+    pub fn hold(cluster: &mut Cluster, script: &str) -> Self {
         let script = format!("set -e\n{script}\necho mounted\nexec cat\n");
         let mut command = Command::new("unshare");
         if !is_root() {
@@ -45,7 +45,7 @@ impl Mounts {
     }
 
     /// The process in whose namespace the mounts are.
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.0.id()
     }
 }

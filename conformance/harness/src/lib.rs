@@ -1,0 +1,9 @@
+//! Clusters for the tests in `impl/tests`, on real sockets and disks: [`embedded`] runs the nodes in
+//! the test's process, [`cluster`] runs each as a process of `roadstead node`. Every function
+//! panics where the test has failed.
+
+pub mod admin;
+pub mod cluster;
+pub mod embedded;
+pub mod mounts;
+pub mod protocols;
