@@ -1,8 +1,9 @@
-//! The sessions of docs/use/etcd.md, typed again with the stock `etcdctl`, and `etcdctl check perf`.
+//! Runs the transcripts of docs/use/etcdctl.md and docs/operate/users.md with the stock `etcdctl`,
+//! and `etcdctl check perf`.
 //!
 //! A line of a `console` block that begins with `$ ` is a command; the lines below it are what it
 //! prints, standard error included. After a change,
-//! `ROADSTEAD_REWRITE=1 cargo test -p roadstead --test etcd sessions` writes the document anew; the
+//! `ROADSTEAD_REWRITE=1 cargo test -p roadstead --test etcd sessions` rewrites the pages; the
 //! difference is then reviewed like code.
 
 use roadstead::{
@@ -129,14 +130,21 @@ fn comparable(text: &str) -> String {
     kept
 }
 
-/// Goal: the page shows what is printed. Method: every command of it, in order, against one node.
+/// Goal: the pages show what is printed. Method: every command of a page, in order, against a new
+/// node.
 #[test]
 fn the_sessions_of_the_document_are_what_etcdctl_prints() {
     if !has(Tool::Etcdctl) {
         return;
     }
+    check_transcripts("use/etcdctl.md", 40);
+    check_transcripts("operate/users.md", 10);
+}
+
+/// Runs the commands of a page, which has at least `commands_min` of them.
+fn check_transcripts(page: &str, commands_min: usize) {
     let node = Node::start();
-    let file = docs().join("use/etcd.md");
+    let file = docs().join(page);
     let text = fs::read_to_string(&file).unwrap();
     let (mut written, mut commands, mut session) = (String::new(), 0, false);
     let mut lines = text.lines().peekable();
@@ -165,11 +173,11 @@ fn the_sessions_of_the_document_are_what_etcdctl_prints() {
             ));
         }
     }
-    assert!(commands > 40, "{commands} commands: the sessions are there");
+    assert!(commands >= commands_min, "{page} has only {commands} commands");
     if std::env::var_os("ROADSTEAD_REWRITE").is_some() {
         fs::write(&file, written).unwrap();
     } else {
-        assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+        assert!(wrong.is_empty(), "{page}:\n{}", wrong.join("\n\n"));
     }
 }
 
