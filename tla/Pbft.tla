@@ -9,7 +9,7 @@
 (* shown any proposal, and any quorum of VIEW-CHANGEs.                     *)
 (*                                                                         *)
 (* Sources: Castro and Liskov 1999, sections 4.2 and 4.4; for the chain    *)
-(* docs/decisions/0025-pbft-one-log.md.                                    *)
+(* docs/design/pbft.md.                                                    *)
 (* Left out: checkpoints; digests, since a log stands for itself; the time *)
 (* between a write and its message, since a crash there loses the message. *)
 (***************************************************************************)

@@ -2,7 +2,7 @@
 //! in the place of a lost disk, a damaged group.
 //!
 //! Such a member takes part in nothing until every other one has said how far it may have been
-//! (`docs/decisions/0018-members-that-forgot.md`). That is checked from what it was told and what
+//! (`docs/design/replication.md`). That is checked from what it was told and what
 //! it sends, not by the core's code.
 
 use super::{Checker, member::Member};

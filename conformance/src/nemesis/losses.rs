@@ -3,7 +3,7 @@
 //! Nothing is excused here, so a loss waits for two things. All other nodes have met what is going
 //! to be forgotten, or none of them could tell. And the node of the loss before has its data again:
 //! members that lack data at once wait for each other, and for an operator
-//! (`docs/decisions/0018-members-that-forgot.md`).
+//! (`docs/design/replication.md`).
 
 use super::{
     Failed, admin,

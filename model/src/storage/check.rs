@@ -63,7 +63,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         id: "I-S1",
         statement: "a journal that loses synced rounds is noticed, but for so many that the \
                     witness may lag behind, and for no vote that was sent",
-        source: "docs/decisions/0007-witness.md",
+        source: "docs/design/storage.md",
     },
 ];
 

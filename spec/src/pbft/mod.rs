@@ -9,7 +9,7 @@
 //! if `from` has signed it, and a certificate only if a quorum has signed it.
 //!
 //! What it may do is proved in `model/proof/pbft.py`, for any number of members, views and entries. Why
-//! it is as it is: `docs/decisions/0025-pbft-one-log.md`.
+//! it is as it is: `docs/design/pbft.md`.
 //!
 //! Source: Castro & Liskov, "Practical Byzantine Fault Tolerance" (OSDI 1999): "the paper", by
 //! section.

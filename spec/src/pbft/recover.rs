@@ -19,7 +19,7 @@ pub fn found(id: NodeId) -> State {
 /// The state of a member that starts with this disk: in the phase in which it was, and with all the
 /// promises that it made.
 ///
-/// What is committed is not stored (`docs/decisions/0004-commit-is-not-stored.md`): `log` is
+/// What is committed is not stored (`docs/design/storage.md`): `log` is
 /// committed through what the state machine has applied, and `made` is the view that made the last
 /// entry of that.
 ///

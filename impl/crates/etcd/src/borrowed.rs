@@ -1,5 +1,5 @@
 //! Leases in the groups that did not grant them
-//! (`docs/decisions/0023-leases-count-on-every-member.md`).
+//! (`docs/design/services.md`).
 //!
 //! A group borrows a lease when a key there first uses it, and keeps it as long as the lender has
 //! it. So granting and renewing wait for no group but the first.

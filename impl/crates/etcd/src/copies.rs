@@ -1,5 +1,5 @@
 //! Users flow one way: from the group that decides to the other routed groups
-//! (`docs/decisions/0024-users-in-every-group.md`).
+//! (`docs/design/services.md`).
 //!
 //! A node first reads which users a group has, then those of the decider, and replaces the former
 //! only if they are still what it has read. So any node may copy at any time, and no copy goes back

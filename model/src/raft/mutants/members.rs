@@ -147,7 +147,7 @@ const HARM: &[&str] = &["I-R1", "I-R4", "I-R5"];
 const STALLS: &[&str] = &["I-V1", "I-V2", "I-V3", "I-V4"];
 const ANYWHERE: &[Hunt] = &[Hunt::Walks(MANY, 1, 3_000)];
 const DELETIONS: &[Hunt] = &[Hunt::Harm(DELETE, 1, 500), Hunt::Harm(GROW, 1, 3_000)];
-const OURS: &str = "docs/decisions/0031-changing-members.md";
+const OURS: &str = "docs/design/replication.md";
 
 /// Those without invariants must not be killed.
 pub(super) const BUGS: &[Bug] = &[

@@ -47,7 +47,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-L01",
         mechanism: "a member whose disk was replaced by an older copy goes on as if nothing were: \
             it votes at once",
-        source: "docs/decisions/0018-members-that-forgot.md",
+        source: "docs/design/replication.md",
         invariants: &["I-R1", "I-R4"],
         build: core::<GoesOnAsIfNothingWere>(),
         hunts: &[Hunt::Breadth(LOST, 3_000), Hunt::Harm(LOST_WIDE, 1, 4_000)],
@@ -56,7 +56,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-L02",
         mechanism: "a member that lost data acknowledges entries before it knows what it had \
             promised",
-        source: "docs/decisions/0018-members-that-forgot.md",
+        source: "docs/design/replication.md",
         invariants: &["I-R1", "I-R4", "I-R5"],
         build: core::<AcknowledgesAtOnce>(),
         hunts: &[Hunt::Breadth(LOST_VOTE, 5_000)],
@@ -65,7 +65,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-L03",
         mechanism: "a member that lost data asks a quorum, not everybody: who got its vote is not \
             asked",
-        source: "docs/decisions/0018-members-that-forgot.md",
+        source: "docs/design/replication.md",
         invariants: &["I-R1", "I-R4"],
         build: core::<AsksAQuorum>(),
         hunts: &[Hunt::Breadth(LOST, 3_000), Hunt::Harm(LOST_WIDE, 1, 8_000)],
@@ -73,7 +73,7 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         id: "B-L04",
         mechanism: "a member that lost entries votes for a log that lacks them, too",
-        source: "docs/decisions/0018-members-that-forgot.md",
+        source: "docs/design/replication.md",
         invariants: &["I-R4", "I-R4b"],
         build: core::<VotesForShorterLogs>(),
         hunts: &[Hunt::Harm(LOST_WIDE, 1, 8_000)],
@@ -82,7 +82,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-L05",
         mechanism: "a member that lost data votes in the latest term, in which it may have voted \
             already",
-        source: "docs/decisions/0018-members-that-forgot.md",
+        source: "docs/design/replication.md",
         invariants: &["I-R1"],
         build: core::<HasItsVoteAgain>(),
         hunts: &[Hunt::Breadth(LOST_VOTE, 5_000)],

@@ -2,7 +2,7 @@
 //!
 //! The node that a client talks to checks signature and time, since no command looks at a clock.
 //! The state machine checks the rest: the user, its password and its permissions
-//! (`docs/decisions/0024-users-in-every-group.md`).
+//! (`docs/design/services.md`).
 
 #[cfg_attr(not(feature = "jwt"), path = "absent.rs")]
 mod keys;

@@ -2,8 +2,8 @@
 //! sessions of rustls over our sockets.
 //!
 //! A node's certificate names the node ([`TlsOptions::node_name`]), a client's certificate its user
-//! ([`ClientName`]). docs/operate/tls.md says how to turn it on and what it protects; decision 26 says why
-//! it is built this way.
+//! ([`ClientName`]). docs/operate/tls.md says how to turn it on and what it protects;
+//! docs/design/port.md says why it is built this way.
 //!
 //! Without the cargo feature `tls` the options are there and cannot be used:
 //! [`TlsError::NotBuilt`].
