@@ -21,7 +21,7 @@ Examples:
   roadstead-conformance mutants VoteLost                                     one, and what its run \
   says
   roadstead-conformance mutants --json                                       an object per mutant
-  roadstead-conformance mutants --markdown docs/mutants-of-the-runtime.md    write the document
+  roadstead-conformance mutants --markdown target/mutants-of-the-runtime.md  write the document
   roadstead-conformance sim --seeds 1..20 --inject VoteLost                   the same bug in \
   other runs";
 

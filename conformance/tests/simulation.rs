@@ -5,13 +5,13 @@ use clap::Parser;
 use roadstead_conformance::sim::{
     self,
     bug::Bug,
-    hunt::{hunt, words},
+    hunt::{Hunted, document, hunt, words},
     injected::{CONTROLS, Injected, MUTANTS},
     losses::Forgetting,
     mix::Mix,
     plan::{KINDS_MIN, Plan},
 };
-use std::{collections::BTreeSet, fs, mem::discriminant, path::Path, process::Command};
+use std::{collections::BTreeSet, mem::discriminant, process::Command};
 
 #[test]
 fn the_first_seeds_hold() {
@@ -198,17 +198,24 @@ fn names_of_all() -> BTreeSet<String> {
     Bug::ALL.iter().map(|bug| format!("{bug:?}")).collect()
 }
 
-/// Goal: the document is not stale. Method: its rows against the table, all but the figures.
+/// Goal: the report has a row for each mutant and control, with its verdict. Method: the report of
+/// a run in which each ends as it should.
 #[test]
 fn the_document_holds_the_table() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/mutants-of-the-runtime.md");
-    let text = fs::read_to_string(file).unwrap();
+    let table: Vec<&Injected> = MUTANTS.iter().chain(CONTROLS).collect();
+    let hunted: Vec<Hunted> = table
+        .iter()
+        .map(|&&injected| {
+            let found = injected.sign.map(str::to_owned);
+            Hunted { injected, found, after: 0, records: 0 }
+        })
+        .collect();
+    let text = document(&hunted);
     let rows: Vec<&str> = text
         .lines()
         .filter(|line| line.starts_with("| ") && !line.contains(" | mechanism | "))
         .collect();
-    let table: Vec<&Injected> = MUTANTS.iter().chain(CONTROLS).collect();
-    assert_eq!(rows.len(), table.len(), "write it again: its first lines say how");
+    assert_eq!(rows.len(), table.len());
     for (row, injected) in rows.iter().zip(table) {
         assert!(
             row.starts_with(&words(injected)) && row.contains(injected.sign.unwrap_or("holds")),

@@ -1,6 +1,6 @@
 """Agreement of a PBFT over one growing log, for any number of members, views and entries, some members of which lie.
 
-It is not built yet (docs/roadmap.md). It differs from Castro and Liskov, "Practical Byzantine Fault Tolerance" (1999),
+`spec::pbft` implements it. It differs from Castro and Liskov, "Practical Byzantine Fault Tolerance" (1999),
 in that members agree on the ends of one log, not on numbered slots:
 
 - The primary of a view proposes a longer log. Members sign PREPARE for its end, and go on.

@@ -101,12 +101,12 @@ const HEAD: &str = "\
 # Mutants of the runtime: bugs around the core, and who notices them
 
 Written by `cargo run --release -p roadstead-conformance -- mutants --markdown \
-docs/mutants-of-the-runtime.md`; do not edit.
+target/mutants-of-the-runtime.md`.
 
-The [mutants of the model](mutants.md) put bugs of real systems back into the functions that \
+The mutants of the model put bugs of real systems back into the functions that \
 decide. These lie where no function of the core is: on the
 disk, in the host that carries effects out, in the port, with the clients. Each is injected into \
-the [simulation](simulation.md) of a cluster, one at a time,
+the simulation of a cluster, one at a time,
 and must be found as what it is; the seed alone, without the bug, holds. `roadstead-conformance \
 sim --seeds N --inject MUTANT` repeats a run, and prints it
 with as few faults as are needed. Rows are numbered as those of the model; a row that stands \

@@ -7,8 +7,8 @@ use super::bug::Bug;
 pub struct Injected {
     /// What is wrong.
     pub bug: Bug,
-    /// Its number among the bugs of real systems, as `docs/mutants.md` uses it; empty if it is none
-    /// of them.
+    /// Its number among the bugs of real systems, as `roadstead-model list` prints it; empty if it
+    /// is none of them.
     pub rows: &'static str,
     /// Who made it, if somebody is known to have.
     pub source: &'static str,

@@ -18,7 +18,7 @@ weak. Negative controls are changes that are no bugs, and must stay green.
 Examples:
   roadstead-model mutants
   roadstead-model mutants B-C01                           with its counterexample
-  roadstead-model mutants --markdown docs/mutants.md";
+  roadstead-model mutants --markdown target/mutants.md";
 
 /// Hunt bugs of real systems, put back from outside
 #[derive(ClapArgs, Debug)]

@@ -19,7 +19,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-F2",
         statement: "a node's group makes exactly the steps that it would make alone, or none",
-        source: "docs/verify/model.md, composition",
+        source: "docs/verify/model.md, how the models compose",
     },
     Invariant {
         id: "I-D1",

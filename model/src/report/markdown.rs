@@ -7,8 +7,7 @@ use super::{Hunted, Verdict, text::count};
 const HEAD: &str = "\
 # Mutants: bugs of real systems, and who catches them
 
-Written by `cargo run --release -p roadstead-model -- mutants --markdown docs/mutants.md`; do not \
-edit.
+Written by `cargo run --release -p roadstead-model -- mutants --markdown target/mutants.md`.
 
 Each row is a bug that a real system made, injected into the functions that production runs, from \
 outside. A mutant is killed when a search finds a
@@ -17,9 +16,9 @@ random walk's is reduced until nothing can be left out; a
 script is a trace that search does not find within its budget. Negative controls are changes that \
 are no bugs: nothing may kill them.
 
-Bugs of the disk, the host, the port and the clients have [a document of their \
-own](mutants-of-the-runtime.md).
-So have [the bugs of PBFT's runtime](mutants-of-pbft.md).
+Bugs of the disk, the host, the port and the clients have a report of their own: \
+`roadstead-conformance mutants --markdown FILE`.
+Those of PBFT's runtime are in `conformance/bugs.toml`.
 ";
 
 /// A trace of so many sentences is shown whole; of a longer one, the beginning and the end.

@@ -9,7 +9,7 @@ use roadstead_model::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-const DOCUMENT: &str = include_str!("../../../docs/verify/model.md");
+const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
 const MODELS: [(&str, &str); 11] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
@@ -54,7 +54,7 @@ fn the_document_lists_every_invariant() {
         assert_eq!(
             rows,
             invariants.iter().map(String::as_str).collect(),
-            "docs/verify/model.md, {heading}"
+            "docs/verify/invariants.md, {heading}"
         );
     }
 }

@@ -36,7 +36,7 @@ pub const ABSENT: &[(&str, &str)] = &[
     ("F30", "slow, not wrong: the control `B-0-one-step-back` keeps it green"),
     (
         "P5, P8 to P12, P15, P16, P18, P20 to P22, X8 to X23",
-        "the runtime around PBFT's core: [a test kills each](mutants-of-pbft.md)",
+        "the runtime around PBFT's core: `conformance/bugs.toml` names the test that kills each",
     ),
     ("O09, O10, O12, O14, O15", "options, client redirects and build settings of another system"),
 ];
