@@ -193,7 +193,7 @@ async fn other_groups_over_the_legacy_header_are_refused_by_name() {
     let Outcome::Rejected { reason: Rejected::PeerIsLegacy { why, .. } } = outcome else {
         panic!("refused by name: {outcome:?}")
     };
-    assert!(why.contains("docs/operate.md"), "{why}");
+    assert!(why.contains("docs/operate/deploy.md"), "{why}");
     let zero = client.group(GroupId::DEFAULT).write("add 5").await;
     assert!(
         matches!(&zero, Outcome::Committed { answer, .. } if answer == "5"),

@@ -1,5 +1,5 @@
 //! A cluster is brought from the legacy header to the extended one while clients write, node by
-//! node, as docs/operate.md says.
+//! node, as docs/operate/deploy.md says.
 
 use crate::{
     cluster::{Cluster, until},

@@ -1,13 +1,14 @@
-//! The transcripts in docs/operate.md are what the commands say.
+//! The transcripts under docs/operate are what the commands say.
 
 use crate::cluster::{Cluster, until};
 
-const PAGE: &str = include_str!("../../../docs/operate.md");
+const DEPLOY: &str = include_str!("../../../docs/operate/deploy.md");
+const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
 
 /// Runs the first transcript under a heading. Its comments say what happens to the nodes, and `…`
 /// stands for a word that differs from run to run.
-fn run(heading: &str) {
-    let section = PAGE.split_once(&format!("### {heading}\n")).unwrap().1;
+fn run(page: &str, heading: &str) {
+    let section = page.split_once(&format!("## {heading}\n")).unwrap().1;
     let transcript = section.split_once("```console").unwrap().1.split_once("```").unwrap().0;
     let mut cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 1").start_steady();
     until("the leaders to be in their places", || cluster.command("group balance").0.then_some(()));
@@ -65,15 +66,15 @@ fn happen(cluster: &mut Cluster, comment: &str) {
 
 #[test]
 fn replace_a_node() {
-    run("Replace a node");
+    run(MEMBERS, "Replace a node");
 }
 
 #[test]
 fn restart_node_by_node() {
-    run("Restart node by node");
+    run(DEPLOY, "Restart node by node");
 }
 
 #[test]
 fn a_quorum_is_lost() {
-    run("A quorum is lost");
+    run(MEMBERS, "A quorum is lost");
 }

@@ -210,7 +210,7 @@ impl Rejection {
         let (nodes, speak) = if peers.len() == 1 { ("node", "speaks") } else { ("nodes", "speak") };
         Self::PeerIsLegacy(format!(
             "PeerIsLegacy: {nodes} {} {speak} the legacy header, which carries group 0 only; set \
-             `header = \"auto\"` there (docs/operate.md, Switching headers)",
+             `header = \"auto\"` there (docs/operate/deploy.md, Switching headers)",
             names.join(", ")
         ))
     }

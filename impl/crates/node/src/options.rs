@@ -417,8 +417,8 @@ pub enum GroupError {
     /// another.
     #[error(
         "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, since the \
-         legacy one cannot tell the group's lives apart; {who} first (docs/operate.md, Switching \
-         headers)"
+         legacy one cannot tell the group's lives apart; {who} first (docs/operate/deploy.md, \
+         Switching headers)"
     )]
     PeerIsLegacy {
         /// Group 0.

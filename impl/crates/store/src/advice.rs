@@ -5,9 +5,9 @@
 pub(super) const REPLACE: &str = "move the folder away, keep it, and start the node with \
                                   `--replaces ID`, ID being the `store` that the folder's file \
                                   `identity` names: its groups come back from their other members \
-                                  (docs/operate.md, Lost and damaged disks)";
+                                  (docs/operate/disks.md, Lost and damaged disks)";
 
 /// For one group of a folder.
 pub const RESET: &str = "stop the node and run `roadstead repair DATA --group N`: the group \
-                                comes back from its other members (docs/operate.md, Lost and \
+                                comes back from its other members (docs/operate/disks.md, Lost and \
                                 damaged disks)";
