@@ -28,6 +28,14 @@ const MODULES: &[(&str, &str)] = &[
     ("service::kv", "kv"),
     ("shard", "shard"),
     ("shard", "shard::raft"),
+    ("shard::ending", "shard::shutdown"),
+    ("shard::handover", "shard::raft::leadership"),
+    ("shard::members", "shard::raft::membership"),
+    ("shard::pbft::hear", "shard::pbft::receive"),
+    ("shard::pbft::state", "shard::pbft::state_transfer"),
+    ("shard::replica", "shard::raft::apply"),
+    ("shard::replica", "shard::raft::step"),
+    ("shard::transfer", "shard::raft::snapshots"),
     ("store", "store"),
     ("tls", "net::tls"),
     ("trace", "shard::trace"),
@@ -169,7 +177,7 @@ mod tests {
             ("roadstead::api", "roadstead_etcd::upkeep", true),
             ("roadstead::api::etcd::watch", "roadstead_etcd::watch::feed", true),
             ("roadstead::api::etcd", "roadstead_http::routes", false),
-            ("roadstead::shard::transfer", "roadstead_shard::raft::transfer", true),
+            ("roadstead::shard::transfer", "roadstead_shard::raft::snapshots", true),
             ("roadstead_store", "roadstead_store::open", true),
         ] {
             let filter = with_crates(format!("info,{named}=debug").parse().unwrap());

@@ -245,7 +245,7 @@ pub struct Equivocation {
     pub member: u32,
     /// In which view.
     pub view: u64,
-    /// The bytes that it signed (`roadstead_shard::pbft::seal`), hexadecimal.
+    /// The bytes that it signed (`roadstead_shard::pbft::signer`), hexadecimal.
     pub signed: [String; 2],
     /// Its Ed25519 signatures for them, hexadecimal.
     pub signatures: [String; 2],

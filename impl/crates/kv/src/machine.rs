@@ -23,7 +23,7 @@ use super::{
     write::Writer,
 };
 use roadstead_base::state_machine::{
-    Command, Describes, StateMachine, StateMachineError, StateRead, StateWrite, Tells,
+    Command, Describes, Predicate, StateMachine, StateMachineError, StateRead, StateWrite,
 };
 
 /// Revision of a store to which nothing was ever written. Source: etcd.
@@ -74,11 +74,11 @@ impl StateMachine for Kv {
         })
     }
 
-    fn makes_room(&self) -> Tells {
+    fn makes_room(&self) -> Predicate {
         |command| codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
     }
 
-    fn is_for_nodes(&self) -> Tells {
+    fn is_for_nodes(&self) -> Predicate {
         codec::is_for_nodes
     }
 
@@ -174,7 +174,7 @@ fn is_too_expensive(cost: Result<(), KvError>) -> bool {
     matches!(cost, Err(KvError::TooManyKeys | KvError::AnswerTooLarge))
 }
 
-/// Tells what the client hears from what stops the group.
+/// Predicate what the client hears from what stops the group.
 fn answer(result: Result<Response, Failure>) -> Result<Answer, StateMachineError> {
     match result {
         Ok(response) => Ok(Ok(response)),

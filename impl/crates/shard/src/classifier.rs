@@ -1,14 +1,14 @@
 //! Classifies requests by their bytes, with the predicates that a group's state machine provides.
 
-use roadstead_base::state_machine::{StateMachine, Tells};
+use roadstead_base::state_machine::{Predicate, StateMachine};
 use std::panic::catch_unwind;
 
 /// The predicates are the embedder's code and run on the event loop. So that one group cannot stop
 /// the others, a panic is caught and counts as the most restrictive answer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Classifier {
-    makes_room: Tells,
-    is_for_nodes: Tells,
+    makes_room: Predicate,
+    is_for_nodes: Predicate,
     required_features: fn(&[u8]) -> u64,
 }
 

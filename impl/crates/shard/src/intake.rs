@@ -10,7 +10,7 @@ use crate::{
     classifier::Classifier,
     context::Context,
     io::{Operation, ReplyTo, Request},
-    large::{LargeWrites, let_in},
+    large::{LargeWrites, admit_due},
     pending::{PendingQuery, PendingReads},
     progress::Progress,
     timers::Millis,
@@ -146,7 +146,7 @@ impl Intake {
 
     /// Moves large writes to [`Self::arrived`], as far as the group's share of the time reaches.
     pub(crate) fn admit_large(&mut self, ctx: &mut Context) {
-        let_in(ctx, self.key.local, &mut self.large, &mut self.arrived);
+        admit_due(ctx, self.key.local, &mut self.large, &mut self.arrived);
     }
 
     /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.

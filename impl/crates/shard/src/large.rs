@@ -140,7 +140,7 @@ impl LargeWrites {
 }
 
 /// Moves a group's large writes to `arrived`, as far as the burst reaches.
-pub(crate) fn let_in(
+pub(crate) fn admit_due(
     ctx: &mut Context,
     local: Local,
     large: &mut VecDeque<Request>,
@@ -166,7 +166,7 @@ mod tests {
     const WRITE: usize = BURST_BYTES / 4;
 
     /// Lets in what may go now, of any number of writes that wait; how many went.
-    fn let_in(large: &mut LargeWrites, now: u64, of: Local) -> usize {
+    fn admit(large: &mut LargeWrites, now: u64, of: Local) -> usize {
         let (now, mut count) = (Millis(now), 0);
         large.wait(of);
         while let Some(local) = large.next(now) {
@@ -190,11 +190,11 @@ mod tests {
     fn a_group_that_is_alone_does_not_wait() {
         let mut large = LargeWrites::default();
         large.note_busy(Millis(5), FLOOD);
-        assert_eq!(let_in(&mut large, 5, FLOOD), 100);
+        assert_eq!(admit(&mut large, 5, FLOOD), 100);
         large.note_busy(Millis(6), Local(2));
         large.note_busy(Millis(7), FLOOD);
         large.end(Millis(7), 100 * WRITE);
-        assert_eq!(let_in(&mut large, 6 + BUSY_MS, FLOOD), 100, "the other one was busy long ago");
+        assert_eq!(admit(&mut large, 6 + BUSY_MS, FLOOD), 100, "the other one was busy long ago");
     }
 
     /// Most of the time belongs to the others, as long as they use it.
@@ -202,22 +202,22 @@ mod tests {
     fn others_get_their_time() {
         let mut large = LargeWrites::default();
         large.note_busy(Millis(0), Local(2));
-        assert_eq!(let_in(&mut large, 0, FLOOD), 4);
+        assert_eq!(admit(&mut large, 0, FLOOD), 4);
         large.end(Millis(60), WRITE);
-        assert_eq!(let_in(&mut large, 60, FLOOD), 0, "the turn ends when all are done");
+        assert_eq!(admit(&mut large, 60, FLOOD), 0, "the turn ends when all are done");
         large.end(Millis(80), 3 * WRITE);
         for now in (80..800).step_by(5) {
             // They stall for a tenth of a second, again and again.
             if now % 100 == 80 {
                 large.note_busy(Millis(now), Local(3));
             }
-            assert_eq!(let_in(&mut large, now, FLOOD), 0, "at {now}");
+            assert_eq!(admit(&mut large, now, FLOOD), 0, "at {now}");
         }
         assert_eq!(large.due(Millis(795)), Millis(800));
-        assert_eq!(let_in(&mut large, 800, FLOOD), 4);
+        assert_eq!(admit(&mut large, 800, FLOOD), 4);
         large.end(Millis(1000), 4 * WRITE);
         assert_eq!(large.due(Millis(1000)), Millis(1000 + RETURN_MS), "nobody uses it");
-        assert_eq!(let_in(&mut large, 1000 + RETURN_MS, FLOOD), 4);
+        assert_eq!(admit(&mut large, 1000 + RETURN_MS, FLOOD), 4);
     }
 
     /// Method: the first turn ends late, or never, and another group is busy all the time.
@@ -226,16 +226,16 @@ mod tests {
         for ends in [1_000, 10_000] {
             let mut large = LargeWrites::default();
             large.note_busy(Millis(0), Local(2));
-            assert_eq!(let_in(&mut large, 0, FLOOD), 4);
+            assert_eq!(admit(&mut large, 0, FLOOD), 4);
             for now in (100..PERIOD_MAX_MS).step_by(100) {
                 if now == ends {
                     large.end(Millis(now), 4 * WRITE);
                 }
                 large.note_busy(Millis(now), Local(2));
-                assert_eq!(let_in(&mut large, now, FLOOD), 0, "at {now}");
+                assert_eq!(admit(&mut large, now, FLOOD), 0, "at {now}");
             }
             assert_eq!(large.due(Millis(PERIOD_MAX_MS - 1)), Millis(PERIOD_MAX_MS));
-            assert_eq!(let_in(&mut large, PERIOD_MAX_MS, FLOOD), 4);
+            assert_eq!(admit(&mut large, PERIOD_MAX_MS, FLOOD), 4);
         }
     }
 

@@ -16,6 +16,7 @@ mod context;
 mod features;
 mod forwards;
 mod frames;
+mod inflights;
 mod intake;
 mod io;
 mod large;
@@ -38,7 +39,6 @@ mod tail;
 mod tests;
 mod timers;
 pub mod trace;
-mod way;
 
 pub use context::{Counters, Latencies, ShardOptions};
 pub use io::{
@@ -210,7 +210,7 @@ impl Shard {
         }
         self.flush_dirty();
         while let Some(local) = self.ctx.large.next(now) {
-            self.with(local, |replica, ctx| replica.let_in_large(ctx));
+            self.with(local, |replica, ctx| replica.admit_large(ctx));
         }
         while let Some(local) = self.ctx.timers.pop_due(now) {
             self.with(Local(local), |replica, ctx| replica.on_timer(ctx));

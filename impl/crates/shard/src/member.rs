@@ -31,7 +31,7 @@ pub(crate) trait Member {
     /// Begins with what arrived in this turn.
     fn flush_arrived(&mut self, ctx: &mut Context);
     /// The group's large writes may be admitted now.
-    fn let_in_large(&mut self, ctx: &mut Context);
+    fn admit_large(&mut self, ctx: &mut Context);
     /// A frame of another member.
     fn frame(
         &mut self,

@@ -16,7 +16,8 @@ use roadstead_base::{
     call,
     call::{Stop, decode, encode},
     state_machine::{
-        Command, Describes, Genesis, StateMachine, StateMachineError, StateRead, StateWrite, Tells,
+        Command, Describes, Genesis, Predicate, StateMachine, StateMachineError, StateRead,
+        StateWrite,
     },
 };
 use serde::Serialize;
@@ -110,7 +111,7 @@ impl StateMachine for Contracts {
         Ok(())
     }
 
-    fn is_for_nodes(&self) -> Tells {
+    fn is_for_nodes(&self) -> Predicate {
         |bytes| bytes.len() <= TIME_BYTES_MAX && matches!(request(bytes), Ok(Request::Time(_)))
     }
 

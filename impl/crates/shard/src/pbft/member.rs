@@ -38,7 +38,7 @@ impl Member for Replica {
         self.settle(ctx);
     }
 
-    fn let_in_large(&mut self, ctx: &mut Context) {
+    fn admit_large(&mut self, ctx: &mut Context) {
         self.clients.intake.admit_large(ctx);
         self.flush_arrived(ctx);
     }

@@ -42,7 +42,7 @@ impl Member for Replica {
         }
     }
 
-    fn let_in_large(&mut self, ctx: &mut Context) {
+    fn admit_large(&mut self, ctx: &mut Context) {
         self.intake.admit_large(ctx);
         self.flush_arrived(ctx);
     }

@@ -5,10 +5,10 @@
 use super::{core::Core, histories::Histories, records, space};
 use crate::{
     context::{Context, encoded},
+    inflights::Inflights,
     io::{LogRead, ReadFor},
     legacy,
     tail::Tail,
-    way::Way,
 };
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -63,7 +63,7 @@ struct Appends {
     waiting: VecDeque<Waiting>,
     /// The log reader was asked for entries of the first one.
     reading: bool,
-    way: Way,
+    inflights: Inflights,
 }
 
 /// The appends that wait or are in flight, per peer.
@@ -92,18 +92,18 @@ impl Replication {
 
     /// Whether entries for `peer` are on the bulk lane.
     pub(super) fn has_bulk(&self, peer: NodeId) -> bool {
-        self.0.iter().any(|(to, appends)| *to == peer && appends.way.lane() == Lane::Bulk)
+        self.0.iter().any(|(to, appends)| *to == peer && appends.inflights.lane() == Lane::Bulk)
     }
 
     /// This node has become leader: what it sent in an older term no longer counts as in flight.
     pub(super) fn begin_term(&mut self) {
-        self.0.iter_mut().for_each(|(_, appends)| appends.way = Way::default());
+        self.0.iter_mut().for_each(|(_, appends)| appends.inflights = Inflights::default());
     }
 
     /// Drops what waits for `to` or is in flight: the connection broke, or this node leads no more.
     pub(super) fn forget(&mut self, ctx: &mut Context, core: &Core, to: NodeId) {
         let appends = self.to(to);
-        appends.way = Way::default();
+        appends.inflights = Inflights::default();
         std::mem::take(&mut appends.waiting).iter().for_each(|it| it.note_dropped(ctx, core, to));
     }
 }
@@ -157,7 +157,7 @@ impl Sender<'_> {
             return Some(Lane::Control);
         }
         let mut appends = std::mem::take(self.replication.to(to));
-        let lane = appends.waiting.is_empty().then(|| appends.way.lane());
+        let lane = appends.waiting.is_empty().then(|| appends.inflights.lane());
         self.send_next(ctx, to, &mut appends, 0);
         *self.replication.to(to) = appends;
         lane
@@ -166,7 +166,7 @@ impl Sender<'_> {
     /// Queues an append. It replaces earlier ones that have any of its entries, or later entries.
     fn enqueue(&mut self, ctx: &mut Context, to: NodeId, append: Waiting) {
         let appends = self.replication.to(to);
-        appends.way.lost(append.first());
+        appends.inflights.lost(append.first());
         let kept = appends.waiting.partition_point(|waiting| waiting.slice.last < append.first());
         let mut dropped = appends.waiting.split_off(kept);
         if appends.waiting.len() < WAITING_MAX {
@@ -186,9 +186,9 @@ impl Sender<'_> {
         let mut appends = std::mem::take(self.replication.to(to));
         if let Some(progress) = self.core.state.as_leader().and_then(|leader| leader.peers.get(to))
         {
-            appends.way.acknowledged(progress.matched);
+            appends.inflights.acknowledged(progress.matched);
         }
-        while !appends.way.is_full(window) && self.send_next(ctx, to, &mut appends, window) {}
+        while !appends.inflights.is_full(window) && self.send_next(ctx, to, &mut appends, window) {}
         *self.replication.to(to) = appends;
     }
 
@@ -219,15 +219,16 @@ impl Sender<'_> {
             appends.waiting.push_front(append);
             return false;
         };
-        let count = appends.way.fitting(window, entries.clone().map(|entry| entry.payload.len()));
+        let count =
+            appends.inflights.fitting(window, entries.clone().map(|entry| entry.payload.len()));
         let bytes = entries.clone().take(count).map(|entry| entry.payload.len()).sum();
-        if appends.way.lane_for(bytes) == Lane::Bulk && !ctx.has_bulk_room(to) {
+        if appends.inflights.lane_for(bytes) == Lane::Bulk && !ctx.has_bulk_room(to) {
             appends.waiting.push_front(append);
             return false;
         }
         let (now, later) = append.split(from.prev().plus(count as u64));
         later.into_iter().for_each(|later| appends.waiting.push_front(later));
-        let lane = appends.way.send(now.slice.last, bytes);
+        let lane = appends.inflights.send(now.slice.last, bytes);
         self.send_append(ctx, (to, lane), now, entries);
         true
     }
@@ -254,7 +255,7 @@ impl Sender<'_> {
                 now.note_dropped(ctx, self.core, to);
             } else {
                 let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
-                let lane = appends.way.send(now.slice.last, bytes);
+                let lane = appends.inflights.send(now.slice.last, bytes);
                 self.send_append(ctx, (to, lane), now, entries.iter());
             }
         }

@@ -77,7 +77,7 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         return Some(format!(
             "this node's data folder is an older copy of itself, or new; its member takes part \
              again when all others have said how far it was: {verb} node {}; one that runs \
-             and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate.md",
+             and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate/disks.md",
             silent.join(", ")
         ));
     }

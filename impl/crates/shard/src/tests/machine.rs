@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use roadstead_base::state_machine::{
-    Command, StateMachine, StateMachineError, StateRead, StateWrite, Tells,
+    Command, Predicate, StateMachine, StateMachineError, StateRead, StateWrite,
 };
 use std::time::Duration;
 
@@ -49,11 +49,11 @@ impl StateMachine for Diary {
         Ok(state.get(b"count")?.unwrap_or_default())
     }
 
-    fn makes_room(&self) -> Tells {
+    fn makes_room(&self) -> Predicate {
         |command| command == b"free"
     }
 
-    fn is_for_nodes(&self) -> Tells {
+    fn is_for_nodes(&self) -> Predicate {
         |command| command == b"ring"
     }
 

@@ -1,6 +1,6 @@
 //! The window of one group to one peer: it limits the bytes of appends in flight, and chooses
-//! their lane. Ask [`Way::is_full`] and [`Way::fitting`] before an append, call [`Way::send`] when
-//! it leaves, and [`Way::acknowledged`] or [`Way::lost`] when the peer has answered.
+//! their lane. Ask [`Inflights::is_full`] and [`Inflights::fitting`] before an append, call [`Inflights::send`] when
+//! it leaves, and [`Inflights::acknowledged`] or [`Inflights::lost`] when the peer has answered.
 //!
 //! Small appends go with the votes and heartbeats. Once something large is on its way, everything
 //! follows it on the bulk lane until all of it has arrived: an entry that overtook others would be
@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 /// Entries of one group that were sent to one peer and that it has not acknowledged.
 #[derive(Debug, Default)]
-pub(crate) struct Way {
+pub(crate) struct Inflights {
     sent: VecDeque<Sent>,
     bytes: usize,
 }
@@ -25,7 +25,7 @@ struct Sent {
     lane: Lane,
 }
 
-impl Way {
+impl Inflights {
     /// The peer holds everything through `matched`.
     pub(crate) fn acknowledged(&mut self, matched: Index) {
         while let Some(sent) = self.sent.pop_front_if(|sent| sent.last <= matched) {
@@ -88,36 +88,41 @@ mod tests {
 
     #[test]
     fn small_appends_follow_a_large_one_until_it_has_arrived() {
-        let mut way = Way::default();
+        let mut inflights = Inflights::default();
         assert_eq!(
-            [way.send(Index(1), 100), way.send(Index(2), 1 << 20), way.send(Index(3), 100)],
+            [
+                inflights.send(Index(1), 100),
+                inflights.send(Index(2), 1 << 20),
+                inflights.send(Index(3), 100)
+            ],
             [Control, Bulk, Bulk]
         );
-        way.acknowledged(Index(2));
-        assert_eq!(way.send(Index(4), 100), Bulk, "entry 3 is still under way there");
-        way.acknowledged(Index(4));
-        assert_eq!(way.send(Index(5), 100), Control);
+        inflights.acknowledged(Index(2));
+        assert_eq!(inflights.send(Index(4), 100), Bulk, "entry 3 is still under way there");
+        inflights.acknowledged(Index(4));
+        assert_eq!(inflights.send(Index(5), 100), Control);
     }
 
     #[test]
     fn many_small_appends_are_bulk() {
-        let mut way = Way::default();
-        let lanes: Vec<Lane> = (1..=10).map(|index| way.send(Index(index), 10 << 10)).collect();
+        let mut inflights = Inflights::default();
+        let lanes: Vec<Lane> =
+            (1..=10).map(|index| inflights.send(Index(index), 10 << 10)).collect();
         assert_eq!(lanes, [[Control; 6].as_slice(), &[Bulk; 4]].concat());
     }
 
     #[test]
     fn the_window_holds_and_the_largest_entry_passes() {
-        let mut way = Way::default();
-        assert_eq!(way.fitting(WINDOW, [8 << 20, 1].into_iter()), 1);
-        assert_eq!(way.fitting(WINDOW, [1 << 20; 9].into_iter()), 4);
-        way.send(Index(1), 3 << 20);
-        assert!(!way.is_full(WINDOW));
-        way.send(Index(2), 1 << 20);
-        assert!(way.is_full(WINDOW));
-        way.lost(Index(2));
-        assert!(!way.is_full(WINDOW), "what was lost is not under way");
-        way.acknowledged(Index(9));
-        assert_eq!((way.bytes, way.lane()), (0, Control));
+        let mut inflights = Inflights::default();
+        assert_eq!(inflights.fitting(WINDOW, [8 << 20, 1].into_iter()), 1);
+        assert_eq!(inflights.fitting(WINDOW, [1 << 20; 9].into_iter()), 4);
+        inflights.send(Index(1), 3 << 20);
+        assert!(!inflights.is_full(WINDOW));
+        inflights.send(Index(2), 1 << 20);
+        assert!(inflights.is_full(WINDOW));
+        inflights.lost(Index(2));
+        assert!(!inflights.is_full(WINDOW), "what was lost is not under way");
+        inflights.acknowledged(Index(9));
+        assert_eq!((inflights.bytes, inflights.lane()), (0, Control));
     }
 }
