@@ -84,11 +84,14 @@ fn the_full_sample_has_every_key_and_the_real_defaults() {
     }
 }
 
-/// Goal: the tables of docs/operate.md name every key and, for numbers, the default and range that
-/// hold.
+/// Goal: the reference has a row for every key and for no other, and for numbers the default and
+/// range that hold.
 #[test]
 fn the_documentation_explains_every_key() {
-    let text = read("operate.md");
+    const PAGE: &str = "reference/configuration.md";
+    let page = read(PAGE);
+    let (text, _) = page.split_once("\n## Constraints").expect("the section after the keys");
+    let mut rows = Timers::PARAMETERS.len() + Limits::PARAMETERS.len();
     for (table, keys) in KEYS {
         let tables = [
             "listen", "peer", "group", "etcd", "route", "jwt", "timers", "limits", "storage",
@@ -100,13 +103,15 @@ fn the_documentation_explains_every_key() {
                 "peer" | "group" | "route" => format!("| `[[{table}]] {key}` |"),
                 _ => format!("| `[{table}] {key}` |"),
             };
-            assert!(text.contains(&cell), "docs/operate.md lacks the row {cell}");
+            assert!(text.contains(&cell), "{PAGE} lacks the row {cell}");
+            rows += 1;
         }
     }
     for parameter in Timers::PARAMETERS.iter().chain(Limits::PARAMETERS) {
         let row = row_of(parameter);
-        assert!(text.lines().any(|line| line == row), "docs/operate.md lacks the row\n{row}");
+        assert!(text.lines().any(|line| line == row), "{PAGE} lacks the row\n{row}");
     }
+    assert_eq!(text.matches("\n| `").count(), rows, "{PAGE} has a row of no key");
 }
 
 fn row_of(Parameter { section, key, default, fast, min, max, about }: &Parameter) -> String {

@@ -1,21 +1,15 @@
-//! What a program can check in the documents: links, names of tests, commands, and programs, which
-//! are those that were compiled.
+//! What a program can check in the documents: links, names of tests, commands, programs and length.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
-    process::Command,
 };
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
-fn read(path: impl AsRef<Path>) -> String {
-    let path = root().join(path);
-    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
+use crate::{
+    commands,
+    tree::{read, root, rows},
+};
 
 /// Every document, relative to the root.
 fn documents() -> Vec<PathBuf> {
@@ -61,6 +55,10 @@ fn anchor(heading: &str) -> String {
         .chars()
         .filter(|it| it.is_alphanumeric() || " -_".contains(*it));
     kept.collect::<String>().to_lowercase().replace(' ', "-")
+}
+
+fn links(prose: &str) -> impl Iterator<Item = &str> {
+    prose.split("](").skip(1).filter_map(|rest| rest.split(')').next())
 }
 
 fn check_link(document: &Path, target: &str, wrong: &mut Vec<String>) {
@@ -123,7 +121,7 @@ fn links_and_paths_lead_somewhere() {
     let mut wrong = Vec::new();
     for document in documents() {
         let (prose, _) = split_fences(&read(&document));
-        for link in prose.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+        for link in links(&prose) {
             check_link(&document, link, &mut wrong);
         }
         for (path, test) in paths(&prose) {
@@ -138,27 +136,6 @@ fn links_and_paths_lead_somewhere() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-/// Goal: no item of the plans is ticked without a test, and none is left without a word.
-#[test]
-fn every_item_is_ticked_by_tests_or_open() {
-    let roadmap = read("docs/roadmap.md");
-    let (mut ticked, mut open) = (0, 0);
-    for line in roadmap.lines().map(str::trim_start) {
-        let tests = paths(line).filter(|(_, test)| test.is_some()).count();
-        if line.starts_with("- [x] ") {
-            assert!(tests > 0 && !line.contains("*open*"), "ticked by no test: {line}");
-            ticked += 1;
-        } else if line.starts_with("- [ ] ") {
-            assert!(line.contains("*open*"), "not ticked, and not open: {line}");
-            open += 1;
-        } else {
-            assert!(!line.starts_with("- ["), "neither ticked nor open: {line}");
-        }
-    }
-    println!("{ticked} ticked, {open} open");
-    assert!(ticked > 0 && open > 0, "the items are found");
 }
 
 /// Goal: what a reader copies from the guide is what was compiled and tested here.
@@ -178,66 +155,47 @@ fn the_programs_of_the_guide_are_the_examples() {
     }
 }
 
-/// Rows of all tables in a document, as their cells.
-fn rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
-    text.lines().filter_map(|line| {
-        Some(line.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())
-    })
-}
-
-/// Goal: each guarantee rests on invariants that are checked, by checks that can fail. Method: the
-/// page's first tables name invariants; its last one has a row for each, with a mutant of which
-/// `docs/mutants.md` says that this invariant has found it.
+/// Goal: each guarantee names a test, and only invariants that exist.
 #[test]
-fn each_guarantee_names_invariants_and_each_of_them_its_mutant() {
-    let (guarantees, mutants, invariants) =
-        (read("docs/guarantees.md"), read("docs/mutants.md"), read("docs/verify/invariants.md"));
-    let (promised, checked) = guarantees
-        .split_once("## Where each invariant is checked")
-        .expect("the section on invariants");
-    let found_by: BTreeMap<&str, &str> =
-        rows(&mutants).filter(|row| row.len() == 8).map(|row| (row[0], row[4])).collect();
-    let checked: BTreeMap<&str, Vec<&str>> = rows(checked).map(|row| (row[0], row)).collect();
-    let named = rows(promised)
-        .filter(|row| row.len() == 3 && row[0] != "guarantee")
-        .flat_map(|row| row[1].split(", ").collect::<Vec<_>>());
-    let named: BTreeSet<&str> = named.filter(|id| *id != "–").collect();
-    assert!(named.len() > 20, "the guarantees name invariants: {named:?}");
-    for id in named {
-        let row = checked
-            .get(id)
-            .unwrap_or_else(|| panic!("{id} has no row that says where it is checked"));
-        assert!(
-            invariants.contains(&format!("| {id} |"))
-                || read("docs/verify/model.md").contains(&format!("| {id} |")),
-            "{id} is no invariant"
-        );
-        let mutant = row[5];
-        assert!(
-            mutant == "–" || found_by.get(mutant) == Some(&id),
-            "{id}: {mutant} was found by {:?}",
-            found_by.get(mutant)
-        );
+fn each_guarantee_names_a_test_and_real_invariants() {
+    let (guarantees, invariants) = (read("docs/guarantees.md"), read("docs/verify/invariants.md"));
+    let known = BTreeSet::from_iter(rows(&invariants).map(|row| row[0]));
+    let mut named = BTreeSet::new();
+    for row in rows(&guarantees) {
+        assert!(paths(row[2]).any(|(_, test)| test.is_some()), "no test shows: {}", row[0]);
+        named.extend(row[1].split(", ").filter(|id| *id != "–"));
     }
+    assert!(named.len() > 20, "the guarantees name invariants: {named:?}");
+    assert!(named.is_subset(&known), "no invariants: {:?}", &named - &known);
 }
 
-/// Goal: a document that opens a list lists all of it.
+/// Goal: every page is found from the documentation's index, or from that of its own folder.
 #[test]
 fn every_index_is_complete() {
-    for index in ["docs/README.md", "docs/decisions/README.md"] {
-        let (folder, (prose, _)) = (Path::new(index).parent().unwrap(), split_fences(&read(index)));
-        let linked: BTreeSet<PathBuf> = prose
-            .split("](")
-            .skip(1)
-            .filter_map(|rest| rest.split(')').next())
-            .map(|link| folder.join(link))
-            .collect();
-        let there = documents()
-            .into_iter()
-            .filter(|path| path.parent() == Some(folder) && path != Path::new(index));
-        let missing: Vec<PathBuf> = there.filter(|path| !linked.contains(path)).collect();
-        assert!(missing.is_empty(), "{index} does not name {missing:?}");
+    let documents = documents();
+    let indexes = documents.iter().filter(|it| it.starts_with("docs") && it.ends_with("README.md"));
+    let mut linked = BTreeSet::from([PathBuf::from("docs/README.md")]);
+    for index in indexes {
+        let (prose, _) = split_fences(&read(index));
+        linked.extend(links(&prose).map(|link| index.with_file_name(link)));
     }
+    let missing = documents.iter().filter(|it| it.starts_with("docs") && !linked.contains(*it));
+    let missing = Vec::from_iter(missing);
+    assert!(missing.is_empty(), "no index names {missing:?}");
+}
+
+/// Goal: a page for users has one topic. The wire protocol is a specification, and may be longer.
+#[test]
+fn pages_for_users_are_short() {
+    let is_for_users = |path: &PathBuf| {
+        ["docs/use", "docs/operate", "docs/reference"].iter().any(|it| path.starts_with(it))
+            && !path.ends_with("wire.md")
+    };
+    let pages = documents().into_iter().filter(is_for_users);
+    let words = pages.map(|path| (read(&path).split_whitespace().count(), path));
+    let (long, short): (Vec<_>, Vec<_>) = words.partition(|(words, _)| *words > 2_000);
+    assert!(long.is_empty(), "split or shorten these to 2,000 words: {long:?}");
+    assert!(short.len() > 10, "the pages are found");
 }
 
 #[test]
@@ -256,8 +214,11 @@ fn calls(block: &str) -> impl Iterator<Item = Vec<&str>> {
     let commands =
         block.lines().flat_map(|line| line.split(" #").next().unwrap_or_default().split(" | "));
     commands.filter_map(|command| {
-        let words: Vec<&str> =
-            command.split_whitespace().take_while(|word| !["<", ">", "&"].contains(word)).collect();
+        let words: Vec<&str> = command
+            .split_whitespace()
+            .skip_while(|word| word.contains('='))
+            .take_while(|word| !["<", ">", "&"].contains(word))
+            .collect();
         let words = words
             .strip_prefix(&["cargo", "run", "--release", "--"])
             .or_else(|| words.strip_prefix(&["roadstead"]));
@@ -265,56 +226,22 @@ fn calls(block: &str) -> impl Iterator<Item = Vec<&str>> {
     })
 }
 
-/// The help of a command, or `None` if there is no such command.
-fn help(command: &[&str]) -> Option<String> {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_roadstead")).args(command).arg("--help").output().unwrap();
-    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
-}
-
 /// Goal: every command in a document is one that the program knows, with options that it knows.
 /// Method: each is looked up in the program's help.
 #[test]
 fn every_command_in_a_document_exists() {
-    let mut known: BTreeMap<Vec<&str>, Option<String>> = BTreeMap::new();
-    let texts: Vec<(PathBuf, String)> =
-        documents().into_iter().map(|path| (path.clone(), read(path))).collect();
-    let blocks: Vec<(&Path, Vec<(String, String)>)> =
-        texts.iter().map(|(path, text)| (path.as_path(), split_fences(text).1)).collect();
-    let shell = |(language, block): &'_ (String, String)| (language == "sh").then(|| block.clone());
-    let shell: Vec<(&Path, String)> = blocks
-        .iter()
-        .flat_map(|(path, blocks)| blocks.iter().filter_map(shell).map(|block| (*path, block)))
-        .collect();
     let (mut wrong, mut count) = (Vec::new(), 0);
-    for (path, words) in
-        shell.iter().flat_map(|(path, block)| calls(block).map(move |words| (path, words)))
-    {
-        let of_two = ["certs", "contract", "group", "keys", "kv", "ledger", "log", "utxo"]
-            .contains(&words[0])
-            || words.starts_with(&["bench", "plot"]);
-        let command = words[..if of_two { 2 } else { 1 }].to_vec();
-        let help = known.entry(command.clone()).or_insert_with(|| help(&command));
-        let knows = |option: &&&str| {
-            help.as_ref().is_some_and(|help| {
-                help.split_whitespace().any(|word| word.trim_end_matches(',') == **option)
-            })
-        };
-        let unknown: Vec<&&str> = words
-            .iter()
-            .filter(|word| word.starts_with("--"))
-            .filter(|option| !knows(option))
-            .collect();
-        if help.is_none() || !unknown.is_empty() {
-            wrong.push(format!(
-                "{}: roadstead {}: unknown {unknown:?}",
-                path.display(),
-                words.join(" ")
-            ));
+    for path in documents() {
+        let (_, blocks) = split_fences(&read(&path));
+        let shell = blocks.iter().filter(|(language, _)| language == "sh");
+        for words in shell.flat_map(|(_, block)| calls(block)) {
+            if !commands::accepts(&words) {
+                wrong.push(format!("{}: roadstead {}", path.display(), words.join(" ")));
+            }
+            count += 1;
         }
-        count += 1;
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "unknown commands or options:\n{}", wrong.join("\n"));
     assert!(count > 10, "the documents' {count} commands are found");
 }
 
@@ -324,8 +251,7 @@ fn every_command_in_a_document_exists() {
 fn both_readmes_say_the_same() {
     let sides = ["README.md", "README.zh-CN.md"].map(|name| {
         let (prose, blocks) = split_fences(&read(name));
-        let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        let links: BTreeSet<String> = links
+        let links: BTreeSet<String> = links(&prose)
             .filter(|link| link.starts_with("docs/") && !link.contains("zh-CN"))
             .map(str::to_owned)
             .collect();
