@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use roadstead::config::Limits;
+use roadstead_base::memory;
 
 use crate::tree::{assert_same, read, root, rows, section};
 
@@ -53,11 +54,11 @@ const ROWS: &[(&str, &str)] = &[
     ("memory of a JSON-RPC or GraphQL request", "http::REQUEST_BYTES_MAX"),
     ("request head", "server::HEAD_BYTES_MAX"),
     ("entries in a page of the log", "base::LOG_ENTRIES_MAX"),
-    ("unsent answers to native clients", "node::CLIENT_ANSWERS_BYTES_MAX"),
-    ("etcd requests arriving and answers unsent", "etcd::CALLS_BYTES_MAX"),
-    ("watches", "etcd::WATCHES_BYTES_MAX"),
-    ("recent changes kept for watches", "etcd::RECENT_BYTES_MAX"),
-    ("JSON-RPC and GraphQL requests and subscriptions", "http::MEMORY_BYTES_MAX"),
+    ("unsent answers to native clients", "base::CLIENT_ANSWERS_BYTES_MAX"),
+    ("etcd requests arriving and answers unsent", "base::ETCD_CALLS_BYTES_MAX"),
+    ("watches", "base::WATCHES_BYTES_MAX"),
+    ("recent changes kept for watches", "base::WATCH_CACHE_BYTES_MAX"),
+    ("JSON-RPC and GraphQL requests and subscriptions", "base::HTTP_SERVICES_BYTES_MAX"),
 ];
 
 /// Public bounds that no request can meet.
@@ -86,21 +87,17 @@ fn every_public_bound_of_the_services_has_a_row() {
 
 #[test]
 fn the_bound_on_memory_follows_from_the_defaults() {
-    let (limits, constants) = (Limits::default(), Constants::read());
-    let store = |name: &str| constants.value(&format!("store::{name}"));
-    let memtables: u64 =
-        ["LOG", "META", "STATE"].iter().map(|it| store(&format!("{it}_MEMTABLE_BYTES"))).sum();
-    let lane = limits.peer_queue_bytes + 2 * limits.max_entry_bytes;
-    let caches = store("LOG_CACHE_BYTES") + store("STATE_CACHE_BYTES");
-    let mut parts = vec![
-        2 * (2 * lane + limits.snapshot_window_bytes) as u64,
+    let limits = Limits::default();
+    let (alone, bound) = (memory::bound(&limits, 0), memory::bound(&limits, 2));
+    let parts = [
+        bound.replication - alone.replication,
         limits.apply_queue_bytes as u64,
         limits.log_cache_bytes as u64,
-        store("QUEUE_BYTES_MAX"),
-        constants.value("applier::ANSWER_BYTES_MAX"),
-        (1 + store("SEALED_MAX")) * memtables + caches,
+        memory::DISK_QUEUE_BYTES_MAX as u64,
+        memory::APPLIER_ANSWERS_BYTES_MAX as u64,
+        bound.databases,
+        bound.replication + bound.databases,
     ];
-    parts.push(parts.iter().sum());
 
     let page = read(PAGE);
     let table = section(&page, "Memory").split("\n\n").find(|it| it.starts_with("| part |"));
@@ -160,22 +157,16 @@ impl Constants {
         }
     }
 
-    /// Knows `+`, `*`, `<<`, names, and parentheses around the operands of a sum.
+    /// Knows `<<`, `*`, and names of the same crate.
     fn evaluate(&self, krate: &str, expression: &str) -> u64 {
-        let of = |part: &str| self.evaluate(krate, part.trim_matches(['(', ')']));
-        if let Some((left, right)) = expression.split_once(" + ") {
-            of(left) + of(right)
-        } else if let Some((left, right)) = expression.split_once(" << ") {
+        let of = |part: &str| self.evaluate(krate, part);
+        if let Some((left, right)) = expression.split_once(" << ") {
             of(left) << of(right)
         } else if let Some((left, right)) = expression.split_once(" * ") {
             of(left) * of(right)
-        } else if let Ok(number) = expression.replace('_', "").parse() {
-            number
-        } else if (krate, expression) == ("etcd", "ANSWER_BYTES_MAX") {
-            // Imported; the crate's own constant of that name is private to its JSON gateway.
-            self.value("kv::ANSWER_BYTES_MAX")
         } else {
-            self.value(&format!("{krate}::{expression}"))
+            let number = expression.replace('_', "").parse();
+            number.unwrap_or_else(|_| self.value(&format!("{krate}::{expression}")))
         }
     }
 }

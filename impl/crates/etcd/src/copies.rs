@@ -106,7 +106,7 @@ impl Etcd {
             if may_be_older || !ours.is_related_to(&users) {
                 return Err(Status::failed_precondition(format!(
                     "roadstead: users are on in group {group}, and they do not come from group \
-                     {first}, so it keeps them; its root can give them up (docs/use/etcd.md, Users in \
+                     {first}, so it keeps them; its root can give them up (docs/operate/users.md, Users in \
                      several groups)"
                 )));
             }

@@ -153,7 +153,7 @@ mod tests {
     fn node(script: &str) -> (tempfile::TempDir, PathBuf, Place) {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("script"), script).unwrap();
-        let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/scripted-node");
+        let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("data/scripted-node");
         let place = Place {
             id: 1,
             endpoint: "127.0.0.1:1".parse().unwrap(),

@@ -107,7 +107,7 @@ mod tests {
             [("kv", super::kv::SCHEMA.sdl()), ("ledger", super::ledger::SCHEMA.sdl())]
         {
             let file =
-                format!("{}/../docs/use/services/{name}.graphql", env!("CARGO_MANIFEST_DIR"));
+                format!("{}/../../../docs/use/services/{name}.graphql", env!("CARGO_MANIFEST_DIR"));
             if env::var_os("ROADSTEAD_REWRITE").is_some() {
                 fs::write(&file, &schema).unwrap();
             }
