@@ -22,7 +22,7 @@ pub mod log;
 pub mod members;
 pub mod output;
 pub mod repair;
-mod service;
+pub mod service;
 pub mod signals;
 pub mod status;
 

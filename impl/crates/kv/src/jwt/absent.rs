@@ -15,7 +15,8 @@ impl Jwt {
         Err(JwtError::NotBuilt)
     }
 
-    pub(crate) fn sign(&self, _: String, _: u64) -> Option<String> {
+    #[doc(hidden)]
+    pub fn sign(&self, _: String, _: u64) -> Option<String> {
         match *self {}
     }
 

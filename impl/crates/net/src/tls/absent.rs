@@ -54,11 +54,13 @@ impl ClientTls {
         Err(TlsError::NotBuilt)
     }
 
-    pub(crate) const fn user(&self) -> Option<&str> {
+    #[doc(hidden)]
+    pub const fn user(&self) -> Option<&str> {
         match self.0 {}
     }
 
-    pub(crate) async fn connect(
+    #[doc(hidden)]
+    pub async fn connect(
         &self,
         _: &str,
         _: Option<&[u8]>,

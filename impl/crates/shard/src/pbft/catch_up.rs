@@ -190,8 +190,7 @@ impl CatchUp {
         ctx: &mut Context,
         core: &Core,
         peers: &Peers,
-        from: NodeId,
-        reply: &Entries<'_>,
+        (from, reply): (NodeId, &Entries<'_>),
         entries: Vec<Entry>,
     ) {
         let Some(it) = &mut self.in_flight else { return };

@@ -84,7 +84,7 @@ impl Replica {
             PbftBody::Fetch(fetch) => self.fetch_server.on_fetch(ctx, core, &self.log, from, fetch),
             PbftBody::Entries(reply) => {
                 let entries = unpack(&frame.slice_ref(reply.entries))?;
-                self.catch_up.on_reply(ctx, core, &self.peers, from, &reply, entries);
+                self.catch_up.on_reply(ctx, core, &self.peers, (from, &reply), entries);
             }
         }
         Ok(())
