@@ -1,4 +1,4 @@
-//! Two targets in turn, so that what changes over time on the machine meets both: A B, B A, A B, …
+//! Compares two targets in alternating order (A B, B A, A B, …), so that machine drift hits both.
 
 use std::mem;
 

@@ -1,8 +1,8 @@
-//! `roadstead bench`: how many requests per second a cluster serves and how long they take; ours
-//! through the native client, and any that speaks etcd's v3 API.
+//! `roadstead bench`: measures the throughput and latency of a Roadstead cluster through the native
+//! client, or of any cluster that speaks etcd's v3 API.
 //!
-//! A number means nothing without its circumstances: what was done, by how many, how large, for how
-//! long, on which disk, beside what else. All of that is printed with it.
+//! A figure means nothing without its conditions, so each is printed with them: workload, clients,
+//! sizes, duration, disk, and other load on the machine.
 
 mod compare;
 mod load;

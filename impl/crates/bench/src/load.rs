@@ -1,5 +1,5 @@
-//! Makes the requests of a run: clients that wait for their outcomes, or a schedule that waits for
-//! nobody.
+//! The load generator: closed loop (each client waits for its response) or open loop (requests
+//! start on a schedule, regardless of responses).
 
 use std::{
     cell::RefCell,

@@ -1,5 +1,5 @@
-//! What the machine can do and is doing: raw syncs, load, flushes. What a system does not report is
-//! left out, never guessed.
+//! Measures the machine: raw disk sync latency, load and flushes. What the system does not report
+//! is omitted, never guessed.
 
 use std::{
     fs::{self, OpenOptions},

@@ -1,5 +1,5 @@
-//! What the user may choose about a run, as options of the command and, for one target alone, in
-//! the target's address.
+//! The options of a run, given as command-line flags or, for a single target, in the target's
+//! address.
 
 use clap::{Args as ClapArgs, Parser, ValueEnum};
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
-//! Processes of a target on this machine, and the processor time that they use. What cannot be seen
-//! is left out, never guessed.
+//! Finds a target's processes on this machine and measures their CPU time. What cannot be observed
+//! is omitted, never guessed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

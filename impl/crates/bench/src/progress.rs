@@ -1,4 +1,4 @@
-//! Says on a terminal how far a run is.
+//! Shows a run's progress on a terminal.
 
 use std::{
     io::{IsTerminal, Write, stderr},

@@ -1,4 +1,4 @@
-//! What pairs of runs say about the ratio of two targets, and how sure one can be.
+//! Computes the ratio of two targets' results from paired runs, with a 95 % confidence interval.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! The JSON of results: what `--json` and `--save` write and `bench plot` reads. Fields are only
-//! ever added; another [`FORMAT`] would mean that the meaning of one has changed. Times are in
+//! The JSON format of results, which `--json` and `--save` write and `bench plot` reads. Fields are
+//! only ever added; another [`FORMAT`] would mean that the meaning of one has changed. Times are in
 //! seconds.
 
 use hdrhistogram::Histogram;

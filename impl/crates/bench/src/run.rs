@@ -1,4 +1,4 @@
-//! One run from its circumstances to its figures.
+//! Executes one benchmark run, from its setup to its results.
 
 use std::{
     cell::RefCell,

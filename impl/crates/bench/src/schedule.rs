@@ -1,4 +1,4 @@
-//! When the requests of an open loop should begin. The schedule does not know whether they do.
+//! The intended start times of an open loop's requests, independent of when they really start.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Whom a run asks: `PROTOCOL://HOST:PORT,…?OPTION=VALUE&…`.
+//! Parses the address of a system under test: `PROTOCOL://HOST:PORT,…?OPTION=VALUE&…`.
 
 use std::str::FromStr;
 

@@ -1,4 +1,4 @@
-//! Results for people.
+//! Formats results as human-readable text.
 
 use std::fmt::Write;
 

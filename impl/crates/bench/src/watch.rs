@@ -1,4 +1,4 @@
-//! Reads, before and after a run, what it costs: syncs, flushes, processor time.
+//! Measures a run's resource use from counters read before and after it: syncs, flushes, CPU time.
 
 use std::time::{Duration, Instant};
 

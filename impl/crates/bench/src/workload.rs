@@ -1,4 +1,4 @@
-//! What a run does, with every choice made: the circumstances that a figure means nothing without.
+//! A run's workload with all options resolved: the parameters needed to interpret its results.
 
 use serde::{Deserialize, Serialize};
 

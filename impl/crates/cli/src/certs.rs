@@ -1,4 +1,4 @@
-//! `roadstead certs`: certificates to try TLS with.
+//! `roadstead certs`: generates certificates for trying out TLS.
 
 use std::path::PathBuf;
 

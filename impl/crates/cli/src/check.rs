@@ -1,4 +1,4 @@
-//! `roadstead check`: is a data folder sound?
+//! `roadstead check`: checks the integrity of a stopped node's data folder.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! One picture of a cluster out of what its nodes say one by one.
+//! Queries the status of each node and merges the responses into one view of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 

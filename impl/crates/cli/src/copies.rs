@@ -1,5 +1,5 @@
-//! The copies of a group on the nodes of a cluster. Copies with one id need not be one group: a
-//! node may still have an older generation, or the incarnation from before a recovery.
+//! Queries a group's replicas on all nodes and picks the newest. Replicas with one id need not be
+//! one group: a node may still have an older generation, or the incarnation from before a recovery.
 
 use super::admin::Admin;
 use roadstead_base::{

@@ -1,4 +1,4 @@
-//! Which nodes a command talks to, and how.
+//! The options that say which nodes a command connects to, and how.
 
 use std::{
     fs,

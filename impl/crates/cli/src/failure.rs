@@ -1,4 +1,4 @@
-//! Why a command did not do what it was asked, and how the user hears of it.
+//! The error type of commands, and how it is reported: a message and an exit code.
 
 use std::{io, process::ExitCode};
 

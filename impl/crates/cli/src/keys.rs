@@ -1,4 +1,4 @@
-//! `roadstead keys`: what nodes sign with in pbft groups.
+//! `roadstead keys`: generates signing keys for PBFT groups, and prints their public keys.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! The commands of operators, one file each: they ask nodes over HTTP or the native client, or read
-//! a data folder.
+//! The operator commands of `roadstead`, one module each. They call nodes over HTTP or through the
+//! native client, or read a data folder.
 #![allow(missing_docs, reason = "clap shows doc comments as help, so not every item can have one")]
 
 pub mod admin;

@@ -1,4 +1,4 @@
-//! `roadstead repair`: cuts off what a power cut left of a write that was never acknowledged.
+//! `roadstead repair`: truncates the torn tail of an unacknowledged write after a power cut.
 
 use std::path::PathBuf;
 

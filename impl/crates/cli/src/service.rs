@@ -1,4 +1,4 @@
-//! What the commands of all services share: whom they ask, and how a failed call ends them.
+//! What the commands of all services share: target group options, client setup and error mapping.
 
 use super::{
     endpoints::{Endpoints, members},

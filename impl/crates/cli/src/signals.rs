@@ -1,4 +1,4 @@
-//! The signals that mean "stop".
+//! Listens for the shutdown signals: SIGINT, SIGTERM and SIGHUP.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 

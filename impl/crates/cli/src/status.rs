@@ -1,4 +1,4 @@
-//! `roadstead status`: is there a leader, is a quorum alive, who is behind, what waits.
+//! `roadstead status`: shows leaders, quorum health, replication lag and pending work.
 
 use std::{collections::BTreeSet, fmt::Write};
 

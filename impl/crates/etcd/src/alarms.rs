@@ -1,5 +1,5 @@
-//! Alarms: those that an operator has raised, which are data of the groups, and those of this
-//! node, which last as long as their cause.
+//! Serves etcd's `Alarm` method. Alarms raised by an operator are replicated in the groups; this
+//! node's own alarms last as long as their cause.
 
 use super::{Etcd, asked::Asked, error, shared::Answered};
 use roadstead_base::api_types::{AlarmKind, NamedAlarm};

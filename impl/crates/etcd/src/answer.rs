@@ -1,5 +1,5 @@
-//! Answers of the key-value service as answers of etcd's protocol. Keys and values stay parts of
-//! the answer's bytes: nothing is copied before the frame.
+//! Translates responses of the key-value service into etcd's protobuf messages. Keys and values
+//! remain slices of the response's bytes: nothing is copied before framing.
 
 use bytes::Bytes;
 use roadstead_proto::{

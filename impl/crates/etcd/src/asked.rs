@@ -1,5 +1,5 @@
-//! What a request's metadata says: the group, how long the client waits, whether it wants an answer
-//! without a leader, and who asks.
+//! Parses a request's gRPC metadata: the target group, the timeout, whether a leader is required,
+//! and the caller's identity.
 
 use super::memory::Share;
 use axum::http::{HeaderValue, Request};

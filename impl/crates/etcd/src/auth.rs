@@ -1,4 +1,4 @@
-//! The service `Auth`.
+//! etcd's gRPC service `Auth`.
 
 use super::{Etcd, asked::Asked, copies, error};
 use roadstead_kv::{Access, AuthError, AuthRequest, Permission};

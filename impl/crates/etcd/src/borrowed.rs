@@ -1,8 +1,7 @@
-//! Leases in the groups that did not grant them
-//! (`docs/design/services.md`).
+//! Lets keys in one group use a lease that another group granted (`docs/design/services.md`).
 //!
-//! A group borrows a lease when a key there first uses it, and keeps it as long as the lender has
-//! it. So granting and renewing wait for no group but the first.
+//! A group borrows a lease when one of its keys first uses it, and keeps it as long as the granting
+//! group (the lender) has it. So grants and renewals wait only for the first routed group.
 
 use super::{Etcd, asked::Asked, reach::SHORT_WAIT, shared::Answered};
 use futures_util::future::join_all;

@@ -1,5 +1,5 @@
-//! The service `Cluster`. The members are those of the default group; a change is made in all
-//! groups that keys are routed to, or in the one that the metadata names.
+//! etcd's gRPC service `Cluster`. It lists the members of the default group; a change applies to
+//! all groups that keys are routed to, or to the one that the metadata names.
 
 use super::{Etcd, asked::Asked, error};
 use roadstead_base::{

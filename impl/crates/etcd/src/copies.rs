@@ -1,9 +1,9 @@
-//! Users flow one way: from the group that decides to the other routed groups
+//! Copies users and roles one way, from the group that owns them to the other routed groups
 //! (`docs/design/services.md`).
 //!
-//! A node first reads which users a group has, then those of the decider, and replaces the former
-//! only if they are still what it has read. So any node may copy at any time, and no copy goes back
-//! to an earlier state.
+//! A node reads a group's users, then the owner's, and replaces the former only if they are still
+//! unchanged (compare-and-swap). So any node may copy at any time, and no copy goes back to an
+//! earlier state.
 
 use super::{
     Etcd,

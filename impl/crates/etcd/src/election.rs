@@ -1,4 +1,4 @@
-//! The service `Election`. Source: etcd's `server/etcdserver/api/v3election`.
+//! etcd's gRPC service `Election`. Source: etcd's `server/etcdserver/api/v3election`.
 
 use super::{
     Etcd,

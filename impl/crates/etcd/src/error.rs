@@ -1,10 +1,10 @@
-//! Errors as etcd reports them: gRPC code and text of `api/v3rpc/rpctypes/error.go`, since clients
-//! match on both. What etcd has no words for begins with `roadstead:`.
+//! Maps errors to etcd's gRPC codes and messages (`api/v3rpc/rpctypes/error.go`), since clients
+//! match on both. Messages for errors that etcd lacks begin with `roadstead:`.
 //!
 //! Two of them matter for writes. *Unavailable* `etcdserver: no leader`: nothing has happened.
 //! *Unavailable* `etcdserver: request timed out`: a write may have happened or may still happen.
-//! etcd's own clients repeat neither for a write; whoever does must know that doing it twice does
-//! no harm.
+//! etcd's own clients retry a write after neither; a caller that retries must know that the write
+//! is idempotent.
 
 use super::keyspace::NoGroup;
 use roadstead_base::response::{Rejection, Response};

@@ -1,5 +1,5 @@
-//! What the access control of `roadstead-server` needs of etcd's interface: its users' groups, its thread for
-//! passwords, and refusals in its form.
+//! What access control in `roadstead-server` needs from the etcd API: the groups that hold users,
+//! the password hashing thread, and rejections in etcd's error format.
 
 use super::{Etcd, asked::Asked, error, gateway};
 use axum::response::{IntoResponse, Response};

@@ -1,8 +1,8 @@
-//! etcd's interface as JSON: `POST /v3/kv/range` and the like, for programs without gRPC.
+//! etcd's JSON gateway: `POST /v3/kv/range` and the like, for programs without gRPC.
 //!
-//! A request becomes the call of gRPC that it stands for and its answer becomes JSON again, both by
-//! the descriptors of the protocol itself. So there is no second translation, and whatever the
-//! services do holds here, too. Source: grpc-gateway, with the options that etcd gives it.
+//! Each request is transcoded to its gRPC call and the response back to JSON, using the protobuf
+//! descriptors. So there is no second translation, and the services behave the same either way.
+//! Source: grpc-gateway, with the options that etcd gives it.
 
 use super::{
     Etcd, Services, error,

@@ -1,4 +1,4 @@
-//! Whether this node serves: gRPC's health check, and etcd's paths `/health` and `/version`.
+//! Health endpoints: the gRPC health check, and etcd's `/health` and `/version`.
 
 use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, asked::Asked, gateway};
 use axum::{

@@ -1,8 +1,8 @@
-//! Old revisions go by themselves, as with etcd's `--auto-compaction-retention`.
+//! Periodic auto-compaction of old revisions, like etcd's `--auto-compaction-retention`.
 //!
-//! A node notes now and then at which revision the groups are that it leads, and compacts each to
-//! the newest revision that is old enough. Who leads anew begins anew: revisions then live longer,
-//! never shorter.
+//! A node samples the revision of each group that it leads, and compacts the group to the newest
+//! revision that is old enough. A new leader starts sampling afresh, so a leader change can
+//! lengthen retention but never shorten it.
 
 use super::{Etcd, asked::Asked};
 use roadstead_kv::{CompactRequest, Request};

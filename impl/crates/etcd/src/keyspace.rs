@@ -1,8 +1,8 @@
-//! Which group has which keys, for clients that know no groups.
+//! Routes keys to groups, for etcd clients, which know nothing of groups.
 //!
 //! The routes cut the keyspace into segments, each of one group: with a default of 1 and `/orders/`
-//! at 3 they are `..` 1, `/orders/..` 3, `/orders0..` 1. A request belongs to the group of all its
-//! keys and ranges; if they lie in segments of two groups, nobody could carry it out atomically.
+//! at 3 they are `..` 1, `/orders/..` 3, `/orders0..` 1. A request goes to the group of all its
+//! keys and ranges; one that spans two groups could not be executed atomically.
 
 use bytes::Bytes;
 use roadstead_spec::GroupId;

@@ -1,4 +1,4 @@
-//! The service `KV`.
+//! etcd's gRPC service `KV`.
 
 use super::{Etcd, answer, asked::Asked, shared::Answered, translate};
 use roadstead_kv as kv;

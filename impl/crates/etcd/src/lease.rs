@@ -1,7 +1,7 @@
-//! The service `Lease`.
+//! etcd's gRPC service `Lease`.
 //!
-//! etcd has one keyspace, and here it may be cut into groups. The first of them grants and renews a
-//! lease and counts its time. The others [borrow](super::borrowed) it when a key there uses it.
+//! etcd's single keyspace may be split across groups here. The first routed group grants, renews
+//! and expires a lease. The others [borrow](super::borrowed) it when one of their keys uses it.
 
 use super::{Etcd, asked::Asked, error, shared::Answered};
 use futures_util::future::{join, join_all};

@@ -1,4 +1,4 @@
-//! etcd's v3 gRPC interface, so that etcd's clients and tools work against a group. docs/use/etcd.md
+//! etcd's v3 gRPC API, so that etcd's clients and tools work against a group. `docs/use/etcd.md`
 //! says what is served and what differs.
 //!
 //! A call is decoded, its group is found ([`keyspace`]), the request is translated ([`translate`])

@@ -1,4 +1,4 @@
-//! The service `Lock`. Source: etcd's `server/etcdserver/api/v3lock`.
+//! etcd's gRPC service `Lock`. Source: etcd's `server/etcdserver/api/v3lock`.
 
 use super::{Etcd, asked::Asked, queue::Queue};
 use bytes::Bytes;

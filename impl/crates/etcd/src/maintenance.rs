@@ -1,5 +1,5 @@
-//! The service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and `snapshot save`
-//! ask.
+//! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
+//! `snapshot save` call.
 
 use super::{ETCD_VERSION, Etcd, asked::Asked, error};
 use bytes::Bytes;

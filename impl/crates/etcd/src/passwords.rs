@@ -1,4 +1,4 @@
-//! Passwords: hashing one is slow on purpose, so it has a thread of its own, one at a time.
+//! Hashes and verifies passwords one at a time on a dedicated thread: hashing is slow by design.
 
 use super::error;
 use base64::{Engine, prelude::BASE64_STANDARD};

@@ -1,4 +1,4 @@
-//! Permission for what no state machine carries out, or not one alone.
+//! Permission checks outside the state machine, for requests that no single group can decide.
 
 use super::{Etcd, asked::Asked, reach::SHORT_WAIT, shared::Answered};
 use roadstead_kv::{AuthRequest, KvError, LeaseRequest, Request};

@@ -1,6 +1,6 @@
-//! Keys under a prefix as a queue: whose key was created first is at the front. Locks and elections
-//! are made of it, in etcd's key layout, so that those who use the services and those who do it
-//! themselves stand in one queue. Source: etcd's `client/v3/concurrency`.
+//! The wait queue behind locks and elections: keys under a prefix, ordered by creation revision. It
+//! uses etcd's key layout, so callers of these services and client-side implementations share one
+//! queue. Source: etcd's `client/v3/concurrency`.
 
 use super::{Etcd, asked::Asked, error, lease::DEFAULT_TTL, shared::Answered, watch};
 use bytes::Bytes;

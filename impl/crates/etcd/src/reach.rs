@@ -1,5 +1,5 @@
-//! Users and leases concern all routed groups, also those on other nodes. A node reaches these over
-//! its links to its peers.
+//! Sends requests to a routed group, over a peer link if this node does not host it. Users and
+//! leases need this, since they involve all routed groups.
 
 use super::{
     asked::Asked,

@@ -1,4 +1,4 @@
-//! Tells clients that do know groups where those that do not look for their keys.
+//! `GET /v1/route` and `/v1/routes`: tell group-aware clients which groups keys are routed to.
 
 use super::{Etcd, keyspace::NoGroup};
 use axum::{

@@ -1,4 +1,4 @@
-//! From a path to its service.
+//! Dispatches each gRPC request to its service, by path.
 
 use super::{
     Etcd, SERVED,

@@ -1,4 +1,4 @@
-//! What the services share: the way from a request to its group and back.
+//! State and helpers that the gRPC services share, to submit a request to its group and respond.
 
 use super::{
     answer::Answerer,

@@ -1,4 +1,4 @@
-//! Requests of etcd's protocol as requests of the key-value service, field by field.
+//! Translates etcd's protobuf requests into requests of the key-value service, field by field.
 
 use super::error;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! What a node does unasked for users and leases. Each routed group has tasks of its own, so none
-//! waits for another.
+//! Background tasks that keep copied users up to date and expire borrowed leases. Each routed group
+//! has its own tasks, so none waits for another.
 
 use super::{
     Etcd, KV_SERVICE,

@@ -1,6 +1,6 @@
-//! Users and roles, as clients ask for them and change them.
+//! Handles logins, and client requests that read or change users and roles.
 //!
-//! The first of the routed groups decides. The others have [copies](super::copies).
+//! The first routed group owns them. The others hold [copies](super::copies).
 
 use super::{Etcd, asked::Asked, copies::needs_key, error, reach::SHORT_WAIT, shared::Answered};
 use futures_util::future::join_all;

@@ -1,9 +1,9 @@
-//! `/livez` and `/readyz` for orchestrators and load balancers, in the form that etcd and
-//! Kubernetes answer them: `ok` or 503, and with `?verbose` a line per check; `?exclude=NAME`
-//! leaves a check out.
+//! The probes `/livez` and `/readyz` for orchestrators and load balancers, in the format of etcd
+//! and Kubernetes: `ok` or 503; `?verbose` adds a line per check, and `?exclude=NAME` skips a
+//! check.
 //!
-//! They ask about this node, not about the cluster: a node that lives is not to be restarted
-//! because its peers are gone.
+//! They check this node, not the cluster: a live node must not be restarted because its peers are
+//! down.
 
 use axum::{
     Router,

@@ -1,4 +1,4 @@
-//! Handlers of HTTP on the shared port: the admin API, metrics, JSON-RPC and GraphQL.
+//! The HTTP handlers of the shared port: the admin API, metrics, JSON-RPC and GraphQL.
 //!
 //! Connections and access control are in `roadstead-server`, which calls these routers.
 

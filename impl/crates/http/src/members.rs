@@ -1,4 +1,4 @@
-//! The paths of the admin API that change who belongs where.
+//! Admin API handlers for membership changes, recovery from quorum loss, and node addresses.
 
 use super::{
     error::ApiError,

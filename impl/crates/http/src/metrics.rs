@@ -1,5 +1,5 @@
-//! Metrics in the OpenMetrics text format, made when they are asked for: the values live where they
-//! arise, so nothing is counted twice.
+//! Renders metrics in the OpenMetrics text format at scrape time. Each value is read from the
+//! component that owns it, so nothing is counted twice.
 //!
 //! Names carry their unit. A counter's name ends in `_total`, which the encoder adds.
 

@@ -1,4 +1,4 @@
-//! Answers for the `roadstead` command of releases 0.1 and 0.2, where it could not read today's.
+//! Adapts admin API responses for the CLI of releases 0.1 and 0.2 where it cannot parse them.
 
 use axum::http::{HeaderMap, header};
 use roadstead_base::api_types::{EntryKind, LogPage};

@@ -1,5 +1,5 @@
-//! The metrics that Prometheus' own clients give of every process, under the names that dashboards
-//! and alerts know. Linux tells them in `/proc`; what it does not tell is left out.
+//! The standard process metrics of Prometheus client libraries, under the names that dashboards and
+//! alerts expect. They are read from Linux's `/proc`; unavailable ones are omitted.
 
 use rustix::{
     process::{Resource, getrlimit},

@@ -1,4 +1,4 @@
-//! Why a request reaches no handler, and what its caller can do.
+//! Errors for requests that are rejected before they reach a handler, with hints for the caller.
 
 use crate::error::ApiError;
 use axum::{

@@ -1,5 +1,5 @@
-//! The paths of the admin API. Each needs a row in [the table](roadstead_net::access), which says who may
-//! ask for it.
+//! The admin API's router and handlers. Each path needs a row in
+//! [the access table](roadstead_net::access), which says who may call it.
 
 use super::{error::ApiError, health, members, metrics, old_commands, process::Process};
 use crate::refusal::Refusal;

@@ -1,5 +1,5 @@
-//! Alarms that an operator raises, and what they refuse. Source: etcd's `applierV3Capped` and
-//! `applierV3Corrupt`.
+//! Alarms raised by an operator, and the requests that each one blocks. Source: etcd's
+//! `applierV3Capped` and `applierV3Corrupt`.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Files with the data of groups, as `etcdctl snapshot save` and `roadstead kv save` write them.
+//! The backup file format, as `etcdctl snapshot save` and `roadstead kv save` write it.
 //!
 //! ```text
 //! "roadstead kv data 1\n"

@@ -1,7 +1,7 @@
-//! Changes in the order in which they happened: what watches are made of.
+//! Reads the changes from a given revision on, in order. Watches are built on this query.
 //!
-//! Items lie in the order of their revisions, so a reader goes on where it stopped. It gets whole
-//! revisions only, some hundred at a time: no reader holds up the group, however far it is behind.
+//! Items are stored by revision, so a reader resumes where it stopped. It gets whole revisions
+//! only, in bounded pages, so it cannot stall the group however far behind it is.
 
 use std::ops::ControlFlow;
 

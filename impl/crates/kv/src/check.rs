@@ -1,6 +1,6 @@
-//! Whether a request makes sense by itself, before anything is read. Source: etcd's
-//! `server/etcdserver/api/v3rpc/key.go`; the order of the checks decides which of several mistakes
-//! a client hears of.
+//! Validates a request before any state is read. Source: etcd's
+//! `server/etcdserver/api/v3rpc/key.go`; the order of the checks decides which of several errors a
+//! client gets.
 
 use std::collections::{BTreeMap, BTreeSet};
 

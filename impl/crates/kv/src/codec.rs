@@ -1,4 +1,4 @@
-//! The bytes of requests and answers: one format byte, then postcard.
+//! The encoding of requests and responses: one format byte, then postcard.
 
 use bytes::Bytes;
 use roadstead_spec::wire::{FEATURE_NUMBERS, body::FEATURE_USERS};

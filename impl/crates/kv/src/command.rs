@@ -1,9 +1,9 @@
-//! What clients ask of the key-value service.
+//! The request types of the key-value service.
 //!
-//! The requests, their defaults and their odd corners are those of etcd v3 (`etcdserverpb` in
+//! The requests, their defaults and their edge cases are those of etcd v3 (`etcdserverpb` in
 //! `rpc.proto`), with the same integer types, so that a gRPC front end translates field by field.
-//! Consistency (`serializable`) is no field: the caller chooses it when it hands a request to the
-//! group.
+//! Consistency (`serializable`) is not a field: the caller chooses it when it submits a request to
+//! the group.
 //!
 //! Every type is generic over its byte strings: writers build `Request<Bytes>`, and the state
 //! machine decodes `Request<&[u8]>`, whose keys and values lie in the command's payload without a

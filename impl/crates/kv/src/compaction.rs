@@ -1,9 +1,9 @@
-//! Compaction: logically at once, physically in steps.
+//! Compaction of old revisions: it takes effect at once, and deletes the data incrementally.
 //!
-//! A `Compact` command only notes the compact revision: reads below it are refused from then on.
-//! What it made superfluous is removed by the commands that follow, a few keys at a time, so that
-//! no compaction stops the group. Progress is part of the stored data: members agree on every byte,
-//! whenever each of them was restarted.
+//! A `Compact` command only records the compact revision: reads below it are refused from then on.
+//! The commands that follow delete the obsolete items, a few keys at a time, so that compaction
+//! never stalls the group. Progress is part of the stored data, so members agree on every byte
+//! regardless of when each was restarted.
 
 use bytes::Bytes;
 use roadstead_spec::Index as EntryIndex;

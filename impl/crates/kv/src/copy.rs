@@ -1,5 +1,5 @@
-//! Copies of a group's data, for backups: read page by page as it is stored, and written into an
-//! empty group.
+//! Export and import of a group's data, for backups: it is read page by page in its stored form,
+//! and written into an empty group.
 //!
 //! A copy is what a compaction would leave of the data at one revision: the keys of that moment,
 //! without their history. Writes and compactions may go on while it is read, as long as that

@@ -1,8 +1,8 @@
-//! What a request costs, added up from the index alone: before an item is read, a key is changed or
-//! an answer is built.
+//! Computes and limits a request's cost from the index alone, before any item is read, key changed
+//! or response built.
 //!
-//! Members agree on it, whatever machine they run on, since a command that is too expensive is
-//! refused on all of them or on none.
+//! The cost is deterministic and independent of the machine, because a command that is too
+//! expensive must be refused on all members or on none.
 
 use std::collections::BTreeMap;
 

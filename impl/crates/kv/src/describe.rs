@@ -1,4 +1,4 @@
-//! Commands in words, for an operator who reads the log. Values and passwords are left out.
+//! Describes commands as text, for an operator who reads the log. Values and passwords are omitted.
 
 use super::{Asker, Request, codec};
 

@@ -1,5 +1,5 @@
-//! Which revisions each key has: what a read needs to find its items, in memory, rebuilt from the
-//! items at start.
+//! The in-memory index from each key to its revisions, which reads use to find stored items. It is
+//! rebuilt from the items at startup.
 //!
 //! An ordered map, because ranges are half of the interface, and a B-tree, because it grows node by
 //! node: all members of a group hold the same keys, so a structure that rehashes or moves as a

@@ -1,4 +1,4 @@
-//! What nodes ask of a group so that several groups share users and leases. No client may ask it.
+//! Internal requests by which nodes share users and leases among groups. Clients may not send them.
 //!
 //! These requests have a format byte of their own. Earlier releases do not know it, so a command
 //! enters a log only when all members have announced that they do.

@@ -1,6 +1,6 @@
-//! The stored form: one item per change, under its revision. So a group's writes go to the end of
-//! its key space one after the other, which is cheap for a log-structured store, and changes can be
-//! read in the order in which they happened.
+//! The storage format: one item per change, keyed by its revision. So a group's writes append to
+//! its key space, which is cheap for a log-structured store, and changes can be read in the order
+//! in which they happened.
 //!
 //! ```text
 //! key               0x01, main u64 big endian, sub u32 big endian                     13 bytes

@@ -1,4 +1,4 @@
-//! Keys as the index holds them.
+//! The index's key type, which stores short keys inline.
 
 use std::{borrow::Borrow, cmp::Ordering};
 

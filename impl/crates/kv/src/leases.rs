@@ -1,13 +1,12 @@
-//! Leases: keys that vanish when nobody keeps them.
+//! Leases as in etcd: keys attached to a lease are deleted unless it is renewed within its TTL.
 //!
-//! Members agree on which leases there are, on their keys, and on the place in the log of each
-//! one's last renewal. They do not agree on what time it is, so no command looks at a clock. Each
-//! member counts for itself how long a lease was not renewed, and the leader proposes to end those
-//! whose time is over. The proposal names the renewal that it has seen: if another one comes before
-//! it in the log, it changes nothing. So no lease ends early, whoever leads and however often
-//! leaders change. [`roadstead_spec::lease`] decides.
+//! The leases, their keys and the log index of each one's last renewal are replicated. Time is not,
+//! so no command reads a clock. Each member measures the time since a lease's last renewal, and the
+//! leader proposes to expire those past their TTL. The proposal names the renewal that the leader
+//! saw, and has no effect if a later one precedes it in the log. So no lease expires early, even
+//! across leader changes. The rules are in [`roadstead_spec::lease`].
 //!
-//! A borrowed lease belongs to another group, which counts its time. Here it only holds keys.
+//! A borrowed lease belongs to another group, which tracks its TTL. Here it only holds keys.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

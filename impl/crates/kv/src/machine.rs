@@ -1,4 +1,4 @@
-//! The state machine: commands and queries in, answers out.
+//! The key-value state machine: applies commands and answers queries.
 
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};

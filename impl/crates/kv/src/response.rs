@@ -1,4 +1,4 @@
-//! What the key-value service answers.
+//! The response types of the key-value service.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
-//! Transactions: first all decisions and checks, on the data before the transaction; then the
-//! operations, none of which can be refused any more, so that a transaction happens wholly or not
-//! at all. Source: etcd's `compareToPath`, `checkTxn` and `executeTxn` (`server/etcdserver/txn`).
+//! Executes transactions atomically. All comparisons and checks run first, on the data before the
+//! transaction; then come the operations, which can no longer be refused. Source: etcd's
+//! `compareToPath`, `checkTxn` and `executeTxn` (`server/etcdserver/txn`).
 
 use super::{
     command::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest},

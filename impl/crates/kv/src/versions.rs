@@ -1,4 +1,4 @@
-//! Versions of one key, made of etcd's requests: its history, and compare-and-set.
+//! A key's history and compare-and-set on its version, both built from etcd's requests.
 
 use super::{
     Compare, CompareResult, CompareTarget, KeyValue, PutRequest, RangeRequest, RequestOp,

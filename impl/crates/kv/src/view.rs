@@ -1,5 +1,5 @@
-//! Reads: the same functions answer queries, commands that only read, and the reads inside a
-//! transaction, which see its writes.
+//! The read path, shared by queries, read-only commands, and reads inside a transaction, which see
+//! its writes.
 
 use std::cmp::Ordering;
 

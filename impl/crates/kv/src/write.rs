@@ -1,4 +1,4 @@
-//! Writes: all changes of one command, under one main revision.
+//! The write path: applies all changes of one command under one main revision.
 
 use bytes::Bytes;
 

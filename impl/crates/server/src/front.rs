@@ -1,5 +1,5 @@
-//! HTTP connections of the shared port: HTTP/1.1 and HTTP/2 with prior knowledge, the latter also
-//! with gRPC.
+//! Serves the HTTP connections of the shared port: HTTP/1.1, and HTTP/2 with prior knowledge, which
+//! also carries gRPC.
 
 use super::access::{Access, Claim, Remote, Users, share_with};
 use axum::{

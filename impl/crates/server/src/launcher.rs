@@ -1,8 +1,8 @@
-//! The public way to run a node: one port, many groups.
+//! The public API for running a node: one port, many groups.
 //!
 //! [`Launcher::bind`] starts a node on a thread of its own; groups are added and removed at run
-//! time, from any thread, and survive a restart. The names follow the plan for port sharing: one
-//! listener, a dispatcher by `group_id`, many consensus groups.
+//! time, from any thread, and survive a restart. A node has one listener, a dispatcher by
+//! `group_id`, and many consensus groups.
 
 use roadstead_base::{
     api_types::{GroupStatus, NodeStatus},

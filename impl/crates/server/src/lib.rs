@@ -1,4 +1,4 @@
-//! Puts a node together: [`launcher`] starts it on a thread, `front` serves its HTTP connections, and
+//! Assembles a node: [`launcher`] starts it on a thread, `front` serves its HTTP connections, and
 //! `access` checks each request before a handler sees it.
 
 #[cfg(feature = "http")]

@@ -1,5 +1,5 @@
-//! The state that a genesis describes. Only commands write to the store, so it lies in memory until
-//! the first of them.
+//! A service's genesis state. Only commands may write to the store, so this state is served from
+//! memory until the first command writes it.
 
 use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite, VisitState};

@@ -1,4 +1,4 @@
-//! The services that come with Roadstead, by the names that configuration knows them by.
+//! The built-in services (replicated state machines), by their names in the configuration.
 //!
 //! [`SERVICES`] is the one list: configuration, `roadstead dev`, the nodes and the tests of all
 //! services read it.

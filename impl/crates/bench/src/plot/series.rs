@@ -1,4 +1,4 @@
-//! Sorts results into what a picture shows: a case per workload, and in it a series per name.
+//! Groups results for plotting: one case per workload, and within it one series per name.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Requests over gRPC, to whoever speaks etcd's v3 API.
+//! Sends benchmark requests over gRPC, to any server that speaks etcd's v3 API.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Which endpoints of an etcd target take the requests: a comparison is fair only if both targets
-//! are asked at their leaders.
+//! Chooses which endpoints of an etcd target get the requests: a comparison is fair only if the
+//! requests go to the leaders of both targets.
 
 use std::time::Duration;
 

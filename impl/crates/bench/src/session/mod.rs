@@ -1,4 +1,4 @@
-//! One request of a run, and those who carry it out.
+//! The request type of a run, and the traits that each protocol's client implements.
 
 #[cfg(feature = "etcd")]
 mod etcd;

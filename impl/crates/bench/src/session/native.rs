@@ -1,4 +1,4 @@
-//! Requests through the native client.
+//! Sends benchmark requests through the native client.
 
 use std::{path::Path, time::Duration};
 

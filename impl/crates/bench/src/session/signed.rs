@@ -1,5 +1,5 @@
-//! Signed transfers. Each client has a key of its own, and each of its transfers builds on the one
-//! before. Signing is part of the measured time.
+//! The ledger workload: signed transfers. Each client has its own key, and each of its transfers
+//! builds on the previous one. Signing is part of the measured time.
 
 use super::{
     super::workload::{Pace, Workload},

@@ -1,5 +1,5 @@
-//! Transfers of an ERC-20 token. Each client deploys one of its own, so the group's gas must be
-//! free.
+//! The contract workload: transfers of an ERC-20 token. Each client deploys its own token, so the
+//! group's gas must be free.
 
 use super::{Ask, Failed, Request};
 use roadstead_cli::{contract::abi, failure::Failure};

@@ -1,4 +1,4 @@
-//! Arguments and results as text. Source: Solidity's contract ABI.
+//! Converts contract arguments from text and results to text. Source: Solidity's contract ABI.
 
 use crate::failure::Failure;
 use alloy_dyn_abi::{DynSolValue, FunctionExt, Specifier};

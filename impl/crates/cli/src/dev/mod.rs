@@ -1,9 +1,9 @@
 //! `roadstead dev`: a whole cluster on this machine, each node a process of its own.
 //!
 //! The supervisor starts the nodes, watches them through the admin API and stops them. It takes no
-//! part in the cluster: nodes may be killed and started again by hand, and are what they would be
-//! anywhere else. Should the supervisor itself be killed, the nodes that it started see their stdin
-//! close and stop.
+//! part in the cluster: the user may kill and restart nodes, which behave as they would anywhere
+//! else. If the supervisor itself is killed, the nodes that it started see their stdin close and
+//! stop.
 
 mod layout;
 mod process;

@@ -1,4 +1,4 @@
-//! One node's process: started by us or by hand, alive or not, stopped in the end.
+//! Tracks and stops one node's process, whether the supervisor or the user started it.
 
 use std::{
     ffi::OsStr,

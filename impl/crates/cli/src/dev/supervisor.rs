@@ -1,4 +1,4 @@
-//! Starts the nodes, looks after them until a signal comes, stops them.
+//! Starts the nodes, monitors them until a signal arrives, then stops them.
 
 use std::{
     path::Path,

@@ -1,5 +1,5 @@
-//! What a service needs before anybody can try it: two users with keys, a genesis, and commands to
-//! begin with.
+//! Prepares what is needed to try a service in `roadstead dev`: two users with keys, a genesis, and
+//! example commands.
 
 use super::layout::failed;
 use crate::failure::Failure;

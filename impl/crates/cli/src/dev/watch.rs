@@ -1,4 +1,4 @@
-//! What changed between two looks at the cluster. Pure: answers in, events out.
+//! Derives events from the differences between successive polls of the cluster. Does no I/O.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! `roadstead kv compact`: gives up old revisions.
+//! `roadstead kv compact`: discards old revisions.
 
 use clap::Args as ClapArgs;
 use serde_json::json;

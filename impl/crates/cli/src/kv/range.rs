@@ -1,4 +1,4 @@
-//! `roadstead kv range`: all keys between two.
+//! `roadstead kv range`: reads a range of keys.
 
 use bytes::Bytes;
 use clap::Args as ClapArgs;

@@ -1,4 +1,4 @@
-//! `roadstead kv restore`: a backup becomes the data of new groups.
+//! `roadstead kv restore`: loads a backup into new groups.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Which group a `kv` command means when it names none.
+//! Chooses the group for a `kv` command that names none.
 //!
 //! It is the one that the nodes route its keys to, and group 1 where there is none. Release 0.1
 //! knew no routes here and always meant group 1, so that group also serves a read over several

@@ -1,7 +1,7 @@
-//! A read of a range that the routes spread over several groups.
+//! Reads a key range that is routed to several groups, and merges the results.
 //!
 //! Group 1 is read over the whole range, which is all that release 0.1 did; every other group over
-//! the parts that are routed to it. The groups share no log, so the answer is not of one moment.
+//! the parts that are routed to it. The groups share no log, so the read is not atomic.
 
 use bytes::Bytes;
 

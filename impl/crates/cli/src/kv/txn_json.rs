@@ -1,4 +1,4 @@
-//! A transaction in JSON.
+//! Parses the JSON input of `roadstead kv txn`.
 
 use serde::Deserialize;
 

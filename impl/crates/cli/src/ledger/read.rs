@@ -1,4 +1,4 @@
-//! Wallets and transactions.
+//! The ledger commands that read: show a wallet, list transactions, show one transaction.
 
 use super::owner;
 use crate::{

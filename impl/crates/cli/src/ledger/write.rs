@@ -1,4 +1,4 @@
-//! Creates and transfers.
+//! The ledger commands that write: create an asset, transfer units of it.
 
 use super::{owner, read::unspent};
 use crate::{failure::Failure, service::Target};

@@ -1,4 +1,4 @@
-//! `roadstead group balance` and `roadstead node drain`: leaders move to where they should be.
+//! `roadstead group balance` and `roadstead node drain`: even out leaders, or move them off a node.
 
 use super::{Nodes, Seen};
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};

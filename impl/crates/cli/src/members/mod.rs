@@ -1,4 +1,4 @@
-//! Commands that change who belongs to a group, and who leads it.
+//! Commands that change a group's membership or transfer its leadership.
 
 pub(super) mod group;
 pub(super) mod leaders;

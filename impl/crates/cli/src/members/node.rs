@@ -1,4 +1,4 @@
-//! `roadstead node replace`, `address`, `forget` and `drain`: what is done to a node in all its
+//! `roadstead node replace`, `address`, `forget` and `drain`: operations on one node across all its
 //! groups.
 
 use super::{

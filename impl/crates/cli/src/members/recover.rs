@@ -1,4 +1,4 @@
-//! `roadstead group recover`: a group whose quorum is lost goes on from its best survivor.
+//! `roadstead group recover`: recovers a group from quorum loss, using the best surviving log.
 
 use super::{Nodes, Seen};
 use crate::{

@@ -1,4 +1,4 @@
-//! Waiting for a change of some keys, for services that look again then.
+//! Waits until one of some keys changes, so that locks and elections know when to check again.
 
 use super::{
     super::{Etcd, asked::Asked},

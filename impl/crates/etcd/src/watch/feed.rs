@@ -1,4 +1,4 @@
-//! What changed lately in a group: read from the store once, for all watches of this node.
+//! A cache of a group's recent changes, read from the store once for all watches on this node.
 
 use super::{
     super::{

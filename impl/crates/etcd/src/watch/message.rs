@@ -1,4 +1,4 @@
-//! Responses whose events were encoded once, for all watches that send them.
+//! Encodes watch events once, for reuse in the responses of all watches that send them.
 
 use super::super::error;
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,10 +1,10 @@
-//! The service `Watch`: what changes, in order, without a gap and without repetition.
+//! etcd's gRPC service `Watch`: streams changes in order, without gaps or duplicates.
 //!
-//! Changes lie in the store under their revisions, and a watch is a place in that order. So nothing
-//! is queued for a client that does not read: its place stays, and the store has what it missed.
-//! What all watches of a group have in common is its [`feed`](feed::Feed), which reads each change
-//! once and wakes those that want it; a [`stream`](stream::Stream) sends. Locks and elections wait
-//! for changes in the same way ([`changed()`]).
+//! Changes are stored by revision, and a watch is a cursor into that order. So nothing is queued
+//! for a slow client: its cursor stays put, and the store has what it missed. All watches of a
+//! group share its [`feed`](feed::Feed), which reads each change once and wakes the watches that
+//! match; a [`stream`](stream::Stream) sends the events. Locks and elections wait for changes in
+//! the same way ([`changed()`]).
 
 mod changed;
 mod feed;

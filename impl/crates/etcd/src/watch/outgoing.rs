@@ -1,4 +1,4 @@
-//! What a stream sends: gRPC messages, gathered, and counted until their bytes have left.
+//! The send side of a watch stream: batches gRPC messages, and charges their memory until sent.
 //!
 //! They are framed here and not by tonic, since events are encoded once for all watches.
 

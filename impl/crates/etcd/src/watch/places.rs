@@ -1,7 +1,7 @@
-//! Where each watch of a group is in the order of changes, and which of them wait.
+//! Tracks the cursor of each watch of a group, and wakes the watches that a change matches.
 //!
-//! [`Cursor`] decides; here are the indices that find the cursors which a change concerns. A change
-//! costs nothing for a watch that does not want it.
+//! [`Cursor`] holds the rules; this module indexes the cursors, so that a change costs nothing for
+//! a watch that it does not match.
 
 use bytes::Bytes;
 use rb_interval_map::{Interval, IntervalMap};

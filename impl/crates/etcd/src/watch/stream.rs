@@ -1,4 +1,4 @@
-//! One call of `Watch`: its watches, and what they send.
+//! Serves one `Watch` stream: creates and cancels its watches, and sends their events.
 
 use super::{
     super::{Etcd, answer::Answerer, asked::Asked, error},

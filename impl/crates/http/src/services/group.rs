@@ -1,4 +1,4 @@
-//! A group as one request sees it: what the request may cost, and its calls.
+//! A per-request handle to a group: calls its service and enforces the request's memory quota.
 
 use super::{Host, Visitor};
 use crate::error::ApiError;

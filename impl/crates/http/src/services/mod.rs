@@ -1,7 +1,7 @@
-//! Interfaces of services below `/v1/groups/ID/`: Ethereum's JSON-RPC, and GraphQL.
+//! The HTTP APIs of services under `/v1/groups/ID/`: Ethereum's JSON-RPC, and GraphQL.
 //!
-//! Their requests are parsed and their answers built on a thread of their own, which begins with
-//! the first request: heartbeats never wait for that work.
+//! Requests are parsed and responses built on a dedicated thread, started by the first request, so
+//! heartbeats never wait for that work.
 #![cfg_attr(
     not(all(feature = "evm", feature = "graphql")),
     allow(dead_code, reason = "each interface has a feature, and uses a part of this")

@@ -1,13 +1,13 @@
-//! Who may do what: users, their roles, and the ranges of keys that these open, as in etcd.
+//! Authentication and role-based access control as in etcd: users, roles and key range permissions.
 //!
-//! A request says who asks ([`Asker`]), and is judged when it is carried out, by the users of that
-//! moment: there is no time between the check and the deed. While authentication is off, everybody
-//! may do everything.
+//! A request names its caller ([`Asker`]). Permission is checked when the request is applied,
+//! against the users of that moment, so there is no gap between check and use. While authentication
+//! is off, everything is allowed.
 //!
-//! A user shows a password once and a token from then on. The state machine signs tokens and checks
-//! them itself, with a secret that all members have, so nobody has to remember them. A token holds
-//! until its user gets another password or is deleted, and none outlives its secret, which each
-//! *enable* replaces: no clock is looked at.
+//! A user sends a password once and a token from then on. The state machine signs and verifies
+//! tokens with a replicated secret, so no member has to store them. A token is valid until its
+//! user's password changes, the user is deleted, or the secret is replaced, as each *enable* does.
+//! No clock is read.
 
 mod permits;
 mod provenance;

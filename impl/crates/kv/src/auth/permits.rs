@@ -1,4 +1,4 @@
-//! Whether a request may be carried out. Source: etcd 3.5.33, `apply_auth.go`, `v3_server.go` and
+//! Permission checks for requests. Source: etcd 3.5.33, `apply_auth.go`, `v3_server.go` and
 //! `api/v3rpc` in `server/etcdserver`.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Where the users of a group come from.
+//! Records whether a group's users are its own, shared with all routed groups, or a copy.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Sets of keys that are made of ranges.
+//! Sets of key ranges, to check whether a user's permissions cover a request.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

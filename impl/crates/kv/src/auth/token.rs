@@ -1,4 +1,4 @@
-//! Tokens: a user's name and the revision of its password, signed.
+//! Auth tokens: a user's name and password revision, signed with an HMAC.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;

@@ -1,4 +1,4 @@
-//! A build without the feature `etcd` has no JWT.
+//! Stands in for JWT support in builds without the feature `etcd`.
 
 use super::JwtError;
 use crate::Asker;

@@ -1,4 +1,4 @@
-//! Signs and checks tokens. Source: etcd's `server/auth/jwt.go`.
+//! Signs and verifies JWTs. Source: etcd's `server/auth/jwt.go`.
 
 use super::JwtError;
 use crate::Asker;

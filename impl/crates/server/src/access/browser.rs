@@ -1,4 +1,4 @@
-//! Web pages: which of them are served, and which names are this node's.
+//! Checks on requests from browsers: allowed origins (CORS), and host names (DNS rebinding).
 
 use axum::http::{HeaderMap, HeaderValue, Request, header, uri::Authority};
 use roadstead_config::Browsers;

@@ -1,4 +1,4 @@
-//! Holds each request over HTTP against [the table](roadstead_net::access), before any handler sees it.
+//! Checks each HTTP request against [the access table](roadstead_net::access) before its handler.
 
 mod browser;
 mod users;

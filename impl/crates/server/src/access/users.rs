@@ -1,5 +1,5 @@
-//! What the users of `kv` groups say of a caller: whether it is root, and whether its password is
-//! right.
+//! Authenticates HTTP callers against the users of `kv` groups: whether the password is right, and
+//! whether the caller is root.
 
 use roadstead_base::{
     api_types::{GroupState, GroupStatus, PeerState},

@@ -1,6 +1,6 @@
-//! What a contract group can be asked. The order of fields and variants is the stored format.
+//! The requests and responses of a contract group. Field and variant order is the stored format.
 //!
-//! `at` is a block's number, and `None` the latest. The state of no other one is kept.
+//! `at` is a block number; `None` means the latest block, the only one whose state is kept.
 
 use super::{Address, B256, Data, FORMAT, Refusal, U256};
 use roadstead_base::call::{Call, encode};

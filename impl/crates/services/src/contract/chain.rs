@@ -1,4 +1,4 @@
-//! What a contract group stores, and how revm reads it.
+//! The storage layout of a contract group, and revm's read access to it.
 //!
 //! | key | value |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Executes transactions and calls in the next block. Nothing is written here.
+//! Executes transactions and calls with revm, as part of the next block. Nothing is written here.
 
 use super::{
     BYTES_MAX, Data, Event, Message, Receipt, Refusal, U256,

@@ -1,4 +1,4 @@
-//! The genesis of a contract group: its rules, and who has ether at first.
+//! The genesis of a contract group: its chain rules and initial ether balances.
 
 use super::{Address, U256};
 use revm::primitives::hardfork::SpecId;

@@ -1,8 +1,8 @@
-//! Contracts for Ethereum's virtual machine, run by revm: the service `contract`.
+//! The service `contract`: smart contracts for the Ethereum Virtual Machine, run by revm.
 //!
-//! A command is a signed transaction in Ethereum's bytes (EIP-2718). Each valid one makes a block
-//! of its own, which is final at once. Members cut the log into batches in different places, so a
-//! batch can be no block. Time is what the leader has last written into the log.
+//! A command is a signed transaction in Ethereum's encoding (EIP-2718). Each valid one makes a
+//! block of its own, which is final at once. A batch cannot be a block, since members split the log
+//! into batches differently. Block time is the time that the leader last wrote to the log.
 
 pub mod calls;
 mod chain;

@@ -1,4 +1,4 @@
-//! Why a transaction makes no block, or a call has no result.
+//! The errors for rejected transactions, which make no block, and for failed calls.
 
 use super::{BYTES_MAX, Data};
 use roadstead_base::call::Stop;

@@ -1,4 +1,4 @@
-//! What a ledger stores.
+//! The storage layout of a ledger.
 //!
 //! | key | value |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What a ledger can be asked.
+//! The requests and responses of a ledger.
 
 use super::{FORMAT, Id, Operation, OutputId, Owner, Refusal, Transaction};
 use roadstead_base::call::{Call, encode};

@@ -1,4 +1,4 @@
-//! The genesis of a `utxo` group: who owns the coins at first.
+//! The genesis of a `utxo` group: the initial owners of its coins.
 
 use super::{Body, Operation, Output, Owner, rules};
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! Why a transaction is not recorded.
+//! The errors for transactions that a ledger rejects.
 
 use super::{Id, OutputId, Owner, PARTS_MAX, TRANSACTION_BYTES_MAX};
 use roadstead_base::call::Stop;

@@ -1,4 +1,4 @@
-//! When a transaction is valid. Every member checks all of this: none relies on another's word.
+//! Validates ledger transactions. Every member runs all checks itself and trusts no other member.
 
 use super::{
     Id, Operation, Output, OutputId, Owner, PARTS_MAX, Refusal, Transaction, books::Books,

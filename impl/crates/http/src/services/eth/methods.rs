@@ -1,4 +1,4 @@
-//! The methods. Every read is linearizable.
+//! The Ethereum JSON-RPC methods. Every read is linearizable.
 
 use super::{
     Error, Group, METHOD_NOT_FOUND, REFUSED,

@@ -1,5 +1,5 @@
-//! Blocks, transactions, receipts and logs as clients expect them. There are no tries, so roots
-//! are 0.
+//! Blocks, transactions, receipts and logs as the JSON objects that Ethereum clients expect. There
+//! are no tries, so roots are 0.
 
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Transaction, Typed2718};
 use alloy_primitives::{B64, Bloom};

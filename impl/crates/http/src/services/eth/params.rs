@@ -1,4 +1,4 @@
-//! Parameters of calls.
+//! Parses the positional parameters of JSON-RPC calls.
 
 use super::{Error, INVALID_PARAMS};
 use alloy_primitives::U64;

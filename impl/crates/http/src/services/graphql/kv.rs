@@ -1,4 +1,4 @@
-//! The schema of `kv` groups. Its comments are the descriptions that clients see.
+//! The GraphQL schema of `kv` groups. Its doc comments are the descriptions that clients see.
 
 use super::{group, limits::CountsFields};
 use async_graphql::{

@@ -1,5 +1,5 @@
-//! What a query may cost. async-graphql's own limits come too late: its parser calls itself for
-//! each bracket, and its checks expand all fragments before they count.
+//! Limits the cost of a GraphQL query. async-graphql's own limits apply too late: its parser
+//! recurses for each bracket, and its checks expand all fragments before they count.
 
 use super::{
     super::group::{ANSWERED, Group},

@@ -1,7 +1,7 @@
-//! Subscriptions over a WebSocket. Source: the protocol `graphql-transport-ws` of graphql-ws.
+//! GraphQL subscriptions over a WebSocket. Source: graphql-ws's protocol `graphql-transport-ws`.
 //!
-//! async-graphql's own loop takes any number of subscriptions, and runs them before [`limits`] has
-//! seen them.
+//! async-graphql's own loop is not used: it accepts any number of subscriptions, and runs them
+//! before [`limits`] has checked them.
 
 use super::{Group, error, ledger, limits};
 use crate::error::ApiError;

@@ -1,4 +1,4 @@
-//! The schema of `ledger` and `utxo` groups. Its comments are the descriptions that clients see.
+//! The GraphQL schema of `ledger` and `utxo` groups. Clients see its doc comments as descriptions.
 
 mod types;
 

@@ -1,5 +1,5 @@
-//! Transactions as clients of GraphQL see and send them. Amounts are texts: its numbers have
-//! 32 bits.
+//! GraphQL input and output types for ledger transactions. Amounts are strings, because GraphQL's
+//! integers have only 32 bits.
 
 use async_graphql::{Enum, Error, ID, InputObject, Result, SimpleObject};
 use roadstead_base::hex;
