@@ -1,4 +1,4 @@
-//! The pieces in which a snapshot travels.
+//! The chunks in which a snapshot is sent, and their encoding.
 
 use bytes::{Buf, Bytes};
 

@@ -1,4 +1,4 @@
-//! Tells machines that wait for it how time passes.
+//! Periodically passes the time to the state machines that ask for it.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! What lies in the state database for one group: data and the record of the applied entry, both
+//! One group's keys in the state database: its data and the record of the last applied entry, both
 //! under a state epoch.
 
 use bytes::{BufMut, Bytes, BytesMut};

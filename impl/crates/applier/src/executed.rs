@@ -1,8 +1,8 @@
-//! What was executed, so that nothing is twice: commands of clients ([`roadstead_spec::sessions`]),
-//! and bundles of a PBFT group. It changes in one batch with the data, and travels with a snapshot.
+//! Deduplication: records the client commands ([`roadstead_spec::sessions`]) and PBFT bundles that
+//! were executed. It changes in one batch with the data, and is part of a snapshot.
 //!
-//! Bundles of a node are executed in the order of their numbers. One that comes behind a later one
-//! never is: its node sees that, and asks anew under another number.
+//! A node's bundles are executed in the order of their numbers. One that is ordered after a later
+//! one is skipped: its node sees that, and submits the commands again under a new number.
 
 use super::{failure::Failure, job::StateEpoch};
 use bytes::Bytes;

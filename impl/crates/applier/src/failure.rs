@@ -1,5 +1,5 @@
-//! Why one group stopped. The text is shown in the group's status; the host and the other groups go
-//! on.
+//! The errors that stop one group. The text is shown in the group's status; the applier and the
+//! other groups go on.
 
 use roadstead_spec::{EntryId, Index};
 

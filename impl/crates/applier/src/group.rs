@@ -1,4 +1,4 @@
-//! One group: its machine, what it has applied, and what waits to be applied in this turn.
+//! The applier's state for one group: its state machine, last applied entry and queued entries.
 
 mod slices;
 

@@ -1,7 +1,8 @@
-//! [`Applier`]: one turn takes jobs, calls machines, commits once for all groups, and answers.
+//! The main loop of the [`Applier`]: each turn takes jobs, calls state machines, commits once for
+//! all groups, and answers.
 //!
-//! Groups share a turn fairly: whoever has little to do is served in each; of those with much to do
-//! only some, in turn, and never more than a slice of it.
+//! Scheduling is fair: groups with little work are served in every turn; those with much work are
+//! served round robin, one slice at a time.
 
 use roadstead_spec::Index;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -1,4 +1,4 @@
-//! What the applier is asked and what it answers. Every job gets exactly one [`Done`], so that a
+//! The applier's requests (jobs) and their results. Every job gets exactly one [`Done`], so that a
 //! caller may count what is in flight.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The host of the state machines: owns the state database and the machines of all groups.
+//! Applies committed entries: owns the state database and the state machines of all groups.
 //!
 //! [`Applier`] is a plain struct with synchronous turns; [`ApplierThread`] wraps it for production,
 //! the simulation calls it directly. It decides nothing about consensus: the shard says what is
@@ -9,13 +9,13 @@
 //! * *Not synced*: the log recovers what a power cut takes from the state database. The log may be
 //!   compacted only through what a [`Job::Checkpoint`] has reported; a snapshot may be named in the
 //!   log database only after it was [`Outcome::Staged`].
-//! * *Alone*: an error or a panic of a machine stops its group ([`Failure`]) and no other. Only a
-//!   failed commit or sync ends the process.
-//! * *In turn*: no group holds up the others. Large applies are done in slices, leftovers are
+//! * *Isolated*: an error or a panic of a machine stops its group ([`Failure`]) and no other. Only
+//!   a failed commit or sync ends the process.
+//! * *Fair*: no group holds up the others. Large applies are done in slices, leftovers are
 //!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it.
 //!
-//! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`roadstead_store::prefix`]). An
-//! epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
+//! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`roadstead_store::prefix`]).
+//! An epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
 //! database's commit switches to it, and the old one is then deleted.
 
 mod background;

@@ -1,5 +1,5 @@
-//! Calls into state machines, which others write: an error or a panic becomes a [`Failure`] of the
-//! group and nothing else.
+//! Guards calls into state machines, which are the embedder's code: an error or a panic becomes a
+//! [`Failure`] of that group only.
 
 use bytes::Bytes;
 use roadstead_spec::EntryId;

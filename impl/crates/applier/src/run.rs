@@ -1,4 +1,4 @@
-//! Entries on their way through a state machine: which of them it sees, and who gets an answer.
+//! Applies a run of entries in one transaction: picks the commands to execute, collects answers.
 
 use super::{executed::Executed, failure::Failure, machine::Fenced, transaction::Transaction};
 use bytes::Bytes;

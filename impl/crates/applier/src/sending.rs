@@ -1,5 +1,5 @@
-//! Views of snapshots that are being sent. A view keeps old data from being reclaimed, so their
-//! number, age and idle time are bounded.
+//! Read views of the snapshots that are being sent. A view keeps old data from being reclaimed, so
+//! their number, age and idle time are bounded.
 
 use bytes::Bytes;
 use roadstead_spec::NodeId;

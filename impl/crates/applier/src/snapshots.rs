@@ -1,4 +1,4 @@
-//! The applier's snapshot jobs: sending a view, receiving beside the data in use, switching over.
+//! The applier's snapshot jobs: read a snapshot for sending, stage a received one, install it.
 
 use roadstead_spec::{EntryId, NodeId};
 

@@ -1,5 +1,5 @@
-//! Deletes data that nobody needs any more, in small pieces with pauses, so that the applies of
-//! other groups never wait long.
+//! Garbage collection: deletes obsolete state data in small batches with pauses, so that the
+//! applies of other groups never wait long.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};

@@ -1,5 +1,5 @@
-//! Who waits for the state database to be durable. The sync itself happens outside, perhaps on
-//! another thread: applies go on meanwhile.
+//! Tracks the jobs that wait for a sync of the state database. The sync itself runs elsewhere,
+//! perhaps on another thread: applies go on meanwhile.
 
 use roadstead_spec::EntryId;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What a state machine sees: its own keys only, as of now, with the writes of the running batch on
-//! top.
+//! The transaction through which a state machine reads and writes: only its own keys, with the
+//! uncommitted writes of the current batch on top.
 //!
 //! Costs per written key: one copy into the arena (a full key, prefix included), one B-tree insert,
 //! one move into the engine's batch. Values are moved, never copied.

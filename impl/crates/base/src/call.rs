@@ -1,5 +1,5 @@
-//! Requests to services that know the type of their answer, and the bytes of both: one byte that
-//! names the format, then postcard.
+//! Typed requests to services: each knows the type of its answer. Requests and answers are encoded
+//! as one byte that names the format, then postcard.
 
 use crate::state_machine::{StateMachineError, StateRead};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Why connections end.
+//! The reasons why a connection is closed, with their labels in the status and the metrics.
 
 use roadstead_spec::{
     NodeId,

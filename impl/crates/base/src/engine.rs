@@ -1,6 +1,6 @@
-//! The disk seam: an ordered key-value store with atomic batches. Log, hard state, prefixes and
-//! services sit above it; fjall is a thin adapter below it, and memory another one for tests and
-//! simulation.
+//! The storage engine's interface: an ordered key-value store with atomic batches. Log, hard state,
+//! prefixes and services sit above it; fjall is a thin adapter below it, and memory another one for
+//! tests and simulation.
 
 use bytes::Bytes;
 use std::{

@@ -1,4 +1,4 @@
-//! What the port hands to the groups: a frame, and the number of the connection that it came on.
+//! A received frame with the id of its connection, as the port passes it to the groups.
 
 use bytes::Bytes;
 use roadstead_spec::wire::Header;

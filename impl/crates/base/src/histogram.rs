@@ -1,4 +1,4 @@
-//! How long things took, counted in buckets: one thread records, others read at any time.
+//! A latency histogram: one thread records durations in buckets, others read at any time.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},

@@ -1,8 +1,8 @@
-//! Keys of nodes. In groups whose members need not trust each other every node signs what it says,
-//! and a stolen key is worth one member that lies.
+//! The signing keys of nodes. In groups whose members need not trust each other every node signs
+//! its messages, and a stolen key amounts to one Byzantine member.
 //!
-//! Signatures are Ed25519. One release judges every signature in one way, strictly: members must
-//! not disagree about one, or they would disagree about what follows.
+//! Signatures are Ed25519. A release verifies every signature in one way, strictly: members that
+//! disagreed about one would disagree about what follows.
 
 use crate::hex;
 use ed25519_dalek::{Signer, SigningKey, VerifyingKey};

@@ -1,4 +1,4 @@
-//! How a request ends.
+//! The outcome of a client's request: committed, answered, rejected or unknown.
 
 use crate::settings::Limits;
 use bytes::Bytes;

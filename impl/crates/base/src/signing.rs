@@ -1,4 +1,4 @@
-//! What a verifying client signs, and what members sign for it.
+//! The bytes that a verifying PBFT client signs in a request, and that members sign in a receipt.
 //!
 //! ```text
 //! request   "roadstead request 1" · SHA-256 of the numbered command without its signature

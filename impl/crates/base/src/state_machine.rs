@@ -1,4 +1,4 @@
-//! What an embedding engineer implements: one small trait.
+//! The trait that an application implements to have its state replicated.
 //!
 //! A state machine keeps its durable data in an ordered store of its own (keys are private to the
 //! group) and may keep whatever it likes in memory, as long as [`StateMachine::open`] can rebuild

@@ -1,4 +1,4 @@
-//! The key-value service, typed.
+//! A typed client of the key-value service.
 
 use super::{
     CallFailure, Consistency, GroupClient, Rejected, ServiceClient, VerifyingClient, login::Login,

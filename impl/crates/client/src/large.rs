@@ -1,8 +1,8 @@
-//! Large writes to one group wait in the client, not on the network.
+//! Admission of large writes to one group: they queue in the client, not on the network.
 //!
 //! More of them than a link carries within their timeout would all be sent, and all time out: the
-//! link is full, and nothing is written. So a few are under way, and one that has waited for so
-//! long that it cannot end in time is not sent.
+//! link is full, and nothing is written. So only a few are in flight, and one that has waited for
+//! so long that it cannot end in time is not sent.
 //!
 //! After one has timed out, the next waits for a random time. Many clients that time out together
 //! would otherwise connect again together, and their first bytes alone fill a slow link for a

@@ -1,5 +1,5 @@
-//! One connection to a node: many requests under way, answers in any order; on one that speaks
-//! version 0 in the order of the requests.
+//! One pipelined connection to a node: many requests in flight, answers in any order; with protocol
+//! version 0, in the order of the requests.
 //!
 //! Callers append whole frames to one buffer under a short lock; the link's task takes the buffer
 //! and writes it, so whatever was asked in one turn leaves in one write. Answers of one read are

@@ -1,4 +1,4 @@
-//! On whose behalf a client of `kv` asks. It names nobody until a group says that users are on.
+//! Authenticates a `kv` client. It sends no credentials until a group says that users are enabled.
 
 use super::{Consistency, GroupClient, KvFailure, ServiceClient};
 use roadstead_kv::{Asker, KvError, LoginAnswer};

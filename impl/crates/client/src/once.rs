@@ -1,4 +1,4 @@
-//! A write with a number: sent again until it is answered, and executed once.
+//! Exactly-once writes: a numbered command is retried until it is answered, and executed once.
 
 use super::{
     GroupClient,

@@ -1,4 +1,4 @@
-//! What a client is reported.
+//! Options of a client: addresses, timeouts and limits.
 
 use roadstead_net::tls::ClientTls;
 use roadstead_spec::wire::{ClusterId, Limits};

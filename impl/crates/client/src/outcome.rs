@@ -1,5 +1,5 @@
-//! How requests end. Three ways for a write, and the difference matters: "no" may be tried again,
-//! "unknown" must be thought about.
+//! The outcomes of requests. A write is committed, rejected or unknown, and the difference matters:
+//! a rejected write is safe to retry, an unknown one may have happened.
 
 use bytes::Bytes;
 use roadstead_spec::{GroupId, Index, NodeId, Term, wire::negotiation::Refusal};

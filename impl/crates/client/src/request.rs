@@ -1,4 +1,4 @@
-//! One request from its first attempt to its end: where to, whether to try again, when to stop.
+//! The retry loop of one request: which node to ask, whether to retry, when to give up.
 //!
 //! A write without a number is sent again only when the attempt before certainly did nothing: the
 //! node said so, or not one byte of it left. Everything else is sent again in any case.

@@ -1,4 +1,4 @@
-//! The client's side of [`roadstead_spec::sessions`], for one group: free slots, and the floor.
+//! Client sessions ([`roadstead_spec::sessions`]) for one group: free slots, and the floor index.
 
 use rand::{RngExt, make_rng, rngs::StdRng};
 use roadstead_base::{keys::SecretKey, signing};

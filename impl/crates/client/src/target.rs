@@ -1,4 +1,4 @@
-//! Where a group's requests go: a place in the list of addresses, which only grows.
+//! The node that a group's requests go to: an index into the append-only list of addresses.
 
 use roadstead_base::sync::{AtomicUsize, Relaxed};
 

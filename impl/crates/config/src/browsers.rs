@@ -1,5 +1,5 @@
-//! `[listen] allowed_origins` and `allowed_hosts`: which web pages a node serves, and under which
-//! names.
+//! `[listen] allowed_origins` and `allowed_hosts`: the browser origins that a node accepts requests
+//! from, and the host names that it answers to.
 
 use super::keys_of;
 use roadstead_base::settings::{

@@ -1,4 +1,4 @@
-//! Which group serves clients of etcd's API, who know keys but no groups.
+//! Settings of the etcd API: which group serves its clients, who know keys but no groups.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 

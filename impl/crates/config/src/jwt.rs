@@ -1,4 +1,4 @@
-//! `[jwt]`: the keys of users' tokens.
+//! `[jwt]`: the keys that sign and verify users' tokens.
 
 use super::keys_of;
 use roadstead_base::settings::{

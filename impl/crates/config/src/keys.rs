@@ -1,4 +1,4 @@
-//! Keys of the nodes: `key` at the top of the file, and in each `[[peer]]`.
+//! The nodes' signing keys: `key` at the top of the file, and in each `[[peer]]`.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 

@@ -1,5 +1,5 @@
-//! The alarms that [`NodeStatus`](roadstead_base::api_types::NodeStatus) has no kind for, and the thread
-//! that watches the flushes of the databases.
+//! Reports the named alarms, for which [`NodeStatus`](roadstead_base::api_types::NodeStatus) has no
+//! kind, and runs the thread that detects stalled flushes of the databases.
 
 use super::{
     event_loop::EventLoop,

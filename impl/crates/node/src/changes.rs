@@ -1,4 +1,4 @@
-//! Changes of members and addresses, as a caller asks for them.
+//! The calls by which a program changes a group's members or a node's address.
 
 use super::{
     handle::{Command, Handle},

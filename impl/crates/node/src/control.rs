@@ -1,4 +1,4 @@
-//! Commands of the launcher, the API and the command line, as the event loop carries them out.
+//! Executes, in the event loop, the commands of the launcher, the API and the command line.
 
 use super::{
     event_loop::{Ending, EventLoop},

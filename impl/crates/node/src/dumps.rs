@@ -1,4 +1,4 @@
-//! What a node leaves behind when something is wrong with it: its last records, see
+//! Dumps a node's last trace records to a file when something is wrong with it, see
 //! [`roadstead_shard::trace`].
 
 use super::event_loop::EventLoop;

@@ -1,5 +1,5 @@
-//! The one loop of a node: gather [inputs](super::inputs), turn, carry out the
-//! [outputs](super::outputs).
+//! A node's event loop: gathers [inputs](super::inputs), runs one turn of the shard, and carries
+//! out the [outputs](super::outputs).
 
 use super::{
     control::Waiting,

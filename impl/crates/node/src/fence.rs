@@ -1,5 +1,5 @@
-//! What the node does when it is told that it has lost data: it fences its groups as
-//! [`roadstead_spec::fence`] decides, and takes the addresses of peers that it has forgotten.
+//! Handles a peer's report that this node has lost data: fences its groups as
+//! [`roadstead_spec::fence`] decides, and learns the addresses of peers that it has forgotten.
 
 use super::{control::Change, event_loop::EventLoop, open};
 use roadstead_base::settings::HostPort;

@@ -1,5 +1,5 @@
-//! Open files: what the node keeps for itself, and how many connections of clients that leaves room
-//! for. A database that cannot open a file fails, and the node with it; a client without a
+//! The budget of file descriptors: how many the node reserves, and how many client connections that
+//! leaves. A database that cannot open a file fails, and the node with it; a client without a
 //! connection tries again.
 
 use roadstead_store::fjall_engine::FILES_MAX;

@@ -1,4 +1,4 @@
-//! A way to the node from any thread: commands go in over a bounded channel, answers come back.
+//! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
 use super::options::{GroupError, GroupOptions};
 use roadstead_base::{

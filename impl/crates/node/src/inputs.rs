@@ -1,4 +1,4 @@
-//! What the port and the node's threads say, made into inputs of the next turn.
+//! Turns the events of the port and the node's threads into inputs of the shard's next turn.
 
 use super::{
     event_loop::{EventLoop, Internal},

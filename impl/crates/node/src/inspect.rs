@@ -1,4 +1,4 @@
-//! What an operator sees of a group, whatever its service and protocol: entries, and the digest of
+//! Lets an operator inspect a group of any service and protocol: its log entries, and the digest of
 //! its state.
 
 use super::{event_loop::EventLoop, options::GroupError};

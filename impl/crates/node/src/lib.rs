@@ -1,7 +1,7 @@
 //! A running node: port, shard, storage and applier, wired together by one event loop.
 //!
 //! The loop owns no decision: it carries what arrives into [`roadstead_shard::Shard::turn`], and
-//! carries out what the turn wants. One thread runs it, together with the port and the HTTP API, on
+//! carries out the turn's outputs. One thread runs it, together with the port and the HTTP API, on
 //! a current-thread runtime; it never calls a database on disk and never waits for one.
 
 mod alarms;

@@ -1,5 +1,5 @@
-//! What the node does when members change: it joins and leaves groups, recovers them, and keeps the
-//! addresses of nodes.
+//! Membership changes on this node: it joins and leaves groups, recovers them after the loss of a
+//! quorum, and keeps the addresses of nodes.
 
 use super::{
     control::{Added, Change},

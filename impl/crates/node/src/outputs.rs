@@ -1,4 +1,4 @@
-//! What a turn wants, given to the disk, the port and the node's threads.
+//! Dispatches the outputs of the shard's turn to the disk, the port and the node's threads.
 
 use super::{
     event_loop::{EventLoop, Internal},

@@ -1,4 +1,4 @@
-//! The way to [`roadstead_shard`]'s relay and gates, for etcd's interface.
+//! Lets the etcd API use [`roadstead_shard`]'s relay (requests via peers) and gates (on groups).
 
 use super::{
     event_loop::EventLoop,

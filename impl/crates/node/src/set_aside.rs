@@ -1,4 +1,4 @@
-//! A member whose history is not its group's writes its data to a file, and begins again without.
+//! Saves the data of a member whose history has diverged from its group's, and restarts it empty.
 //!
 //! The file of a key-value group is a backup, as `roadstead kv restore` reads it. That of another
 //! service is `roadstead state 1\n`, and then each stored key and each value behind its length, a

@@ -1,5 +1,5 @@
-//! Questions about users, answered from what a `kv` group has stored. So a member knows who may
-//! repair the group also while that has stopped, or does not serve.
+//! Answers queries about users directly from a `kv` group's stored state. So a member knows who may
+//! repair the group even while the group has stopped or does not serve.
 
 use super::{
     event_loop::EventLoop,

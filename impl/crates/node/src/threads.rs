@@ -1,5 +1,5 @@
-//! Threads that may wait for a disk, each for one purpose: what one of them waits for holds up
-//! nothing but its own queue.
+//! Worker threads for blocking disk I/O, one per purpose, so that a slow operation holds up only
+//! its own queue.
 
 use super::{event_loop::Internal, workers::Ended};
 use roadstead_shard::LogRead;

@@ -1,8 +1,8 @@
-//! Who makes submissions durable and who applies entries: threads of their own above a disk, the
-//! event loop itself above memory.
+//! Runs storage and the applier: on their own threads for a node on disk, inline in the event loop
+//! for a node in memory.
 //!
-//! Waking a thread costs more than anything that these machines do in memory, and memory never
-//! makes the loop wait.
+//! Waking a thread costs more than anything that the two do in memory, and memory never makes the
+//! loop wait.
 
 use super::event_loop::Internal;
 use roadstead_applier::{

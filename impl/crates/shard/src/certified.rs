@@ -1,6 +1,6 @@
-//! Native clients with a certificate. Only nodes may say that a command is of a certificate's user;
-//! but a client may say so of the certificate that it has shown to this node. The node cannot add
-//! the name itself: clients of PBFT groups sign their commands.
+//! Checks that a native client's command names the user of the certificate that it has shown.
+//! Otherwise only nodes may attribute a command to a certificate's user. The node cannot add the
+//! name itself: clients of PBFT groups sign their commands.
 
 use super::{Shard, io::ReplyTo};
 use bytes::Bytes;

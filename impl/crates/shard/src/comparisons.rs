@@ -1,4 +1,4 @@
-//! Members compare the digests of their states, as a safety net for all that nothing else notices.
+//! Corruption detection: members compare digests of their states, to catch what nothing else does.
 //!
 //! ```text
 //!   leader ──Ask(entry, first key)──▶ each member: digest of one slice ──Tell──▶ all members

@@ -1,4 +1,4 @@
-//! What all groups of a shard share during a turn.
+//! The state that all groups of a shard share during a turn (one iteration of the event loop).
 
 use super::{
     answers,

@@ -1,7 +1,7 @@
 //! Admission of the writes that a follower forwards to the leader, and the choice of their lane.
 //!
 //! All groups share the connections to a peer, so each group has its own quota. As with
-//! [appends](super::way), many small frames are bulk data, and no group fills a queue.
+//! [appends](super::inflights), many small frames are bulk data, and no group fills a queue.
 
 use super::{io::ReplyTo, timers::Millis};
 use roadstead_base::{

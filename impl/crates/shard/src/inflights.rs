@@ -1,6 +1,7 @@
-//! The window of one group to one peer: it limits the bytes of appends in flight, and chooses
-//! their lane. Ask [`Inflights::is_full`] and [`Inflights::fitting`] before an append, call [`Inflights::send`] when
-//! it leaves, and [`Inflights::acknowledged`] or [`Inflights::lost`] when the peer has answered.
+//! The window of one group to one peer: it limits the bytes of appends in flight, and chooses their
+//! lane. Ask [`Inflights::is_full`] and [`Inflights::fitting`] before an append, call
+//! [`Inflights::send`] when it leaves, and [`Inflights::acknowledged`] or [`Inflights::lost`] when
+//! the peer has answered.
 //!
 //! Small appends go with the votes and heartbeats. Once something large is on its way, everything
 //! follows it on the bulk lane until all of it has arrived: an entry that overtook others would be

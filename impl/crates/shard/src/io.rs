@@ -1,4 +1,4 @@
-//! What goes into a turn and what comes out of it.
+//! The inputs and outputs of a shard's turn (one iteration of the event loop).
 
 use super::timers::Millis;
 use crate::trace::Dump;

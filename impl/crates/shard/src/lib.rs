@@ -1,5 +1,5 @@
-//! The event loop's state: it owns groups, steps the core, and is the only interpreter of its
-//! effects.
+//! The sans-I/O state of a node's event loop: it owns the groups, steps their protocol cores, and
+//! is the only interpreter of their effects.
 //!
 //! A shard is a plain struct. [`Shard::turn`] takes what arrived and returns what is to be done;
 //! threads, sockets and timers are the caller's. One turn drains everything that is there: per

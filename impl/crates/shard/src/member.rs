@@ -1,4 +1,4 @@
-//! What a shard asks of a running group, whichever protocol replicates it.
+//! The interface between a shard and a running group, which both Raft and PBFT implement.
 
 use super::{
     context::Context,

@@ -1,4 +1,4 @@
-//! How far a group's state machine is.
+//! Tracks a group's apply progress, and limits the committed entries in flight to the applier.
 
 use super::{context::Context, timers::Millis};
 use roadstead_applier::{GroupKey, Work};

@@ -1,5 +1,5 @@
-//! A node's own requests: to a group here, or through a peer to a group elsewhere. And gates, which
-//! keep everybody else out of a group until the node has prepared it.
+//! Routes a node's own requests to a local group, or through a peer to a remote one. Also gates,
+//! which keep clients out of a group until the node has prepared it.
 
 use super::{
     Shard,

@@ -1,5 +1,5 @@
-//! When each group must be looked at again: one lazy heap, so that resetting an election timer
-//! (each heartbeat does) costs one store.
+//! The next deadline of each group, in one lazy heap, so that resetting an election timer (each
+//! heartbeat does) costs one store to memory.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 

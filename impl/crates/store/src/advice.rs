@@ -1,5 +1,5 @@
-//! What an operator can do about a data folder that is lost: said in one place, tried by
-//! `impl/tests/process/copies.rs`.
+//! The advice that error messages give an operator whose data folder is lost or damaged.
+//! `impl/tests/process/copies.rs` tests that it works.
 
 /// For a folder of which nobody can say what it has forgotten.
 pub(super) const REPLACE: &str = "move the folder away, keep it, and start the node with \

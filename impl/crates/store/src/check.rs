@@ -1,5 +1,5 @@
-//! What `roadstead check DATA` does: looks at everything, changes nothing that a start would not
-//! change, and says what it found. A folder of an earlier format keeps it.
+//! `roadstead check DATA`: verifies a whole data folder and reports what it found. It changes
+//! nothing that a start would not change, and does not migrate an earlier format.
 
 use super::{
     fjall_engine::{FjallEngine, Kind},

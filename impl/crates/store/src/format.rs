@@ -1,4 +1,4 @@
-//! The data folder: who owns it, and that only one process uses it.
+//! The data folder: its layout, its identity file, and the lock that admits only one process.
 //!
 //! ```text
 //! DIR/LOCK       locked (flock) while a process uses the folder; holds its process id
@@ -7,7 +7,7 @@
 //! DIR/log/       log database: registry, terms and votes, logs
 //! DIR/state/     state database: data of state machines
 //! DIR/witness    see [`super::witness`]
-//! DIR/dumps/     the last records of a node on which something was wrong, see `roadstead_shard::trace`;
+//! DIR/dumps/     the last trace records before a failure, see `roadstead_shard::trace`;
 //!                nothing depends on them
 //! ```
 

@@ -1,5 +1,5 @@
-//! Completions that wait for the witness: those of rounds that carried a term or a vote, and what
-//! the same groups completed after them.
+//! Holds back the completion of a write with a term or a vote until the witness file has recorded
+//! its batch. Later completions of the same group wait behind it.
 
 use super::{prefix::Local, rounds::Committed, submission::Completion};
 use std::collections::{BTreeSet, VecDeque};

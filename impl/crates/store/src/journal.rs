@@ -1,5 +1,5 @@
-//! Reads fjall's journal without fjall, before fjall does: fjall 3.1 cuts off, without a word,
-//! everything behind a record that it cannot read.
+//! Verifies fjall's journal before fjall opens it: fjall 3.1 silently truncates everything after a
+//! record that it cannot read.
 //!
 //! The format, from the source of fjall 3.1.13 (`src/journal/entry.rs`, `writer.rs`,
 //! `batch_reader.rs`), to which `Cargo.toml` pins it; little endian:

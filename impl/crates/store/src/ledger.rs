@@ -1,6 +1,6 @@
-//! The ledger of key prefixes in use: it refuses equal, nested and cross-group claims, so that no
-//! group can read or sweep away what is another's. The layout of [`super::prefix`] cannot produce
-//! such claims; the ledger and its tests say so, and keep saying so when a purpose is added.
+//! Checks that the key prefixes in use do not overlap: it refuses equal, nested and cross-group
+//! claims, so that no group can read or delete another's keys. The layout of [`super::prefix`]
+//! cannot produce such claims; the ledger and its tests check that, also when a purpose is added.
 
 use super::{
     prefix,

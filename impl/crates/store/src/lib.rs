@@ -1,10 +1,10 @@
-//! Everything durable: groups, terms, votes and logs in one database that is synced once per round
-//! for all groups, state machines' data in another.
+//! A node's durable storage: groups, terms, votes and logs in one database, the data of state
+//! machines in another. All groups share one batch and one sync per *round* (group commit).
 //!
-//! One write's way: the event loop submits ([`submission`]), the storage thread ([`thread`])
-//! gathers all groups' submissions into one batch ([`rounds`](storage::Storage::turn)) with one log
-//! item per group ([`item`]), commits and syncs it through [`engine::Engine`], and reports
-//! completions; rounds with a term or a vote report only when the [`witness`] remembers them.
+//! The write path: the event loop submits ([`submission`]), the storage thread ([`thread`]) gathers
+//! all groups' submissions into one batch ([`rounds`](storage::Storage::turn)) with one log item
+//! per group ([`item`]), commits and syncs it through [`engine::Engine`], and reports completions;
+//! a round with a term or a vote only after the [`witness`] file has recorded it.
 //!
 //! What a start checks, in this order ([`open`]): the lock and the identity of the folder, the
 //! journal before fjall touches it ([`journal`]), the witness against the database, the digest of

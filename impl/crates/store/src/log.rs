@@ -1,7 +1,7 @@
-//! Where one group's log stands, on disk and in the round that is being gathered.
+//! The write side of one group's log: its items on disk, and its changes for the next batch.
 //!
-//! The storage machine is the only writer. It keeps per item 16 bytes in memory, so that truncating
-//! and compacting search nothing. A round's changes are applied here at once and gathered;
+//! `Storage` is the only writer. It keeps per item 16 bytes in memory, so that truncating and
+//! compacting search nothing. A round's changes are applied here at once and gathered;
 //! [`GroupLog::flush`] turns what they come to into the changes of one batch: one item for all
 //! entries of the round, at most one item rewritten, whole items deleted.
 

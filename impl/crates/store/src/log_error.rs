@@ -1,4 +1,4 @@
-//! What can be wrong with a log: with its data on disk, or with what somebody asks of it.
+//! Errors of a log: damaged data on disk, or an operation that the log does not allow.
 
 use super::{item::ItemError, prefix::Local};
 use roadstead_base::engine::EngineError;

@@ -1,4 +1,4 @@
-//! How many bytes a log has, and where: what says when to compact it, and how much of it may stay.
+//! Tracks the size of a log in bytes, to decide when to compact it and how much of it to keep.
 
 use roadstead_spec::Index;
 use std::collections::VecDeque;

@@ -1,5 +1,5 @@
-//! An engine in memory, for nodes without a disk, tests and simulation. It forgets what was not
-//! synced when told to crash, and fails when told to.
+//! An in-memory storage engine, for nodes without a disk, tests and simulation. It can simulate a
+//! crash, which loses what was not synced, and inject failures.
 
 use bytes::Bytes;
 use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};

@@ -1,4 +1,4 @@
-//! The records of the Meta keyspace: what they are and under which keys they lie.
+//! The records of the Meta keyspace (groups, terms and votes, snapshot metadata) and their keys.
 
 use super::{
     advice::REPLACE,

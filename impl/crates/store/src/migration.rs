@@ -8,7 +8,7 @@
 //! | mark, in the database and in the witness | boot, batch, digest | the start's number |
 //! | term and vote | term, vote | what the member may have held; the digest covers it |
 //! | peer | store id | the start in which it was met |
-//! | lives | none | the folder's own starts |
+//! | starts (`Lives`) | none | the folder's own starts |
 //!
 //! There are three steps, each atomic and durable before the next: one batch of the log database, a
 //! slot of the witness, the identity file. The identity file says whether the migration is

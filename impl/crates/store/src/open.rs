@@ -1,5 +1,5 @@
-//! Opens a data folder: takes the lock, compares identities, questions the witness, rebuilds every
-//! group's log.
+//! Opens a data folder: takes the lock, checks the identity, checks the log database against the
+//! witness file, and rebuilds every group's log.
 
 use super::{
     advice::REPLACE,

@@ -1,8 +1,8 @@
-//! Who owns which keys. Every key of both databases begins with a prefix of this file: purpose,
+//! The key prefixes that separate groups. Every key of both databases begins with one: purpose,
 //! local number of the group, and for state data the state epoch. All groups share a few keyspaces,
-//! so a prefix that lies inside another one would let one group read, or sweep away, what is
-//! another's. So purposes have distinct first bytes, and all prefixes of one purpose have one
-//! length; [`super::ledger`] watches over it.
+//! so a prefix nested in another would let one group read or delete another's keys. So purposes
+//! have distinct first bytes, and all prefixes of one purpose have one length; [`super::ledger`]
+//! checks this.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use roadstead_base::engine::Space;

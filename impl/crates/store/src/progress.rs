@@ -1,6 +1,6 @@
-//! How far the two threads of the storage machine are: who waits for whom, what is reported when,
-//! and how both end. What a round and a slot are is not known here: they are written by what the
-//! threads are given.
+//! Coordinates the storage thread and the witness thread: when one waits for the other, when
+//! completions are reported, and how both stop. It does no I/O itself: the caller supplies the code
+//! that writes a batch or a slot of the witness.
 
 use super::{
     held::Held, queue::Queue, rounds::Committed, storage::StorageError, submission::Completion,

@@ -1,5 +1,5 @@
-//! What waits for the storage thread: any thread puts, one takes everything at once, and keeps what
-//! it does not write yet.
+//! The storage thread's input queue: any thread pushes; the storage thread takes everything at
+//! once, and keeps what it does not write yet.
 
 use roadstead_base::sync::{AtomicUsize, Condvar, Mutex, MutexGuard, PoisonError, Relaxed};
 

@@ -1,5 +1,5 @@
-//! Reads of log entries by others than the storage machine: for slow peers, after a restart, for
-//! `log show`.
+//! Reads log entries outside the storage thread: for lagging peers, for applying after a restart,
+//! and for `log show`.
 
 use super::{
     entry::Entry, item, item::Item, log_error::LogError, meta, meta::MetaError, prefix,

@@ -1,5 +1,5 @@
-//! Gives disk space back while the disk runs full and when somebody asks for it, on a thread of its
-//! own: what groups deleted still lies in journals and tables.
+//! A thread that reclaims disk space, when the disk is nearly full or on request: data that groups
+//! have deleted still occupies journals and tables.
 
 use super::space::{Disk, Reserve, Room};
 use roadstead_base::engine::{Engine, EngineError};

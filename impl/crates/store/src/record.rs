@@ -1,4 +1,4 @@
-//! Small records of the Meta keyspace: checksum, version, postcard.
+//! The encoding of the small records of the Meta keyspace: checksum, version, postcard.
 //!
 //! The checksum covers the key as well: a value that turns up under another key is damage, not
 //! data.

@@ -1,5 +1,5 @@
-//! Rebuilds what the storage machine keeps in memory: one pass over the records, one over the log
-//! items.
+//! Recovery at startup: rebuilds the store's in-memory state with one pass over the records and one
+//! over the log items.
 
 use super::{
     advice::RESET,

@@ -1,5 +1,5 @@
-//! The groups of this node: who they are, which ones were removed forever, and which store each
-//! peer has.
+//! The registry of this node's groups: which exist, which were removed permanently, and the store
+//! id of each peer.
 //!
 //! [`Registry`] is pure: the event loop plans a change, which takes effect in memory at once and
 //! comes back as a [`Change`] to submit. Submissions keep their order, so a group's first write is

@@ -1,13 +1,13 @@
-//! What `roadstead repair DATA` does: cuts off a torn write at the end of the journal, if and only
-//! if the witness remembers nothing of it.
+//! `roadstead repair DATA`: truncates a torn write at the end of the journal, if and only if the
+//! witness file has recorded nothing of it.
 //!
 //! fjall refuses to open a journal whose last batch is whole in length but wrong in content: what a
-//! power cut leaves of a batch that was being written. No completion had left for a term or a vote
-//! in it. Everything else is damage, and is refused: data at or below the witness's batch, damage
+//! power cut leaves of a batch that was being written. No term or vote in it had been reported as
+//! durable. Everything else is damage, and is refused: data at or below the witness's batch, damage
 //! with good batches behind it, damage of which nobody can say how old it is.
 //!
-//! And what `roadstead repair DATA --group N` does: gives up what the folder holds of one group,
-//! which then comes back from its other members.
+//! `roadstead repair DATA --group N`: discards the folder's data of one group, which then catches
+//! up from its other members.
 
 use super::{
     check::{GroupReport, Report, check},

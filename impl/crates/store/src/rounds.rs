@@ -1,5 +1,5 @@
-//! One batch and one sync for all groups: the part of the storage machine that writes the log
-//! database.
+//! Group commit: writes the submissions of all groups to the log database, with one batch and one
+//! sync per round.
 
 use super::{
     entry,

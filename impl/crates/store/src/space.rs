@@ -1,15 +1,15 @@
-//! Room on the disk of the data folder. A database that could not write is not to be trusted any
-//! more, so a node stops taking things in while there is still room to finish what it has begun:
-//! votes, what was accepted, flushes of memtables, compaction, the next start.
+//! Monitors the free space on the data folder's disk. A database cannot be trusted after a failed
+//! write, so a node stops accepting writes while there is still room to finish what it has begun:
+//! votes, accepted writes, flushes of memtables, compaction, the next start.
 //!
 //! ```text
 //!   0 ─── reserve/8 ─── reserve/2 ─── reserve ─── free bytes
-//!    does not   appends no    takes no     serves
-//!    start      entries       writes in
+//!    does not   appends no    accepts no   serves
+//!    start      entries       writes
 //! ```
 //!
-//! On the way up each of the two states ends an eighth of the reserve later, so that it does not
-//! flicker.
+//! As space is freed, each of the two restricted states ends an eighth of the reserve later, so
+//! that it does not flap.
 
 use rustix::fs::statvfs;
 use std::{

@@ -1,4 +1,4 @@
-//! Counters of the storage machine: written by its threads, read by metrics at any time.
+//! Storage counters: written by the storage and witness threads, read by metrics at any time.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},

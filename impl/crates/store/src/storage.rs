@@ -1,5 +1,5 @@
-//! The storage machine: gathers what all groups want durable into one batch with one sync. A plain
-//! struct; [`super::thread`] wraps it.
+//! `Storage`, the "storage machine": makes the writes of all groups durable with one batch and one
+//! sync. A plain struct; [`super::thread`] runs it on threads.
 
 use super::{
     log_error::{LogError, Misuse},

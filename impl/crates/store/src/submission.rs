@@ -1,4 +1,4 @@
-//! What the event loop hands to the storage machine, and what comes back.
+//! The writes that the event loop submits to storage, and the completions that come back.
 
 use super::{entry::Entry, prefix::Local, registry::Change};
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! Deletes state data that nobody owns: of removed groups, of epochs that a newer snapshot
-//! replaced, and of transfers that broke off.
+//! Garbage collection of state data: deletes that of removed groups, of epochs that a newer
+//! snapshot replaced, and of aborted snapshot transfers.
 //!
 //! Local numbers and epochs are never reused, so nothing that is swept can be asked for again. It
 //! may run beside the state machines.

@@ -1,5 +1,5 @@
-//! The two threads around the storage machine: one commits rounds, one writes the witness;
-//! `progress.rs` says who waits for whom. Whoever submits never waits for a disk.
+//! Runs `Storage` on two threads: one commits batches, one writes the witness file; `progress.rs`
+//! coordinates them. A caller that submits never waits for a disk.
 
 use super::{
     progress::{Lag, Progress},

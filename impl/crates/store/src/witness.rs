@@ -1,4 +1,4 @@
-//! The witness: a small file beside the log database that remembers how far the database had come.
+//! The witness: a small file beside the log database that detects the loss of synced writes.
 //!
 //! A journal that loses its tail is silent about it: fjall 3.1 opens without error after a bit flip
 //! in an early journal record and drops everything behind it. A vote forgotten in that way lets a

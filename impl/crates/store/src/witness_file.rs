@@ -1,4 +1,4 @@
-//! The file below the witness: on disk, or in memory for tests and simulation.
+//! The file I/O of the witness: on disk, or in memory for tests and simulation.
 
 use super::witness::FILE_BYTES;
 use std::{

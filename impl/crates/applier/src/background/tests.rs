@@ -1,5 +1,5 @@
-//! The tests take the place of the threads. Their slices have no length, so a background job is one
-//! query and one entry at most.
+//! Tests of background jobs, which take the place of the threads. Their time slices have zero
+//! length, so a background job is one query and one entry at most.
 
 use super::*;
 use crate::{Job, QueryId};

@@ -1,4 +1,4 @@
-//! A slow machine applies in slices of time, since bytes do not tell how long a command takes.
+//! Applies a slow state machine's entries in time slices: bytes do not say how long they take.
 //!
 //! A slice may end within a job, but nothing is committed there: after a restart nobody would know
 //! the bundle that the next command belongs to. So the changes stay with the group meanwhile.

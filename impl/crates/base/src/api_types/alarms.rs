@@ -1,4 +1,4 @@
-//! Alarms of the kinds that came after release 0.2.
+//! The JSON of the alarms that were added after release 0.2.
 
 use serde::{Deserialize, Serialize};
 

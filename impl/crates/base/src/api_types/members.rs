@@ -1,4 +1,4 @@
-//! The JSON of members that change.
+//! The JSON of membership changes in the admin API.
 
 use super::GroupStatus;
 use roadstead_spec::{

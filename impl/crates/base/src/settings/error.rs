@@ -1,5 +1,4 @@
-//! What can be wrong with a configuration, said so that the reader knows which line to change and
-//! to what.
+//! Configuration errors, worded so that the reader knows which line to change and to what.
 
 use std::{fmt, io, path::PathBuf};
 

@@ -1,7 +1,7 @@
-//! Timers and limits: every number that an operator may turn, with its unit, default and allowed
+//! Timers and limits: every number that an operator may tune, with its unit, default and allowed
 //! range in one place.
 //!
-//! The table is the struct: a parameter that is not in the table cannot exist, and tests hold the
+//! The table is the struct: a parameter that is not in the table cannot exist, and tests check the
 //! documentation against the table.
 
 use std::time::Duration;

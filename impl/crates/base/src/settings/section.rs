@@ -1,5 +1,5 @@
-//! Reads one table of a TOML file. Every key is asked for by name and type; what nobody may ask for
-//! is an error.
+//! Reads one table of a TOML file. Every key is looked up by name and type; an unknown key is an
+//! error.
 
 use std::{fmt::Display, path::Path};
 

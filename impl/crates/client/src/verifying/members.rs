@@ -1,4 +1,4 @@
-//! Whom a verifying client asks. It must learn that from somewhere else than the members.
+//! Addresses and keys of a PBFT group's members. A verifying client must get them out of band.
 
 use roadstead_base::{keys::PublicKey, settings::PBFT_MEMBERS_MIN};
 use roadstead_spec::{

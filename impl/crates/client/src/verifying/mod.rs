@@ -1,9 +1,9 @@
 //! A client of a PBFT group that trusts no single member. Castro & Liskov 1999, §4.1.
 //!
 //! It signs a numbered command and gives it to f + 1 members. Each of them has it ordered, the
-//! client table lets it be executed once, and each signs what came of it. An answer counts when
-//! f + 1 have signed the same (I-B6). When one is silent or disagrees, the next one is asked. The
-//! client never needs to know the primary.
+//! client table lets it be executed once, and each signs the result. An answer counts when f + 1
+//! have signed the same (I-B6). When one is silent or disagrees, the next one is asked. The client
+//! never needs to know the primary.
 
 mod members;
 mod tally;

@@ -1,4 +1,4 @@
-//! Counts who signed which answer to one request.
+//! Counts the members' signed answers to one request.
 
 use super::Members;
 use crate::{Outcome, Unknown};

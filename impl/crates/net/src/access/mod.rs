@@ -1,8 +1,8 @@
-//! Who may do what: one table for every HTTP route, gRPC method and frame. What has no row is
-//! refused.
+//! Authorization: one table of who may use each HTTP route, gRPC method and frame. Anything without
+//! a row is refused.
 //!
-//! `api::access` holds requests against it, and [`crate::port::session`] frames. Permissions for
-//! keys are checked by the state machine, when it carries a request out.
+//! `roadstead_server`'s `access` checks requests against it, and [`crate::port::session`] frames.
+//! Permissions for keys are checked by the state machine, when it executes a request.
 
 mod page;
 mod table;

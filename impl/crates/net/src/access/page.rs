@@ -1,4 +1,4 @@
-//! The table in Markdown.
+//! Renders the access table as Markdown.
 
 use super::{METHODS, ROUTES, Rule, Senders, senders};
 use roadstead_spec::wire::MessageType;

@@ -1,4 +1,4 @@
-//! The rows.
+//! The rows of the access table.
 
 use roadstead_spec::wire::MessageType;
 

@@ -1,10 +1,10 @@
-//! The address of somebody we dial: finds the machine behind its name, and connects to it.
+//! Resolves the name of an address that we dial, and connects to it.
 //!
-//! The system's look-up blocks its caller, with silent name servers for half a minute and more, and
-//! cannot be cancelled. So it runs on a thread of its own, one per address at a time. Nobody waits
-//! for it longer than he waits for a connection: what is found later serves the next attempt, and
-//! meanwhile the last good addresses are tried. Such a thread holds nothing but a name, so nobody
-//! waits for its end either.
+//! The system's resolver blocks its caller, for half a minute and more if name servers are silent,
+//! and cannot be cancelled. So it runs on a thread of its own, one per address at a time. A caller
+//! waits for it no longer than for a connection: a late result serves the next attempt, and
+//! meanwhile the last good addresses are tried. Such a thread holds nothing but a name, so it is
+//! never joined.
 
 use std::{
     io,

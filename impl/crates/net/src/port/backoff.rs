@@ -1,4 +1,4 @@
-//! How long to wait before the next attempt: doubling, bounded, jittered.
+//! Exponential backoff between attempts to connect, bounded and with jitter.
 
 use rand::RngExt;
 use std::time::Duration;

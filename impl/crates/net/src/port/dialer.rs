@@ -1,4 +1,4 @@
-//! Keeps one outgoing link per peer: looks up, connects, negotiates, runs it, waits, again.
+//! Keeps an outgoing link to a peer up: resolves, connects, negotiates, runs, backs off, retries.
 
 use super::{
     address::{Address, NotConnected},

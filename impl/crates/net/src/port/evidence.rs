@@ -1,5 +1,5 @@
-//! What other nodes say about this one while they negotiate: that it has lost data, and where they
-//! are.
+//! Turns a peer's negotiation into events for the node: evidence that this node has lost data, and
+//! the peer's address.
 
 use super::{PortEvent, inner::Inner, session::Session};
 use crate::tls::{Proof, Protection};

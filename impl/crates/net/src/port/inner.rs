@@ -1,4 +1,4 @@
-//! What the port's tasks share; all on one thread.
+//! The state that the port's tasks share; all of them run on one thread.
 
 use super::{
     ConnId, HttpHandler,

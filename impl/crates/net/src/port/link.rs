@@ -1,5 +1,5 @@
-//! A connection's task: reads into the session, carries out what it says, writes what is queued,
-//! and tells the node.
+//! A connection's task: feeds received bytes to the session, carries out its outputs, writes what
+//! is queued, and reports events to the node.
 
 use super::{
     ConnId, Frame,

@@ -1,5 +1,5 @@
-//! The one listener: accepts, looks at the first byte without taking it, and hands the connection
-//! to whom it belongs.
+//! The TCP listener: accepts a connection, peeks at its first byte, and passes it to the handler of
+//! its protocol.
 
 use super::BindError;
 use super::{

@@ -1,4 +1,4 @@
-//! Who a native client is: the user of its certificate, or one whose password it shows.
+//! Authenticates a native client: by its certificate, or by a user's password.
 //!
 //! A frame `login` is answered here, and never reaches the shard: passwords stay out of its queues
 //! and records.

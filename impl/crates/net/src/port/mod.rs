@@ -1,10 +1,11 @@
 //! The one port of a node: peers, native clients and HTTP on one listener, and two outgoing
-//! connections per peer for all groups: one for what keeps the cluster alive, one for bulk data.
+//! connections per peer for all groups: a control lane (votes, heartbeats) and a bulk lane.
 //!
 //! It carries bytes and decides nothing about groups: it settles who is at the other end and which
 //! header they speak, checks that frames are whole, undamaged and meant for this node, and hands
 //! them over, all frames of one socket read as one [`PortEvent`]. The idea of telling protocols
-//! apart by a peeked byte is old (sslh, cmux); the negotiation is `spec::wire::negotiation`.
+//! apart by a peeked byte is old (sslh, cmux); the negotiation is
+//! `roadstead_spec::wire::negotiation`.
 //!
 //! Everything lives on the node's current-thread runtime. [`session`] is the protocol without
 //! sockets; the other files wrap it in tasks.

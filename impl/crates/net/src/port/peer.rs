@@ -1,4 +1,4 @@
-//! What the port keeps per peer.
+//! The port's state for one peer: its links and the last error.
 
 use super::{
     ConnId,

@@ -1,6 +1,5 @@
-//! Large answers on their way to a client: they leave in pieces, in turn, and whatever is small
-//! goes first. Sent whole, one of 64 MiB would hold up all others on its connection for five
-//! seconds at 100 Mbit/s.
+//! Splits large answers to a client into pieces, sent round robin and after small answers. Sent
+//! whole, one of 64 MiB would block all others on its connection for five seconds at 100 Mbit/s.
 
 use bytes::{Buf, Bytes};
 use roadstead_spec::{

@@ -1,4 +1,4 @@
-//! Bytes that wait for a socket: whole buffers, in order, bounded.
+//! A socket's bounded send queue: whole buffers, in order.
 
 use bytes::{Buf, Bytes};
 use std::{collections::VecDeque, io::IoSlice};

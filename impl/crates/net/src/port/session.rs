@@ -1,9 +1,9 @@
-//! One connection's protocol, without its socket: bytes in; frames, an introduction and bytes out.
+//! The sans-I/O protocol of one connection: bytes in; frames, the peer's identity and bytes out.
 //!
-//! A session is a plain struct that is told the time, so production wraps it in a task and a
-//! simulation calls it directly. It decides who the other end is (by `spec::wire::negotiation`),
-//! which frames may come from it, and when a silent one is given up. What it hands out does not
-//! depend on how the bytes were cut into reads.
+//! A session is a plain struct that is given the time, so production wraps it in a task and a
+//! simulation calls it directly. It decides who the other end is (`roadstead_spec::wire`'s
+//! negotiation), which frames it may send, and when a silent one times out. Its output does not
+//! depend on how the bytes were split into reads.
 
 use super::{
     Frame,

@@ -1,10 +1,10 @@
-//! When a connection between nodes is dead although nobody closed it: a firewall forgot it, or a
-//! machine vanished.
+//! Keepalives between nodes: detects a connection that is dead although nobody closed it, because a
+//! firewall forgot it or a machine vanished.
 //!
-//! TCP alone notices that late: keepalive does not work while sent bytes wait, and their
-//! retransmission goes on for a quarter of an hour. So both ends give signs of life, whatever else
-//! they send, and each closes a connection on which it hears nothing at all. Bytes of a frame that
-//! is not whole yet are a sign as well: a slow link that carries a large frame lives.
+//! TCP alone notices that late: its keepalive does not work while sent bytes wait, and their
+//! retransmission goes on for a quarter of an hour. So both ends send keepalives, whatever else
+//! they send, and each closes a connection on which it receives nothing at all. Bytes of an
+//! incomplete frame count too: a slow link that carries a large frame is alive.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How many accepted connections there may be, by what they turned out to be.
+//! Limits on accepted connections, by class: unidentified, native client, HTTP, probe, peer.
 
 use roadstead_base::sync::{Arc, AtomicUsize, Relaxed};
 // Not `roadstead_base::sync`'s: loom has no weak references, and nothing is shared through this one.

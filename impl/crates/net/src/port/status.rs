@@ -1,4 +1,4 @@
-//! What the port can report about itself: for the admin API and the metrics.
+//! The port's status, for the admin API and the metrics.
 
 use super::{connection::Traffic, event::PeerIdentity};
 use roadstead_spec::{NodeId, wire::Version};

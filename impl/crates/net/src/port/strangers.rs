@@ -1,8 +1,7 @@
-//! Connections that have not introduced themselves, by age.
+//! Tracks unidentified connections by age, to evict the oldest when all their slots are in use.
 //!
-//! When they have all their places, the oldest one gives way. A peer or a health check needs its
-//! place for a round trip or two; connections that say nothing would keep theirs until the
-//! deadline.
+//! A peer or a health check needs its slot for a round trip or two; connections that send nothing
+//! would keep theirs until the deadline.
 
 use super::slots::ConnectionSlot;
 use std::{collections::VecDeque, sync::Weak};

@@ -1,7 +1,7 @@
-//! The bytes of a connection: as TCP carries them, or encrypted.
+//! The byte stream of a connection: plain TCP, or TLS.
 //!
-//! Plain text goes to the socket as directly as before there was TLS. An encrypted connection has a
-//! [`Cipher`] between the two, which knows no sockets; this file moves its records.
+//! Plain text goes directly to the socket. An encrypted connection has a [`Cipher`] between the
+//! two, which knows no sockets; this file moves its records.
 
 use bytes::BufMut;
 use std::{

@@ -1,4 +1,4 @@
-//! Keeps a log readable: one line per remote address and minute.
+//! Rate-limits log messages: one line per remote address and minute.
 
 use std::{collections::HashMap, net::IpAddr, time::Duration};
 

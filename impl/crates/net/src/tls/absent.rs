@@ -1,5 +1,5 @@
-//! What stands in for TLS in a build without the cargo feature `tls`: types without values, so that
-//! nobody else needs to know about the feature.
+//! Stand-ins for TLS in a build without the cargo feature `tls`: uninhabited types, so that no
+//! other module needs to know about the feature.
 
 use super::{Demands, Proof, TlsError, TlsOptions};
 use crate::port::Cipher;

@@ -1,4 +1,4 @@
-//! Certificates: read from PEM files, and asked whom they name.
+//! Reads certificates from PEM files, and extracts the names in them.
 
 use super::{
     error::TlsError,

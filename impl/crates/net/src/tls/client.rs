@@ -1,4 +1,4 @@
-//! A client's TLS.
+//! TLS for clients: the trusted authority, the client's own certificate, and the handshake.
 
 use super::{
     certificate::{Named, read_authorities, read_chain, read_key},

@@ -1,4 +1,4 @@
-//! What a node shows and what it accepts, made of its three files.
+//! Loads a node's certificate, key and trusted authority into rustls configurations.
 
 use super::{
     certificate::{Named, malformed, read_authorities, read_chain, read_key},

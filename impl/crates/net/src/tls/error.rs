@@ -1,4 +1,4 @@
-//! Why TLS cannot be set up.
+//! Errors in setting up TLS.
 
 use std::{io, path::PathBuf};
 

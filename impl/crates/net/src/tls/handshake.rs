@@ -1,5 +1,5 @@
-//! Handshakes: the socket is served where it lives, and what is computed runs on a thread of its
-//! own.
+//! TLS handshakes: socket I/O stays on the caller's thread, and the cryptography runs on a thread
+//! of its own.
 //!
 //! A handshake takes tenths of a millisecond, and some milliseconds with RSA keys or P-384. On the
 //! node's thread many new clients would hold up heartbeats; here they wait for each other.

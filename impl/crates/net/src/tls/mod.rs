@@ -1,5 +1,5 @@
-//! TLS on the shared port: what is asked of which connection, certificates that are read anew, and
-//! sessions of rustls over our sockets.
+//! TLS on the shared port: what each kind of connection must prove, certificate reloading, and
+//! rustls sessions over our sockets.
 //!
 //! A node's certificate names the node ([`TlsOptions::node_name`]), a client's certificate its user
 //! ([`ClientName`]). docs/operate/tls.md says how to turn it on and what it protects;

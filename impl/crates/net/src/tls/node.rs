@@ -1,4 +1,4 @@
-//! A node's TLS: its credentials of the moment, and both kinds of handshake.
+//! A node's TLS: its current credentials, and the handshakes of accepted and dialled connections.
 
 use super::{
     certificate::proof_of,

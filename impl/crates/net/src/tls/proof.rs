@@ -1,4 +1,4 @@
-//! What the other end of an accepted connection has proven, held against what is asked of it.
+//! The identity that the other end has proven by TLS, checked against what the port requires.
 
 use super::options::Protection;
 use roadstead_base::close::CloseReason;

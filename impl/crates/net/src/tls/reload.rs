@@ -1,5 +1,4 @@
-//! Notices that the files of `[tls]` have changed, and puts what they hold now in the place of what
-//! they held before.
+//! Reloads the certificates and the key of `[tls]` when their files change.
 
 use super::{credentials::Credentials, node::Current, options::TlsOptions};
 use roadstead_spec::NodeId;

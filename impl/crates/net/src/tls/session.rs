@@ -1,4 +1,4 @@
-//! rustls' sessions as the port uses them, and its errors in the port's words.
+//! Adapts rustls sessions to the port, and translates their errors into the port's.
 
 use crate::port::Cipher;
 use roadstead_base::close::CloseReason;

@@ -1,4 +1,4 @@
-//! The alarms of one group whose members' states differ: when they come and go, and what they say.
+//! Raises, words and clears the alarms of a group whose members' states differ.
 
 use crate::{context::Context, raft::rounds::Finding, timers::Millis};
 use roadstead_base::api_types::NamedAlarm;

@@ -1,4 +1,4 @@
-//! Requests to group 0 on version 0 connections that peers and clients dialled.
+//! Answers requests to group 0 on inbound connections with NuRaft's header (version 0).
 
 use super::places::{Owed, Seat, round_of};
 use crate::{

@@ -1,4 +1,4 @@
-//! Requests of group 0 on a version 0 connection that we dialled, and their answers.
+//! Sends group 0's requests on outbound NuRaft (version 0) connections, and matches the answers.
 
 use super::Links;
 use crate::{

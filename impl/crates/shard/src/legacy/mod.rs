@@ -1,6 +1,6 @@
 //! Compatibility with NuRaft: group 0 over connections with the legacy header (version 0).
-//! `spec::wire::legacy::translate` translates the messages; this module matches answers to
-//! requests. Raft's driver calls it through [`hooks`].
+//! `roadstead_spec::wire::legacy::translate` translates the messages; this module matches answers
+//! to requests. Raft's driver calls it through [`hooks`].
 //!
 //! Two rules hold everything together. The k-th answer of a connection belongs to its k-th request:
 //! so frames go to the very connection that they were made for, and one that cannot take them is

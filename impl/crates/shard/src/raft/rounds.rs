@@ -1,4 +1,4 @@
-//! One member's part in [comparing](crate::comparisons) the states of a Raft group.
+//! Corruption detection: one Raft member's part in [comparing](crate::comparisons) states.
 
 use super::{core::Core, membership::Membership};
 use crate::{

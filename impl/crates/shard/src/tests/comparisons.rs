@@ -1,4 +1,4 @@
-//! Members compare their states. A test changes the data of a member behind its back.
+//! Tests of corruption detection: each changes a member's data directly, bypassing the log.
 
 use super::{
     group::{

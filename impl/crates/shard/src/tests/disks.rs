@@ -1,4 +1,4 @@
-//! Disks that stall, and disks that run full.
+//! Tests with disks that stall or run full.
 
 use super::group::{Group, Kind, between, on};
 use roadstead_base::{

@@ -1,6 +1,6 @@
-//! One group on its nodes, in virtual time. A test decides which frames are lost, and sees all that
-//! were sent. The simulation asks whether a group survives; these tests ask how soon, and at what
-//! cost.
+//! The test harness for one group, in virtual time. A test decides which frames are lost, and sees
+//! all that were sent. The simulation asks whether a group survives; these tests ask how soon, and
+//! at what cost.
 
 use super::{
     STEP_MS, frames,

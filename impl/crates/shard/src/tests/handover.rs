@@ -1,4 +1,4 @@
-//! Leaders that pass their groups on.
+//! Tests of leadership transfer.
 
 use super::{Cluster, Input, Member, Millis, NODES};
 use crate::NotPassedOn;

@@ -1,4 +1,4 @@
-//! One member of a PBFT group lies: the test has its key.
+//! Tests with one Byzantine member in a PBFT group: the test has its key.
 
 use super::group::{Group, Kind::Pbft, between};
 use crate::pbft::{

@@ -1,4 +1,4 @@
-//! Groups that fail or are removed, nodes that end, and what the status says meanwhile.
+//! Tests of groups that fail or are removed, of nodes that shut down, and of the status meanwhile.
 
 use super::{
     frames,

@@ -1,4 +1,4 @@
-//! Logs stay short, in memory and on disk, and members that lack entries get them.
+//! Tests that logs stay short, in memory and on disk, and that lagging members catch up.
 
 use super::group::{GROUP, Group, Kind, between, on};
 use crate::{Input, Lifecycle};

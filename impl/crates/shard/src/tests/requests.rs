@@ -1,4 +1,4 @@
-//! What a request costs, what bounds it, and how it ends.
+//! Tests of client requests: their cost, their limits and their outcomes.
 
 use super::{
     STEP_MS, frames,

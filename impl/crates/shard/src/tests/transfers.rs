@@ -1,4 +1,4 @@
-//! A whole state on its way to a member that lacks more than the logs have.
+//! Tests of snapshot and state transfer to a member that needs entries which the logs have dropped.
 
 use super::group::{Group, Kind, between, on};
 use roadstead_base::{api_types::Flow, settings::Limits};

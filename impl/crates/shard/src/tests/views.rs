@@ -1,4 +1,4 @@
-//! When the members of a PBFT group repeat themselves, and when they replace their primary.
+//! Tests of PBFT's retransmissions and view changes.
 
 use super::group::{Group, Kind::Pbft, between};
 use roadstead_base::{

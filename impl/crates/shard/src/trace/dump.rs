@@ -1,5 +1,5 @@
-//! The file with the last records of a node on which something is wrong: [`DUMP_MAGIC`], a frame
-//! with the [`DumpHeader`], a frame per record, as in a trace.
+//! The dump file, with a node's last trace records before a failure: [`DUMP_MAGIC`], a frame with
+//! the [`DumpHeader`], a frame per record, as in a trace.
 
 use super::format::{BadFrame, Header, encode_frame, parse_headed};
 use roadstead_spec::NodeId;

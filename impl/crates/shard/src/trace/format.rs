@@ -1,4 +1,4 @@
-//! The file of one boot: [`MAGIC`], a frame with the [`Header`], a frame per record.
+//! The format of a trace file, one per boot: [`MAGIC`], a [`Header`] frame, a frame per record.
 //!
 //! ```text
 //! frame: u32 length of the payload, u32 CRC-32 of those four bytes, u32 CRC-32 of the payload

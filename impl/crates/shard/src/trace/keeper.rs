@@ -1,5 +1,5 @@
-//! Who keeps the records of a boot: a file that takes all of them, or a ring that has the last
-//! ones.
+//! Chooses where trace records go: all of them to a trace file, or the last ones to a ring buffer
+//! in memory.
 
 use super::{dump::Dump, recorder::Recorder, ring::Ring};
 use roadstead_spec::{

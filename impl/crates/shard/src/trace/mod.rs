@@ -1,9 +1,9 @@
-//! The record of a run on disk: a node's inputs and effects, precisely enough to check them
-//! afterwards (`roadstead_spec::trace`).
+//! Execution traces: a node's inputs and effects on disk, precise enough to replay them and check
+//! them against the spec (`roadstead_spec::trace`).
 //!
 //! The shard encodes records into a buffer (`Recorder`); the event loop puts the buffer into the
 //! boot's file ([`TraceFile`]) *before* it carries out what the records say. The file need not be
-//! synced for that: it survives the process, and whoever judges nodes kills processes. So a stream
+//! synced for that: it survives the process, and the fault that tests inject is a kill. So a stream
 //! that a kill ends has nothing missing before its end, and nobody has to guess what a killed node
 //! had done. A power cut may take more; replay says so.
 //!

@@ -1,4 +1,4 @@
-//! Encodes records into a buffer. It knows no file: the shard that owns it touches none.
+//! Encodes trace records into a buffer. It writes no file, since the shard does no I/O.
 
 use super::format::encode_record;
 use roadstead_spec::{

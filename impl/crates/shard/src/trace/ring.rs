@@ -1,5 +1,5 @@
-//! The last records of a node that writes no trace: kept in memory, and written to a file when
-//! something is wrong ([`super::Dumps`]).
+//! A ring buffer with the last trace records of a node that writes no trace file. It is dumped to a
+//! file when something is wrong ([`super::Dumps`]).
 //!
 //! Keeping must cost next to nothing, so it is the input that is kept: the event of each step
 //! (`effects` empty, `after` 0), before the step is taken, and what the disk said. The core is a

@@ -1,4 +1,4 @@
-//! The file of one boot, written by appending.
+//! Appends to the trace file of one boot.
 
 use super::format::{Header, MAGIC, encode_frame, file_name};
 use roadstead_store::private_folder;

@@ -1,5 +1,5 @@
-//! What the registry keeps because members change: seats of groups that this node has left, lives
-//! that were superseded, addresses, and the data folders that invitations name.
+//! The registry's records of membership changes: the hard state of groups that this node has left,
+//! superseded incarnations, addresses, and the store ids that invitations name.
 
 use super::{Change, GroupRecord, Met, NewGroup, Registry, RegistryError, TOLD_MAX};
 use roadstead_spec::{
