@@ -205,8 +205,17 @@ impl Cluster {
         }
         match side {
             Side::Acceptor => {
+                let own = current.dialled.get(&(peer, lane)).copied();
                 if let Some(older) = current.accepted.insert((peer, lane), conn) {
                     self.close(older, Side::Acceptor);
+                }
+                // The peer was upgraded: our link leads to the process before.
+                if let Some(own) = own.filter(|_| version == Version::Extended)
+                    && let Some(ends) = self.network.conns.get_mut(&own)
+                    && let Some(Remote::Node { version: Version::Legacy, .. }) =
+                        ends.end(Side::Dialer).remote
+                {
+                    self.close(own, Side::Dialer);
                 }
                 // It lives: do not sit out the rest of a long wait.
                 self.at(self.now, Event::Dial { node: id, life, peer, lane });

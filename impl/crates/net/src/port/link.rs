@@ -302,6 +302,15 @@ impl Task {
                 if let Some((_, older)) = older {
                     older.close(CloseReason::Replaced);
                 }
+                // The peer was upgraded. Our link leads to the process before, and version 0 has no
+                // signs of life by which its end would be noticed.
+                let was_legacy = LinkState::Connected { version: Version::Legacy };
+                if version == Version::Extended
+                    && peer.on(lane).state.get() == was_legacy
+                    && let Some(dialled) = &*peer.on(lane).dialled.borrow()
+                {
+                    dialled.close(CloseReason::Replaced);
+                }
                 Ok((peer, Via::Accepted(conn), slot.promote(Class::Peer)))
             }
         }

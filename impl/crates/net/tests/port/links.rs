@@ -378,6 +378,20 @@ fn a_newer_connection_replaces_the_older() {
     });
 }
 
+/// Nothing else shows that the old process is gone, where a firewall has forgotten the connection.
+#[test]
+fn a_legacy_link_ends_when_its_peer_comes_upgraded() {
+    run(async {
+        let (one, mut before) = pair();
+        before.local.policy = Policy::Legacy;
+        before.peers[0] = peer(1, free_address());
+        let (mut node, _before) = (Node::start(one), Node::start(before));
+        assert_eq!(node.up().await, Version::Legacy);
+        let _upgraded = Hand::node(node.address(), local(2), 1).await;
+        node.closed("replaced", 1).await;
+    });
+}
+
 /// Peers come and go at run time.
 #[test]
 fn peers_are_added_and_removed_at_run_time() {
