@@ -195,7 +195,9 @@ PARTS = {
             "the code of etcd's API is what its .proto files say",
             f"cargo test {APART} impl/proto/generate/Cargo.toml",
         ),
-        light("loom", "what threads share, in every order", f"cargo test --release {APART} conformance/loom/Cargo.toml"),
+        light(
+            "loom", "what threads share, in every order", f"cargo test --release {APART} conformance/loom/Cargo.toml"
+        ),
         light("library", "the library alone brings neither HTTP nor command line", ".ci/slim"),
         light(
             "docs",
@@ -221,7 +223,9 @@ PARTS = {
             f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run",
             15,
             BUILT,
-            pieces=each(f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run {{}}", "ls conformance/programs/sessions"),
+            pieces=each(
+                f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run {{}}", "ls conformance/programs/sessions"
+            ),
         ),
         Step(
             "services",
@@ -229,7 +233,9 @@ PARTS = {
             f"PROGRAMS=$PWD/{DEBUG} conformance/services/run",
             15,
             BUILT,
-            pieces=each(f"PROGRAMS=$PWD/{DEBUG} conformance/services/run {{}}", r"printf '%s\n' kv contract utxo ledger"),
+            pieces=each(
+                f"PROGRAMS=$PWD/{DEBUG} conformance/services/run {{}}", r"printf '%s\n' kv contract utxo ledger"
+            ),
         ),
     ],
     "searches": [
@@ -253,12 +259,18 @@ PARTS = {
             pieces=model_mutant_pieces,
         ),
         light(
-            "proof-mutants", "bugs of the protocols break the proofs", "model/proof/check mutants", ("tools",), beside=True
+            "proof-mutants",
+            "bugs of the protocols break the proofs",
+            "model/proof/check mutants",
+            ("tools",),
+            beside=True,
         ),
         Step(
             "proof-steps",
             "the core takes only steps of the proved protocol",
-            "; ".join(f"{CHECKED}/roadstead-model {it}" for it in ["steps | model/proof/check runs --every-rule", *REFUSED]),
+            "; ".join(
+                f"{CHECKED}/roadstead-model {it}" for it in ["steps | model/proof/check runs --every-rule", *REFUSED]
+            ),
             45,
             OPTIMIZED,
             beside=True,

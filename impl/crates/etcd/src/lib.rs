@@ -1,9 +1,9 @@
 //! etcd's v3 gRPC API, so that etcd's clients and tools work against a group. `docs/use/etcd.md`
 //! says what is served and what differs.
 //!
-//! A call is decoded, its group is found ([`keyspace`]), the request is translated ([`translate`])
-//! and handed to the group as any other client's, and the answer is translated back ([`answer`],
-//! [`error`]). All of it happens on the node's one thread, in the connection's own task.
+//! A call is decoded, its group is found (`keyspace`), the request is translated (`translate`)
+//! and handed to the group as any other client's, and the answer is translated back (`answer`,
+//! `error`). All of it happens on the node's one thread, in the connection's own task.
 
 mod alarms;
 mod answer;

@@ -10,7 +10,7 @@
 //! Its workers have one queue of 1,000 messages. Each commit into a full memtable adds "rotate",
 //! and the worker that rotates waits for room to add "flush". So a worker that was busy for 1,000
 //! such commits may wait for itself permanently. Here no commit goes into a full memtable
-//! ([`FjallEngine::make_room`]), and the queue gets a few messages per memtable.
+//! (`FjallEngine::make_room`), and the queue gets a few messages per memtable.
 
 use super::space::Disk;
 use bytes::Bytes;

@@ -2,7 +2,7 @@
 
 use roadstead_spec::wire::MessageType;
 
-/// Who may make a request over HTTP or gRPC. [`super::page`] has the words for each.
+/// Who may make a request over HTTP or gRPC. [`super::page()`] has the words for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "`page` says what each means")]
 pub enum Rule {
