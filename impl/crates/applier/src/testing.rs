@@ -3,6 +3,7 @@
 //!
 //! ```
 //! use bytes::Bytes;
+//! # mod roadstead { pub use {roadstead_applier as applier, roadstead_base::state_machine}; }
 //! use roadstead::applier::testing::StateMachineHarness;
 //! use roadstead::state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite};
 //!

@@ -8,6 +8,7 @@
 //!
 //! ```no_run
 //! # async fn example() {
+//! # mod roadstead { pub use {roadstead_client as client, roadstead_spec::GroupId}; }
 //! use roadstead::client::{Client, ClientOptions, Outcome};
 //! use roadstead::GroupId;
 //!

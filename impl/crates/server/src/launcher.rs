@@ -161,6 +161,9 @@ impl Drop for Launcher {
 /// setting that they lack becomes a method of this type.
 ///
 /// ```
+/// # mod roadstead {
+/// #     pub use {roadstead_node::NodeOptions, roadstead_server::launcher::Launcher, roadstead_spec::NodeId};
+/// # }
 /// use roadstead::{Launcher, NodeId, NodeOptions};
 ///
 /// # #[tokio::main(flavor = "current_thread")]

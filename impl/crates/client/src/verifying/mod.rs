@@ -30,6 +30,7 @@ const PATIENCE_PARTS: u32 = 8;
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// # mod roadstead { pub use {roadstead_client as client, roadstead_spec::GroupId}; }
 /// use roadstead::client::{ClientOptions, KvClient, Members, VerifyingClient};
 ///
 /// let group = roadstead::GroupId::new(1).unwrap();
