@@ -20,6 +20,7 @@ pub(crate) enum RelayCommand {
         reply: oneshot::Sender<Response>,
     },
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
+    CanRelay(oneshot::Sender<bool>),
     Route(Vec<GroupId>),
     OpenGate(GroupId, u64, oneshot::Sender<()>),
 }
@@ -46,6 +47,12 @@ impl Handle {
     #[doc(hidden)]
     pub async fn peers_met(&self) -> BTreeMap<NodeId, bool> {
         self.ask(|reply| Command::Relay(RelayCommand::PeersMet(reply))).await.unwrap_or_default()
+    }
+
+    /// Whether a request can be relayed to some peer.
+    #[doc(hidden)]
+    pub async fn can_relay(&self) -> bool {
+        self.ask(|reply| Command::Relay(RelayCommand::CanRelay(reply))).await.unwrap_or_default()
     }
 
     /// Names the routed groups, the one that decides about users first. If there are several,
@@ -75,6 +82,7 @@ impl EventLoop {
                 self.parts.shard.request_as_node(now, via, group, request);
             }
             RelayCommand::PeersMet(reply) => drop(reply.send(self.parts.shard.peers_met())),
+            RelayCommand::CanRelay(reply) => _ = reply.send(self.parts.shard.can_relay()),
             RelayCommand::Route(groups) => {
                 let shard = &mut self.parts.shard;
                 groups.first().into_iter().for_each(|first| shard.set_users_group(*first));

@@ -51,6 +51,11 @@ impl Shard {
         met.map(|peer| (peer, !self.ctx.features.may_lack(peer, FEATURE_USERS))).collect()
     }
 
+    /// Whether a request can be relayed to some peer. That comes later than its connection.
+    pub fn can_relay(&self) -> bool {
+        !self.ctx.links.is_empty()
+    }
+
     /// Hands a request to this node's member of a group, past its gate, or to that of a peer.
     pub fn request_as_node(
         &mut self,

@@ -2,7 +2,7 @@
 //! whether the caller is root.
 
 use roadstead_base::{
-    api_types::{GroupState, GroupStatus, PeerState},
+    api_types::{GroupState, GroupStatus},
     response::{Rejection, Response},
 };
 use roadstead_config::Protocol;
@@ -107,11 +107,15 @@ impl Users {
     /// What the peers say, of a node that has no routed group: it is new, or has lost its disk. What
     /// an operator does here reaches them, as addresses do.
     async fn of_peers(&self, identity: &Identity) -> Standing {
+        // A peer that cannot be asked gives the same answer as one without users.
+        let could_ask = self.handle.can_relay().await;
         match self.standing(Relay::USERS, Consistency::Linearizable, identity).await {
             Ok(standing) => standing,
             Err(Rejection::NoSuchGroup) => {
                 let Some(node) = self.handle.status().await else { return Standing::Unknown };
-                let is_cut_off = node.peers.iter().all(|it| it.state != PeerState::Connected);
+                let has_asked = could_ask && self.handle.can_relay().await;
+                let is_cut_off =
+                    !has_asked && node.peers.iter().all(|it| it.header_version != Some(0));
                 let waits = node.groups.total == 0 && !node.peers.is_empty() && is_cut_off;
                 if waits { Standing::Unknown } else { Standing::Off }
             }
