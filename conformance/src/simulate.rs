@@ -209,8 +209,8 @@ fn tell(sums: &Sums, took: Duration) {
     }
     if sums.lost > 0 {
         println!(
-            "{} data folders lost, {} histories set aside; {} runs excused, in which a node that \
-             could not know it met a peer that could not either; {} groups may wait for an operator",
+            "{} data folders lost, {} histories set aside; {} runs excused (a loss that nobody \
+             could know of, or of the only voter); {} groups may wait for an operator",
             sums.lost, sums.set_aside, sums.excused, sums.waiting
         );
     }

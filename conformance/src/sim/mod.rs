@@ -79,7 +79,7 @@ pub struct Report {
     pub lost: u64,
     /// Histories that a member has set aside.
     pub set_aside: u64,
-    /// A node that could not know of its loss met a peer that could not either, see [`losses`].
+    /// Nobody could know of a loss, or it hit the only voter of a group; see [`losses`].
     pub excused: bool,
     /// Groups that rightly wait for an operator in the end.
     pub waiting: usize,
