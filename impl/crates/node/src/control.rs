@@ -119,7 +119,7 @@ impl EventLoop {
         }));
     }
 
-    /// An heir has an election timeout to take over; that it has done so is heard a little later.
+    /// The transfer target has an election timeout to take over, and news of it comes a little later.
     fn lead(&mut self, group: GroupId, to: NodeId) -> Result<Duration, GroupError> {
         let now = self.now();
         if self.parts.shard.status(group).is_none() {

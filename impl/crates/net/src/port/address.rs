@@ -68,25 +68,25 @@ impl Address {
         }
     }
 
-    /// Connects; each machine that the name stands for may take `patience` to answer.
-    pub async fn connect(&mut self, patience: Duration) -> Result<TcpStream, NotConnected> {
+    /// Connects; each machine that the name stands for may take `limit` to answer.
+    pub async fn connect(&mut self, limit: Duration) -> Result<TcpStream, NotConnected> {
         let mut why = "the name stands for no address".to_owned();
-        for place in self.find(patience).await?.into_iter().take(PLACES_MAX) {
-            match timeout(patience, TcpStream::connect(place)).await {
+        for place in self.find(limit).await?.into_iter().take(PLACES_MAX) {
+            match timeout(limit, TcpStream::connect(place)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => why = error.to_string(),
-                Err(_) => why = format!("no answer within {patience:?}"),
+                Err(_) => why = format!("no answer within {limit:?}"),
             }
         }
         Err(NotConnected::Machine(why))
     }
 
-    /// The addresses behind the name, as far as they are known after `patience`.
-    async fn find(&mut self, patience: Duration) -> Result<Vec<SocketAddr>, NotConnected> {
+    /// The addresses behind the name, as far as they are known after `limit`.
+    async fn find(&mut self, limit: Duration) -> Result<Vec<SocketAddr>, NotConnected> {
         if let Ok(place) = self.text.parse() {
             return Ok(vec![place]);
         }
-        let patience = if self.known.is_empty() { patience } else { patience.min(HEAD_START) };
+        let limit = if self.known.is_empty() { limit } else { limit.min(HEAD_START) };
         let running =
             match self.running.take().filter(|running| running.since.elapsed() < STALE_AFTER) {
                 Some(running) => running,
@@ -96,7 +96,7 @@ impl Address {
                     ))
                 })?,
             };
-        let answered = timeout(patience, &mut self.running.insert(running).found).await;
+        let answered = timeout(limit, &mut self.running.insert(running).found).await;
         let why = match answered {
             Err(_) => "the name servers have not answered yet".to_owned(),
             Ok(found) => {

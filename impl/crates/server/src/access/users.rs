@@ -114,8 +114,9 @@ impl Users {
             Err(Rejection::NoSuchGroup) => {
                 let Some(node) = self.handle.status().await else { return Standing::Unknown };
                 let has_asked = could_ask && self.handle.can_relay().await;
-                let is_cut_off =
-                    !has_asked && node.peers.iter().all(|it| it.header_version != Some(0));
+                // Nothing is relayed over the legacy header, so waiting for such a peer would never end.
+                let has_legacy_peer = node.peers.iter().any(|it| it.header_version == Some(0));
+                let is_cut_off = !has_asked && !has_legacy_peer;
                 let waits = node.groups.total == 0 && !node.peers.is_empty() && is_cut_off;
                 if waits { Standing::Unknown } else { Standing::Off }
             }

@@ -468,13 +468,13 @@ fn a_machine_proposes_when_its_time_has_come(kind: Kind) {
 #[test]
 fn a_machine_hears_of_a_new_leader() {
     let mut group = Group::new(Kind::Raft);
-    let (leader, heir) = (group.leader, group.follower);
+    let (leader, target) = (group.leader, group.follower);
     group.write(leader, "wind");
     group.pass(1_700);
     let now = group.now;
-    group.host(leader).shard.pass_on(now, GROUP, heir).unwrap();
+    group.host(leader).shard.pass_on(now, GROUP, target).unwrap();
     group.pass(1_400);
-    let read = group.read(heir, Linearizable);
+    let read = group.read(target, Linearizable);
     assert_eq!(group.count(read, 50), 1, "its two seconds have begun anew");
     group.rests_with(2);
 }
