@@ -14,6 +14,8 @@ from steps import ROOT, Step
 
 # In the environment of a step. It finds the step's processes, also those that have left their parent or its session.
 MARK = "ROADSTEAD_CI_STEP"
+# A process that waits for a disk does not end on a signal, and must not hold up the run for good.
+KILL_SECONDS = 30
 
 
 @dataclass(frozen=True)
@@ -76,17 +78,28 @@ class Running:
         self.clear()
         return Result(self.step.name, verdict, seconds, usage.ru_utime + usage.ru_stime, output)
 
-    def kill(self) -> list[str]:
-        """Ends all processes of the step, and returns their command lines."""
+    def processes(self) -> dict[int, str]:
+        """The command lines of the step's processes."""
         mark, found = f"{MARK}={self.scratch}".encode(), {}
         for folder in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
                 if mark in (folder / "environ").read_bytes().split(b"\0"):
                     found[int(folder.name)] = (folder / "cmdline").read_text(errors="replace").replace("\0", " ")
-        for pid in [-self.process.pid, *found]:
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        return [found[pid] for pid in sorted(found)]
+        return found
+
+    def kill(self) -> list[str]:
+        """Ends all processes of the step, waits until they are gone, and returns their command lines."""
+        found = left = self.processes()
+        deadline = time.monotonic() + KILL_SECONDS
+        # A signal takes effect only when its process next gets a core, and one may have forked meanwhile.
+        while True:
+            for pid in [-self.process.pid, *left]:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            left = self.processes()
+            if not left or time.monotonic() > deadline:
+                return [found[pid] for pid in sorted(found)]
+            time.sleep(0.01)
 
     def clear(self) -> None:
         shutil.rmtree(self.scratch, ignore_errors=True)

@@ -1,5 +1,7 @@
 import io
 import re
+import shlex
+import sys
 import unittest
 from contextlib import redirect_stdout
 from pathlib import Path
@@ -15,13 +17,26 @@ def run(*steps, ends_at_failure=False):
     return {it.name: it.verdict for it in runner.results}, output.getvalue()
 
 
+def command_line(pid):
+    """Empty once the process has ended, whether or not it is reaped."""
+    try:
+        return Path(f"/proc/{pid}/cmdline").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return ""
+
+
 class Tiers(unittest.TestCase):
     def test_a_step_that_hangs_is_named_and_ended_with_all_its_processes(self):
         verdicts, output = run(Step("stuck", "", "setsid sleep 601 & echo pid $!; wait", 0.03))
         self.assertEqual(verdicts, {"stuck": "HUNG"})
         self.assertIn("\n  sleep 601", output)
-        status = Path(f"/proc/{re.search(r'pid ([0-9]+)', output)[1]}/cmdline")
-        self.assertTrue(not status.exists() or status.read_text() == "")
+        self.assertEqual(command_line(re.search(r"pid ([0-9]+)", output)[1]), "")
+
+    def test_a_process_that_forks_while_it_is_ended_leaves_no_child(self):
+        forks = "import os, time\nwhile pid := os.fork():\n print('pid', pid, flush=True); time.sleep(0.001)"
+        forks += "\ntime.sleep(20)"
+        _, output = run(Step("forks", "", f"setsid {sys.executable} -c {shlex.quote(forks)} & wait", 0.005))
+        self.assertEqual([pid for pid in re.findall(r"pid ([0-9]+)", output) if command_line(pid)], [])
 
     def test_a_failure_anywhere_in_a_command_fails_its_step(self):
         steps = [Step("pipe", "", "false | true", 1), Step("list", "", "false; true", 1, beside=True)]
