@@ -188,9 +188,13 @@ const LIVES: i32 = 200;
 const FIRST: i32 = 1_000;
 /// A write of the group beside them takes no longer than this.
 const LONGEST_WRITE_MAX: Duration = Duration::from_secs(2);
+/// Without it a node first asks a group for its users. That takes a second if the other members
+/// have just removed the group.
+const TOKEN: &str = "a-token-for-this-test";
 
 /// Adds and removes groups on one node, one of each per slot.
 fn churn(endpoint: &str, slots: i32, begun: Instant) -> Result<(), String> {
+    let token = format!("Authorization: Bearer {TOKEN}\r\n");
     for slot in 0..slots + LIVES {
         let due = begun + Duration::from_secs(1) / PER_SECOND * slot as u32;
         // The rate is what is asked for, so the clock says when.
@@ -198,12 +202,12 @@ fn churn(endpoint: &str, slots: i32, begun: Instant) -> Result<(), String> {
         if slot < slots {
             let group =
                 json!({"id": FIRST + slot, "members": [1, 2, 3], "consensus_protocol": "raft"});
-            admin::send(endpoint, "POST", "/v1/groups", &group)
+            admin::send_with(endpoint, "POST", "/v1/groups", &token, &group)
                 .map_err(|error| format!("add {}: {error}", FIRST + slot))?;
         }
         if slot >= LIVES {
             let id = FIRST + slot - LIVES;
-            admin::send(endpoint, "DELETE", &format!("/v1/groups/{id}"), &Value::Null)
+            admin::send_with(endpoint, "DELETE", &format!("/v1/groups/{id}"), &token, &Value::Null)
                 .map_err(|error| format!("remove {id}: {error}"))?;
         }
     }
@@ -213,7 +217,7 @@ fn churn(endpoint: &str, slots: i32, begun: Instant) -> Result<(), String> {
 #[test]
 #[ignore = "long tier"]
 fn groups_come_and_go_fast_and_disturb_nobody() {
-    let mut cluster = Cluster::new(&[1], "");
+    let mut cluster = Cluster::new(&[1], &format!("[admin]\ntoken = \"{TOKEN}\"\n"));
     calm(&cluster);
     (1..=3).for_each(|id| cluster.node(id).start());
     cluster.wait_for_leaders();
