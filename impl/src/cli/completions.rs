@@ -4,7 +4,7 @@ use clap::{Args as ClapArgs, CommandFactory};
 use clap_complete::Shell;
 
 use super::Cli;
-use roadstead_cli::{failure::Failure, output::Output};
+use roadstead_command::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Examples:

@@ -14,9 +14,8 @@ use clap::{Parser, Subcommand};
 use roadstead_bench as bench;
 #[cfg(feature = "evm")]
 use roadstead_cli::contract;
-use roadstead_cli::{
-    certs, check, dev, group, keys, kv, ledger, log, output::Output, repair, status,
-};
+use roadstead_cli::{certs, check, dev, group, keys, kv, ledger, log, repair, status};
+use roadstead_command::output::Output;
 use roadstead_store::format::FORMAT;
 
 static VERSION: LazyLock<String> =

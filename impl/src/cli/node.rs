@@ -13,7 +13,8 @@ use roadstead_server::launcher::Launcher;
 use roadstead_store::{Expected, Store};
 
 use super::logging;
-use roadstead_cli::{block_on, failure::Failure, members, output::Output, signals::Stop};
+use roadstead_cli::members;
+use roadstead_command::{block_on, failure::Failure, output::Output, signals::Stop};
 
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \

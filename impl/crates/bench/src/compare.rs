@@ -8,7 +8,7 @@ use super::{
     report::{Comparison, FORMAT, LOAD_MAX, Round, Run},
     run::{Settings, Subject},
 };
-use roadstead_cli::failure::Failure;
+use roadstead_command::failure::Failure;
 
 /// What to compare.
 #[derive(Debug)]

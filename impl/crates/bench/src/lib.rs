@@ -38,7 +38,7 @@ use self::{
     run::{Settings, Subject},
     target::{NamedTarget, Target},
 };
-use roadstead_cli::{block_on, endpoints::Endpoints, failure::Failure, output::Output};
+use roadstead_command::{block_on, endpoints::Endpoints, failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 A write counts when it is acknowledged: committed on a quorum of disks and applied. Each run says \

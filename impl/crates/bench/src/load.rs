@@ -24,7 +24,7 @@ use super::{
     session::{Ask, Request, Sessions},
     workload::{Pace, Workload},
 };
-use roadstead_cli::failure::Failure;
+use roadstead_command::failure::Failure;
 
 /// How long a client of a closed loop rests after a failure, so that a target without a leader is
 /// not asked in a busy loop.

@@ -4,7 +4,7 @@
 use clap::{Args as ClapArgs, Parser, ValueEnum};
 use serde::{Deserialize, Serialize};
 
-use roadstead_cli::failure::Failure;
+use roadstead_command::failure::Failure;
 
 /// The choices of a run; what is absent has the default that its text names.
 #[derive(ClapArgs, Clone, Debug, Default)]
@@ -50,7 +50,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub groups: Option<u32>,
     /// The groups' service; all but kv are asked for signed transfers [default: kv]
-    #[arg(long, value_parser = roadstead_cli::dev::service)]
+    #[arg(long, value_parser = roadstead_command::service::name)]
     pub(super) service: Option<&'static str>,
     /// The service utxo: file with the secret of an owner who gives each client one coin, for good
     #[arg(long, value_name = "FILE")]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::report::{Round, Run};
-use roadstead_cli::output::seconds;
+use roadstead_command::output::seconds;
 
 /// A figure that comparisons divide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

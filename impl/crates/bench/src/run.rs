@@ -28,7 +28,7 @@ use super::{
     watch::Watch,
     workload::Workload,
 };
-use roadstead_cli::{admin::Admin, endpoints::Endpoints, failure::Failure};
+use roadstead_command::{admin::Admin, endpoints::Endpoints, failure::Failure};
 
 /// What is the same for all runs of a command.
 #[derive(Debug)]

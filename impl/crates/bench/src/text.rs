@@ -6,7 +6,7 @@ use super::{
     report::{Comparison, LOAD_MAX, Latency, Run},
     workload::Pace,
 };
-use roadstead_cli::output::{lines, seconds, table};
+use roadstead_command::output::{lines, seconds, table};
 
 /// Above this the generator is likely to be what limits a run.
 const GENERATOR_BUSY_MAX: f64 = 0.9;

@@ -13,7 +13,7 @@ use super::{
     record::Times,
     report::Cost,
 };
-use roadstead_cli::admin::Admin;
+use roadstead_command::admin::Admin;
 
 /// Counters of syncs of the log, as the nodes' metrics call them: ours, with the witness, and
 /// etcd's. What of these a node has is added up.

@@ -6,7 +6,7 @@ use super::{
     options::{Arrivals, EndpointMode, Options, ReadConsistency},
     target::Protocol,
 };
-use roadstead_cli::failure::Failure;
+use roadstead_command::failure::Failure;
 
 /// Different keys unless the user says otherwise.
 const KEYS: u32 = 100_000_000;

@@ -6,10 +6,7 @@ use clap::{Args as ClapArgs, Subcommand};
 use serde::Serialize;
 
 use super::{failure::Failure, output::Output};
-use roadstead_net::tls::{
-    authority,
-    authority::{InitError, Plan},
-};
+use roadstead_net::tls::authority::{self, Plan};
 
 /// How this machine's own clients dial its nodes.
 pub(super) const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
@@ -74,13 +71,4 @@ pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
     output.value(&Made { files }, |made| {
         made.files.iter().map(|file| format!("{}\n", file.display())).collect()
     })
-}
-
-impl From<InitError> for Failure {
-    fn from(error: InitError) -> Self {
-        match error {
-            InitError::Certificate(_) => Self::Usage(error.to_string()),
-            InitError::Exists(_) | InitError::Write { .. } => Self::failed(error.to_string()),
-        }
-    }
 }

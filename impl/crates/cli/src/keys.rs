@@ -6,7 +6,7 @@ use clap::{Args as ClapArgs, Subcommand};
 use serde::Serialize;
 
 use super::{failure::Failure, output::Output};
-use roadstead_base::keys::{KeyError, SecretKey};
+use roadstead_base::keys::SecretKey;
 
 const AFTER_HELP: &str = "\
 Members of a pbft group sign what they say. Each node has a secret of its own, which never leaves \
@@ -60,10 +60,4 @@ pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
     output.value(&Shown { key: key?.public().to_string() }, |shown| {
         format!("key = \"{}\"\n", shown.key)
     })
-}
-
-impl From<KeyError> for Failure {
-    fn from(error: KeyError) -> Self {
-        Self::failed(error.to_string())
-    }
 }

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use self::series::Figure;
 use super::report::{FORMAT, Results};
-use roadstead_cli::{failure::Failure, output::Output};
+use roadstead_command::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 The files hold what --save or --json wrote: one value per line. Runs of one name and one workload \

@@ -18,7 +18,7 @@ use super::{
     Ask, Failed, Request, Sessions,
     leader::Leaders,
 };
-use roadstead_cli::{connector::Connector, failure::Failure};
+use roadstead_command::{connector::Connector, failure::Failure};
 
 /// Metadata that names the group of a request.
 pub(super) const GROUP: &str = "roadstead-group";

@@ -19,7 +19,7 @@ use super::{
     super::{options::EndpointMode, workload::Workload},
     etcd::{GROUP, connect},
 };
-use roadstead_cli::failure::Failure;
+use roadstead_command::failure::Failure;
 
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 

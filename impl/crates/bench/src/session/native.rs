@@ -3,11 +3,11 @@
 use std::{path::Path, time::Duration};
 
 use roadstead_base::settings::HostPort;
-use roadstead_cli::{endpoints::members, failure::Failure};
 use roadstead_client::{
     CallFailure, Client, ClientOptions, Consistency, KvClient, Rejected, ServiceClient, Unknown,
     VerifyingClient,
 };
+use roadstead_command::{endpoints::members, failure::Failure};
 use roadstead_kv::{PutRequest, RangeRequest};
 use roadstead_net::tls::ClientTls;
 use roadstead_spec::GroupId;

@@ -6,8 +6,8 @@ use super::{
     Ask, Failed, NativeSessions, Request, Sessions,
 };
 use roadstead_base::keys::SecretKey;
-use roadstead_cli::{failure::Failure, ledger::pay};
 use roadstead_client::ServiceClient;
+use roadstead_command::{failure::Failure, wallet::pay};
 use roadstead_services::ledger::{Body, Id, Operation, Output, OutputId, calls};
 use std::{cell::Cell, path::Path, rc::Rc};
 

@@ -2,8 +2,8 @@
 //! group's gas must be free.
 
 use super::{Ask, Failed, Request};
-use roadstead_cli::{contract::abi, failure::Failure};
 use roadstead_client::ServiceClient;
+use roadstead_command::{abi, failure::Failure};
 use roadstead_services::contract::{About, Address, Message, Wallet, calls};
 use std::{cell::Cell, rc::Rc};
 

@@ -19,7 +19,6 @@ use clap::Args as ClapArgs;
 use self::{layout::Layout, screen::Screen};
 use super::{block_on, failure::Failure, output::Output};
 use roadstead_config::Protocol;
-use roadstead_services as service;
 
 const AFTER_HELP: &str = "\
 Each node's folder DIR/nN/ holds node.toml, pid, log and data/. What is there already is started \
@@ -43,7 +42,7 @@ pub struct Args {
     #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
     protocol: Option<Protocol>,
     /// What the groups replicate [default: as the folder's groups, else kv]
-    #[arg(long, value_name = "SERVICE", value_parser = service)]
+    #[arg(long, value_name = "SERVICE", value_parser = crate::service::name)]
     service: Option<&'static str>,
     /// Nodes, 1 to 7 [default: those of the folder, else 3, and 4 for pbft]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=7))]
@@ -72,10 +71,6 @@ pub struct Args {
 
 fn protocol(word: &str) -> Result<Protocol, String> {
     Protocol::parse(word).ok_or_else(|| format!("write {}", Protocol::ALLOWED))
-}
-
-pub fn service(word: &str) -> Result<&'static str, String> {
-    service::known(word).ok_or_else(|| format!("write {}", service::allowed()))
 }
 
 pub fn run(args: &Args, output: Output) -> Result<(), Failure> {

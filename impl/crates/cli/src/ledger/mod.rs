@@ -10,8 +10,6 @@ use roadstead_base::keys::SecretKey;
 use roadstead_services::ledger::Owner;
 use std::path::{Path, PathBuf};
 
-pub use write::pay;
-
 /// What both services have.
 #[derive(Debug, Subcommand)]
 pub enum Utxo {

@@ -5,9 +5,9 @@ use crate::{
     failure::Failure,
     output::{Output, lines, table},
     service::Target,
+    wallet::unspent,
 };
-use roadstead_client::ServiceClient;
-use roadstead_services::ledger::{Id, Operation, Owner, PAGE_MAX, Recorded, Unspent, calls};
+use roadstead_services::ledger::{Id, Operation, Owner, Recorded, calls};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -86,22 +86,6 @@ impl One {
     pub(super) async fn run(&self, output: Output) -> Result<(), Failure> {
         let found = self.target.client()?.call(calls::transaction(self.id)).await?;
         print(output, &found.ok_or_else(|| Failure::refused("this group has no such transaction"))?)
-    }
-}
-
-/// All pages. They are of different moments if the owner spends meanwhile.
-pub(super) async fn unspent(
-    client: &ServiceClient,
-    owner: Owner,
-    asset: Option<Id>,
-) -> Result<Vec<Unspent>, Failure> {
-    let mut all = Vec::<Unspent>::new();
-    loop {
-        let page = client.call(calls::unspent(owner, asset, all.last().map(|it| it.id))).await?;
-        all.extend(&page);
-        if page.len() < PAGE_MAX as usize {
-            return Ok(all);
-        }
     }
 }
 

@@ -1,12 +1,11 @@
 //! The ledger commands that write: create an asset, transfer units of it.
 
-use super::{owner, read::unspent};
-use crate::{failure::Failure, service::Target};
+use super::owner;
+use crate::{failure::Failure, service::Target, wallet::pay};
 use roadstead_base::keys::SecretKey;
-use roadstead_client::ServiceClient;
-use roadstead_services::ledger::{About, Body, Id, Operation, Output, Owner, PARTS_MAX, calls};
+use roadstead_services::ledger::{Body, Id, Operation, Output, calls};
 use serde_json::json;
-use std::{cmp::Reverse, collections::BTreeMap, path::PathBuf};
+use std::path::PathBuf;
 
 const CREATE_HELP: &str = "\
 Prints the id of the transaction, which is that of the asset.
@@ -85,52 +84,6 @@ impl Transfer {
             pay(&self.target.client()?, &keys, self.asset, self.to.clone(), &self.metadata).await?,
         )
     }
-}
-
-/// Makes these outputs, and one for the change behind them. Returns the transaction's number and
-/// id.
-pub async fn pay(
-    client: &ServiceClient,
-    keys: &[SecretKey],
-    asset: Option<Id>,
-    mut outputs: Vec<Output>,
-    metadata: &str,
-) -> Result<(u64, Id), Failure> {
-    let About { group, coin, .. } = client.call(calls::about()).await?;
-    let asset =
-        asset.or(coin).ok_or_else(|| Failure::Usage("name the asset: --asset ID".into()))?;
-    let mut owned = Vec::new();
-    for (owner, key) in
-        keys.iter().map(|key| (key.public().into(), key)).collect::<BTreeMap<Owner, _>>()
-    {
-        owned.extend(
-            unspent(client, owner, Some(asset)).await?.into_iter().map(|it| (it, owner, key)),
-        );
-    }
-    owned.sort_by_key(|(output, ..)| Reverse(output.amount));
-    let wanted: u128 = outputs.iter().map(|it| u128::from(it.amount)).sum();
-    let (mut inputs, mut signers, mut taken) = (Vec::new(), BTreeMap::new(), 0);
-    for (output, owner, key) in owned.into_iter().take(PARTS_MAX) {
-        inputs.push(output.id);
-        signers.insert(owner, key);
-        taken += u128::from(output.amount);
-        if taken >= wanted {
-            // Less than this output held, so it fits.
-            outputs.extend(
-                (taken > wanted).then(|| Output { owner, amount: (taken - wanted) as u64 }),
-            );
-            let body = Body {
-                operation: Operation::Transfer { asset, inputs },
-                outputs,
-                metadata: metadata.to_owned(),
-            };
-            return Ok(client.call(calls::submit(body.sign(group, signers.into_values()))).await?);
-        }
-    }
-    Err(Failure::refused(format!(
-        "insufficient funds: {wanted} are needed, and one transaction can spend {taken} of the \
-         senders"
-    )))
 }
 
 fn payment(text: &str) -> Result<Output, String> {

@@ -23,7 +23,7 @@ pub struct Connector {
 
 impl Connector {
     /// For HTTP/1.1.
-    pub(super) fn new(timeout: Duration, tls: Option<ClientTls>) -> Self {
+    pub fn new(timeout: Duration, tls: Option<ClientTls>) -> Self {
         let mut tcp = HttpConnector::new();
         tcp.set_connect_timeout(Some(timeout));
         tcp.set_nodelay(true);
@@ -37,7 +37,7 @@ impl Connector {
     }
 
     /// How addresses begin.
-    pub(super) const fn scheme(&self) -> &'static str {
+    pub const fn scheme(&self) -> &'static str {
         if self.tls.is_some() { "https" } else { "http" }
     }
 }

@@ -30,7 +30,7 @@ pub fn function(text: &str) -> Result<Function, String> {
 }
 
 /// What a function has returned; its bytes, if it names no results.
-pub(super) fn results(function: &Function, data: &Data) -> Result<Vec<Value>, Failure> {
+pub fn results(function: &Function, data: &Data) -> Result<Vec<Value>, Failure> {
     if function.outputs.is_empty() {
         return Ok(vec![json!(data)]);
     }

@@ -17,7 +17,7 @@ use roadstead_spec::GroupId;
 use super::failure::Failure;
 
 /// The ports of `roadstead dev`: a fresh clone needs no option, and one dead node hides nothing.
-pub(super) const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402";
+pub const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402";
 
 /// Options of every command that talks to a cluster.
 #[derive(Args, Clone, Debug)]
@@ -75,17 +75,17 @@ impl FromStr for Endpoint {
 #[derive(Args, Clone, Debug)]
 pub struct Writer {
     #[command(flatten)]
-    pub(super) endpoints: Endpoints,
+    pub endpoints: Endpoints,
     /// The admin token of the nodes' configuration; it goes before --user
     #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
-    pub(super) token: Option<String>,
+    pub token: Option<String>,
     #[command(flatten)]
-    pub(super) user: User,
+    pub user: User,
 }
 
 /// Who asks, where users are on.
 #[derive(Args, Clone)]
-pub(super) struct User {
+pub struct User {
     /// Where users are on: who asks [default: the user that --cert names]
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ROADSTEAD_USER", hide_env_values = true)]
     user: Option<String>,
@@ -102,7 +102,7 @@ impl std::fmt::Debug for User {
 
 impl User {
     /// `None` if no user is named.
-    pub(super) fn credentials(&self) -> Result<Option<Credentials>, Failure> {
+    pub fn credentials(&self) -> Result<Option<Credentials>, Failure> {
         let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
         let (user, password) = match (&self.user, &self.password) {
             (None, None) => return Ok(None),
@@ -158,7 +158,7 @@ impl Endpoints {
     }
 
     /// Nobody answered.
-    pub(super) fn nobody(&self, reasons: &[String]) -> Failure {
+    pub fn nobody(&self, reasons: &[String]) -> Failure {
         Failure::unavailable(
             format!("no endpoint answers: {}", reasons.join("; ")),
             "start a node (roadstead dev, roadstead node --config FILE) or name others with \

@@ -32,7 +32,7 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
 
 /// What to do about a node that lacks what a command needs.
-pub(super) const UPGRADE: &str = "upgrade the node, and repeat the command";
+pub const UPGRADE: &str = "upgrade the node, and repeat the command";
 
 /// Asks nodes; cheap to clone, connections are shared.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ pub enum AdminError {
 
 impl AdminError {
     /// The refusal's kind; `None` if no answer came.
-    pub(super) fn code(&self) -> Option<ErrorCode> {
+    pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Unreachable { .. } => None,
             Self::Refused { body, .. } => Some(body.code),
@@ -74,7 +74,7 @@ impl AdminError {
     }
 
     /// Whether the node has refused the request because it does not know this field.
-    pub(super) fn lacks_field(&self, field: &str) -> bool {
+    pub fn lacks_field(&self, field: &str) -> bool {
         matches!(self, Self::Refused { body, .. } if unknown_field(body) == Some(field))
     }
 }
@@ -94,12 +94,12 @@ impl From<AdminError> for Failure {
 
 impl Admin {
     /// A client that only asks.
-    pub(super) fn reader(options: &Endpoints) -> Result<Self, Failure> {
+    pub fn reader(options: &Endpoints) -> Result<Self, Failure> {
         Self::with(options.timeout, None, options.tls()?)
     }
 
     /// A client that may change something.
-    pub(super) fn writer(options: &Writer) -> Result<Self, Failure> {
+    pub fn writer(options: &Writer) -> Result<Self, Failure> {
         let basic = options.user.credentials()?.map(|it| {
             format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
         });
@@ -136,7 +136,7 @@ impl Admin {
     }
 
     /// `POST path` with a JSON body.
-    pub(super) async fn post<T: DeserializeOwned>(
+    pub async fn post<T: DeserializeOwned>(
         &self,
         endpoint: &HostPort,
         path: &str,
@@ -149,7 +149,7 @@ impl Admin {
     }
 
     /// `DELETE path`.
-    pub(super) async fn delete<T: DeserializeOwned>(
+    pub async fn delete<T: DeserializeOwned>(
         &self,
         endpoint: &HostPort,
         path: &str,
@@ -159,7 +159,7 @@ impl Admin {
 
     /// `GET path` of the first endpoint that answers with success; else the last refusal, and the
     /// reasons why endpoints did not answer.
-    pub(super) async fn get_any<T: DeserializeOwned>(
+    pub async fn get_any<T: DeserializeOwned>(
         &self,
         options: &Endpoints,
         path: &str,

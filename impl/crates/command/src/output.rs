@@ -31,7 +31,7 @@ impl Output {
     }
 
     /// Prints bytes of a client as they are, or the JSON that describes them.
-    pub(super) fn answer(
+    pub fn answer(
         self,
         json: impl FnOnce() -> serde_json::Value,
         text: impl FnOnce() -> Vec<u8>,
@@ -45,7 +45,7 @@ impl Output {
     }
 
     /// Says on stderr what the user should know although the command succeeds.
-    pub(super) fn warn(self, warning: &str) {
+    pub fn warn(self, warning: &str) {
         if self.json {
             eprintln!("{}", serde_json::json!({ "warning": warning }));
         } else {
@@ -55,7 +55,7 @@ impl Output {
 
     /// Says on stderr that the command goes on without these nodes, if there are any, and what
     /// follows from that.
-    pub(super) fn warn_of_silent(self, nodes: &[u32], consequence: &str) {
+    pub fn warn_of_silent(self, nodes: &[u32], consequence: &str) {
         if nodes.is_empty() {
             return;
         }
@@ -76,7 +76,7 @@ impl Output {
 }
 
 /// Node ids with commas between them.
-pub(super) fn list(nodes: &[u32]) -> String {
+pub fn list(nodes: &[u32]) -> String {
     nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
 }
 

@@ -4,8 +4,10 @@ use std::{io, process::ExitCode};
 
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
+    keys::KeyError,
     settings::ConfigError,
 };
+use roadstead_net::tls::authority::InitError;
 
 /// Ends a command; [`Failure::report`] makes it text and an exit code.
 #[derive(Debug)]
@@ -44,7 +46,7 @@ impl Failure {
 
     /// A data folder that cannot be used as it is asked for. Exit code 2 says that the wrong folder
     /// was named.
-    pub(super) fn of_store(exit_code: u8, error: &impl ToString) -> Self {
+    pub fn of_store(exit_code: u8, error: &impl ToString) -> Self {
         match exit_code {
             2 => Self::Usage(error.to_string()),
             _ => Self::Failed(ErrorBody {
@@ -97,5 +99,20 @@ impl From<io::Error> for Failure {
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
         Self::Usage(error.to_string())
+    }
+}
+
+impl From<KeyError> for Failure {
+    fn from(error: KeyError) -> Self {
+        Self::failed(error.to_string())
+    }
+}
+
+impl From<InitError> for Failure {
+    fn from(error: InitError) -> Self {
+        match error {
+            InitError::Certificate(_) => Self::Usage(error.to_string()),
+            InitError::Exists(_) | InitError::Write { .. } => Self::failed(error.to_string()),
+        }
     }
 }

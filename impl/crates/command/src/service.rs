@@ -30,16 +30,22 @@ pub struct Target {
 }
 
 impl Target {
-    pub(super) fn client(&self) -> Result<ServiceClient, Failure> {
+    pub fn client(&self) -> Result<ServiceClient, Failure> {
         client(&self.endpoints, self.group, self.verify.as_deref())
     }
+}
+
+/// Reads the name of a service.
+pub fn name(word: &str) -> Result<&'static str, String> {
+    roadstead_services::known(word)
+        .ok_or_else(|| format!("write {}", roadstead_services::allowed()))
 }
 
 fn group(text: &str) -> Result<GroupId, &'static str> {
     text.parse().ok().and_then(GroupId::new).ok_or("a group id is 0 to 2147483647")
 }
 
-pub(super) fn client(
+pub fn client(
     endpoints: &Endpoints,
     group: GroupId,
     verify: Option<&Path>,

@@ -1,11 +1,10 @@
 //! `roadstead contract`. Transactions are signed here: no secret leaves this process.
 
-pub mod abi;
-
 use super::{block_on, failure::Failure, output::Output, service::Target};
 use alloy_json_abi::Function;
 use clap::Subcommand;
 use roadstead_client::ServiceClient;
+use roadstead_command::abi;
 use roadstead_services::contract::{Address, B256, Data, Message, Receipt, U256, Wallet, calls};
 use serde_json::json;
 use std::{fs, path::PathBuf};

@@ -1,0 +1,27 @@
+//! What the commands of `roadstead` share: the options that name nodes, the clients that call
+//! them, and how answers and failures are printed.
+#![allow(missing_docs, reason = "clap shows doc comments as help, so not every item can have one")]
+
+#[cfg(feature = "evm")]
+pub mod abi;
+pub mod admin;
+pub mod connector;
+pub mod endpoints;
+pub mod failure;
+pub mod output;
+pub mod service;
+pub mod signals;
+pub mod wallet;
+
+use self::failure::Failure;
+
+/// Runs a command's requests to their end on this thread.
+pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime =
+        runtime.map_err(|error| Failure::failed(format!("the runtime cannot start: {error}")))?;
+    let done = runtime.block_on(work);
+    // A look-up of a name that nobody waits for any more would hold up the end of the command.
+    runtime.shutdown_background();
+    done
+}
