@@ -25,11 +25,11 @@ pub fn slots(name: &str, max: usize, acceptors: usize) {
     explore(name, None, move || {
         let slots = Slots::new(max);
         let accept = move |slots: &Arc<Slots>| {
-            let slot = slots.stranger(FAR).and_then(|slot| slot.promote(Class::Http));
-            let (strangers, others) = (slots.count(Class::Stranger), slots.count(Class::Http));
+            let slot = slots.unidentified(FAR).and_then(|slot| slot.promote(Class::Http));
+            let (unidentified, others) = (slots.count(Class::Unidentified), slots.count(Class::Http));
             assert!(
-                strangers <= 1 && others < max,
-                "{strangers} and {others} are in {max} places, of which one is for strangers"
+                unidentified <= 1 && others < max,
+                "{unidentified} and {others} are in {max} slots, of which one is reserved"
             );
             slot
         };
@@ -45,7 +45,7 @@ pub fn slots(name: &str, max: usize, acceptors: usize) {
         for thread in threads.into_iter().chain([ends]) {
             thread.join().unwrap();
         }
-        for class in [Class::Stranger, Class::Http] {
+        for class in [Class::Unidentified, Class::Http] {
             assert_eq!(slots.count(class), 0, "{class:?}");
         }
     });

@@ -36,7 +36,7 @@ fn client(port: &Port, tls: ClientTls) -> GroupClient {
 }
 
 /// Goal: clients that begin a handshake and never finish it hold up nobody, and lose their places.
-/// Method: as many of them as strangers may be but one; a real client gets in at once.
+/// Method: they take all slots for unidentified connections but one; a real client gets in at once.
 #[test]
 fn handshakes_that_never_end_hold_nobody_up() {
     run(async {
@@ -130,7 +130,7 @@ fn hello(certificates: &Certificates) -> Vec<u8> {
 }
 
 /// A connection that waits for nothing, outside of the runtime on which the node lives.
-fn stranger(address: SocketAddr) -> TcpStream {
+fn unidentified(address: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(address).unwrap();
     stream.set_nonblocking(true).unwrap();
     stream
@@ -153,7 +153,7 @@ fn a_flood_of_handshakes_does_not_hold_up_peers() {
         let hello = hello(&certificates);
         let mut crowd = Vec::new();
         while crowd.len() < CROWD {
-            crowd.push(stranger(one.address()));
+            crowd.push(unidentified(one.address()));
             tokio::task::yield_now().await;
         }
         while one.port.status().connections.strangers < CROWD {

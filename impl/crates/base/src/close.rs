@@ -62,7 +62,7 @@ pub enum CloseReason {
     /// The socket took no bytes for too long.
     #[error("bytes waited to be written and the other end took none within the write timeout")]
     WriteTimeout,
-    /// A peer that gives signs of life gave none.
+    /// A peer's keepalives have stopped.
     #[error(
         "the peer was silent for {0:?}; its machine vanished, is overloaded, or something between \
          the nodes forgot the connection"

@@ -6,7 +6,7 @@ use roadstead_store::fjall_engine::FILES_MAX;
 use rustix::process::{Resource, getrlimit};
 
 /// The event loop, the port, standard streams, look-ups of names, records, the witness; and the
-/// places that the port keeps for this machine and for health checks.
+/// connections that the port reserves for this machine and for health checks.
 const OWN: u64 = 104;
 /// Connections of two lanes, both ways, each with the one that replaces it.
 const PER_PEER: u64 = 8;

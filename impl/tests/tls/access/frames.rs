@@ -65,7 +65,7 @@ impl Site {
 
 /// Goal: the rows of frames hold, and where peers need a certificate nobody passes for one by
 /// speaking version 0. Method: each type on a connection of its own, from a native client, and in
-/// version 0 from a client, a stranger, and somebody who gives the number of a peer.
+/// version 0 from a client, a server that is no peer, and somebody who gives the number of a peer.
 #[tokio::test]
 async fn clients_send_only_what_their_rows_allow() {
     let demands = Demands { clients: Protection::Plain, ..Demands::STRICT };
@@ -74,7 +74,7 @@ async fn clients_send_only_what_their_rows_allow() {
     let row_of = |it: MessageType| {
         &rows.iter().find(|row| row[0].split(", ").any(|name| name == it.name())).unwrap()[1]
     };
-    let (mut of_clients, mut of_strangers) = (Vec::new(), Vec::new());
+    let (mut of_clients, mut of_non_peers) = (Vec::new(), Vec::new());
     for it in MessageType::ALL.iter().copied().filter(|it| it.is_extended()) {
         let hand = Hand::client(site.address).await;
         if !site.closes(hand, &frame(it, 0, 1, 1, b"x"), "out_of_place").await {
@@ -86,16 +86,16 @@ async fn clients_send_only_what_their_rows_allow() {
     let requests = requests.filter(|it| it.is_legacy() && it.direction() == Direction::Request);
     for it in requests.clone() {
         for (src, reason, taken) in
-            [(0, "out_of_place", &mut of_clients), (7, "unknown_peer", &mut of_strangers)]
+            [(0, "out_of_place", &mut of_clients), (7, "unknown_peer", &mut of_non_peers)]
         {
             if !site.closes(Hand::connect(site.address).await, &legacy(it, src), reason).await {
                 taken.push(it);
             }
         }
     }
-    assert_eq!(of_strangers, [MessageType::Ping, MessageType::PreVote]);
+    assert_eq!(of_non_peers, [MessageType::Ping, MessageType::PreVote]);
     for it in MessageType::ALL {
-        let is_taken = of_clients.contains(it) || of_strangers.contains(it);
+        let is_taken = of_clients.contains(it) || of_non_peers.contains(it);
         assert_eq!(is_taken, row_of(*it) != "nobody", "{it}");
     }
 

@@ -21,7 +21,7 @@ const SENDERS: [(Senders, &str); 6] = [
     (Senders::Clients, "clients, under the rule of the service"),
     (Senders::NativeClients, "clients of version 1"),
     (Senders::LegacyClients, "clients of version 0; the request is always declined"),
-    (Senders::LegacyStrangers, "servers of version 0 that are no peers; they get no vote"),
+    (Senders::LegacyNonPeers, "servers of version 0 that are no peers; they get no vote"),
     (Senders::Legacy, "anybody who speaks version 0"),
     (Senders::Peers, "nobody"),
 ];

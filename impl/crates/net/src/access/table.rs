@@ -107,7 +107,7 @@ pub(crate) enum Senders {
     /// Clients of version 0.
     LegacyClients,
     /// Servers of version 0 that are no peers.
-    LegacyStrangers,
+    LegacyNonPeers,
     /// Everybody who speaks version 0.
     Legacy,
     /// Nobody else.
@@ -121,7 +121,7 @@ pub(crate) const fn senders(frame: MessageType) -> Senders {
         ClientRequest => Senders::Clients,
         Login => Senders::NativeClients,
         AddServer | RemoveServer => Senders::LegacyClients,
-        PreVote => Senders::LegacyStrangers,
+        PreVote => Senders::LegacyNonPeers,
         Ping => Senders::Legacy,
         RequestVote
         | RequestVoteResponse

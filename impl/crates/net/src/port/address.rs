@@ -24,7 +24,7 @@ const HEAD_START: Duration = Duration::from_millis(200);
 /// A look-up that began longer ago says where somebody was, not where he is.
 const STALE_AFTER: Duration = Duration::from_secs(300);
 /// Addresses of one name that are tried in one attempt.
-const PLACES_MAX: usize = 8;
+const ADDRESSES_TRIED_MAX: usize = 8;
 
 /// Finds the addresses behind `HOST:PORT`; may block for as long as it likes.
 type LookUp = fn(&str) -> io::Result<Vec<SocketAddr>>;
@@ -71,8 +71,8 @@ impl Address {
     /// Connects; each machine that the name stands for may take `limit` to answer.
     pub async fn connect(&mut self, limit: Duration) -> Result<TcpStream, NotConnected> {
         let mut why = "the name stands for no address".to_owned();
-        for place in self.find(limit).await?.into_iter().take(PLACES_MAX) {
-            match timeout(limit, TcpStream::connect(place)).await {
+        for address in self.find(limit).await?.into_iter().take(ADDRESSES_TRIED_MAX) {
+            match timeout(limit, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => why = error.to_string(),
                 Err(_) => why = format!("no answer within {limit:?}"),
@@ -83,8 +83,8 @@ impl Address {
 
     /// The addresses behind the name, as far as they are known after `limit`.
     async fn find(&mut self, limit: Duration) -> Result<Vec<SocketAddr>, NotConnected> {
-        if let Ok(place) = self.text.parse() {
-            return Ok(vec![place]);
+        if let Ok(address) = self.text.parse() {
+            return Ok(vec![address]);
         }
         let limit = if self.known.is_empty() { limit } else { limit.min(HEAD_START) };
         let running =
@@ -102,8 +102,8 @@ impl Address {
             Ok(found) => {
                 self.running = None;
                 match found {
-                    Ok(Ok(places)) => {
-                        self.known = places;
+                    Ok(Ok(addresses)) => {
+                        self.known = addresses;
                         return Ok(self.known.clone());
                     }
                     Ok(Err(error)) => error.to_string(),

@@ -51,7 +51,7 @@ pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
     }
 }
 
-/// One attempt and the life of the link that comes of it.
+/// Dials once, and runs the link until it closes.
 async fn attempt(
     inner: &Rc<Inner>,
     peer: &Rc<Peer>,

@@ -37,7 +37,7 @@ pub enum PortEvent {
         /// What it introduced itself as; `None` for a legacy peer, which introduces itself only by
         /// `src`.
         identity: Option<PeerIdentity>,
-        /// The header version for the link's life.
+        /// The header version while the link is open.
         version: Version,
     },
     /// A link that was up is gone.

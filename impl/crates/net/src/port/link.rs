@@ -185,7 +185,7 @@ impl Task {
         }
     }
 
-    /// Sends a sign of life. Bytes that wait are one already.
+    /// Sends a keepalive, unless queued bytes serve as one.
     fn speak(&self, write: Vec<u8>) {
         if !write.is_empty() && self.connection.queued_bytes() == 0 {
             // A connection that fails here ends by its reader.
@@ -303,7 +303,7 @@ impl Task {
                     older.close(CloseReason::Replaced);
                 }
                 // The peer was upgraded. Our link leads to the process before, and version 0 has no
-                // signs of life by which its end would be noticed.
+                // keepalives by which its end would be noticed.
                 let was_legacy = LinkState::Connected { version: Version::Legacy };
                 if version == Version::Extended
                     && peer.on(lane).state.get() == was_legacy

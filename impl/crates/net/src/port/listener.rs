@@ -8,8 +8,8 @@ use super::{
     link::{Origin, TLS_ALERT, Task, tune},
     session::{Session, Turn},
     slots::{Class, ConnectionSlot},
-    strangers::Strangers,
     stream::Stream,
+    unidentified::Unidentified,
 };
 use crate::tls::{Proof, Protection};
 use roadstead_base::close::CloseReason;
@@ -50,7 +50,7 @@ pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
 /// Accepts until the port lets nobody in any more.
 pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
     let (mut stopping, mut leaving) = (inner.stopping.subscribe(), inner.leaving.subscribe());
-    let mut strangers = Strangers::default();
+    let mut unidentified = Unidentified::default();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -59,8 +59,8 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
         };
         match accepted {
             Ok((stream, remote)) => {
-                match place_for_stranger(&inner, &mut strangers, remote).await {
-                    Some(slot) => strangers.admit(slot, |slot| {
+                match slot_for_unidentified(&inner, &mut unidentified, remote).await {
+                    Some(slot) => unidentified.admit(slot, |slot| {
                         inner.spawn(serve(Rc::clone(&inner), stream, remote, slot))
                     }),
                     None => refuse(&inner, remote, &CloseReason::TooManyConnections),
@@ -80,16 +80,16 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
     }
 }
 
-async fn place_for_stranger(
+async fn slot_for_unidentified(
     inner: &Inner,
-    strangers: &mut Strangers,
+    unidentified: &mut Unidentified,
     remote: SocketAddr,
 ) -> Option<ConnectionSlot> {
     loop {
-        if let Some(slot) = inner.slots.stranger(remote.ip()) {
+        if let Some(slot) = inner.slots.unidentified(remote.ip()) {
             return Some(slot);
         }
-        strangers.close_oldest().await.then_some(())?;
+        unidentified.close_oldest().await.then_some(())?;
         inner.count_closed(&CloseReason::TooManyConnections);
     }
 }
@@ -130,7 +130,7 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
             say(&mut stream, tls_wanted().as_bytes(), patience).await;
             CloseReason::PlainText("clients and admin")
         }
-        Ok(Traffic::Http) => match (&inner.http, place_for_http(slot, &mut stream).await) {
+        Ok(Traffic::Http) => match (&inner.http, slot_for_http(slot, &mut stream).await) {
             (Some(http), Some(slot)) => {
                 let leaving = inner.leaving.subscribe();
                 return http(HttpConnection { stream, remote, proof, slot, leaving });
@@ -183,7 +183,7 @@ async fn first_byte(stream: &mut Stream) -> Result<Traffic, CloseReason> {
 }
 
 /// The first byte is there already. Of HTTP's methods only `GET` begins so, and HTTP/2 does not.
-async fn place_for_http(slot: ConnectionSlot, stream: &mut Stream) -> Option<ConnectionSlot> {
+async fn slot_for_http(slot: ConnectionSlot, stream: &mut Stream) -> Option<ConnectionSlot> {
     match stream.peek().await {
         Ok(Some(b'G')) => slot.promote_get(),
         _ => slot.promote(Class::Http),

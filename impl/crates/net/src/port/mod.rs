@@ -34,9 +34,9 @@ pub mod session;
 mod silence;
 mod slots;
 mod status;
-mod strangers;
 mod stream;
 mod throttle;
+mod unidentified;
 mod uploads;
 
 pub use address::Address;
@@ -87,7 +87,7 @@ pub struct HttpConnection {
     /// What the other end has proven. Whether that suffices depends on what it asks for, so the
     /// handler decides.
     pub proof: Proof,
-    /// Its place among the connections; to be kept until it is closed.
+    /// Its connection slot; to be kept until it is closed.
     pub slot: ConnectionSlot,
     /// True once the node is about to stop: finish what has begun, and close.
     pub leaving: watch::Receiver<bool>,
@@ -296,7 +296,7 @@ impl Port {
             local_addr: inner.local_addr,
             peers: inner.peers.borrow().values().map(|peer| peer.status()).collect(),
             connections: ConnectionCounts {
-                strangers: count(Class::Stranger),
+                strangers: count(Class::Unidentified),
                 clients: count(Class::Client),
                 http: count(Class::Http) + count(Class::Probe),
                 peers: count(Class::Peer),

@@ -54,8 +54,8 @@ pub struct PortTimers {
     pub read: Duration,
     /// A socket that takes no byte for this long while some wait is given up.
     pub write: Duration,
-    /// A peer that gives signs of life and was silent for this long is given up; signs come four
-    /// times as often.
+    /// A peer that sends keepalives is disconnected after this much silence; keepalives are sent
+    /// four times as often.
     pub silence: Duration,
     /// First wait before a lost peer is dialled again; it doubles with each failure.
     pub reconnect_min: Duration,
@@ -89,9 +89,9 @@ pub struct PortLimits {
     pub peer_queue_bytes: usize,
     /// Bytes that wait for one client (and one buffer more): a client that does not read is closed.
     pub client_queue_bytes: usize,
-    /// Accepted connections of clients, of the API and of strangers that have not introduced
-    /// themselves yet. Further ones are closed at once. A quarter of them is kept for strangers, so
-    /// that peers get in however many clients there are; peers themselves are not counted.
+    /// Accepted connections: of clients, of the API, and unidentified ones. Further ones are closed
+    /// at once. A quarter is reserved for unidentified connections, so that peers get in however
+    /// many clients there are; peers themselves are not counted.
     pub connections_max: usize,
     /// Requests of one client that have no answer yet (and one socket read more): the port reads no
     /// further until one has.

@@ -132,7 +132,7 @@ impl Peer {
         self.links.set(self.links.get() + 1);
         self.bulk.nudge.notify_one();
         if via != Via::Dialled {
-            // It lives: do not sit out the rest of a long wait.
+            // The peer is up: skip the rest of the backoff.
             self.control.nudge.notify_one();
         }
         if let Some(identity) = identity {

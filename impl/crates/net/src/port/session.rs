@@ -39,7 +39,7 @@ pub struct SessionLimits {
     pub handshake: Duration,
     /// How long a begun frame may stall.
     pub read: Duration,
-    /// How long a peer that gives signs of life may be silent.
+    /// How long a peer that sends keepalives may be silent.
     pub silence: Duration,
 }
 
@@ -52,7 +52,7 @@ pub enum Remote {
         peer: NodeId,
         /// What a version 1 peer says about itself; `None` for a legacy peer.
         identity: Option<PeerIdentity>,
-        /// The header version for the connection's life.
+        /// The header version while the connection is open.
         version: Version,
         /// What the connection is for; [`Lane::Control`] with a peer that has one connection for
         /// everything.
@@ -86,7 +86,7 @@ pub struct Session {
     partial: Option<Partial>,
     /// Bytes still to come of a client's request that is too large: they are dropped as they come.
     unwanted: usize,
-    /// With a peer that gives signs of life.
+    /// With a peer that sends keepalives.
     silence: Option<Silence>,
     /// With a client that takes large answers so.
     takes_pieces: bool,
@@ -107,12 +107,12 @@ enum Phase {
 enum Rule {
     /// Version 1, dialled by the peer: whatever it says.
     FromNode(NodeId),
-    /// Version 1, dialled by us: signs of life. The peer answers on its own connection.
+    /// Version 1, dialled by us: keepalives. The peer answers on its own connection.
     ToNode(NodeId),
     /// Version 1, dialled by a client: requests.
     FromClient,
     /// Version 0, dialled by somebody whose first frame will say who.
-    FromLegacyStranger,
+    FromLegacyUnidentified,
     /// Version 0, dialled by the peer: requests.
     FromLegacy(NodeId),
     /// Version 0, dialled by somebody who is no peer and says this number; 0: a client.
@@ -237,7 +237,7 @@ impl Session {
     pub fn deadline(&self) -> Option<Duration> {
         match self.phase {
             Phase::Accepting(_) | Phase::Dialing { .. } => Some(self.introduce_by),
-            Phase::Open(Rule::FromLegacyStranger) => Some(self.introduce_by),
+            Phase::Open(Rule::FromLegacyUnidentified) => Some(self.introduce_by),
             Phase::Open(_) => {
                 self.read_by().into_iter().chain(self.silence.as_ref().map(Silence::deadline)).min()
             }
@@ -250,14 +250,14 @@ impl Session {
         self.partial.map(|partial| partial.since.saturating_add(self.limits.read))
     }
 
-    /// What time asks for: a sign of life, or the end.
+    /// Does what is due by now: sends a keepalive, or closes.
     pub fn on_timer(&mut self, now: Duration) -> Turn {
         let mut turn = Turn::default();
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return turn;
         }
         turn.close = match self.phase {
-            Phase::Open(rule) if rule != Rule::FromLegacyStranger => {
+            Phase::Open(rule) if rule != Rule::FromLegacyUnidentified => {
                 if self.read_by().is_some_and(|by| by <= now) {
                     Some(CloseReason::ReadTimeout)
                 } else {
@@ -272,7 +272,7 @@ impl Session {
         turn
     }
 
-    /// When our next sign of life is due, also while nothing is read.
+    /// When our next keepalive is due, also while nothing is read.
     pub fn speak_at(&self) -> Option<Duration> {
         self.silence.as_ref().map(Silence::speak_at)
     }
@@ -360,7 +360,7 @@ impl Session {
                 turn.opened = Some(Remote::Client);
                 Rule::FromClient
             }
-            Ok(Link::Legacy) => Rule::FromLegacyStranger,
+            Ok(Link::Legacy) => Rule::FromLegacyUnidentified,
         };
         self.phase = Phase::Open(rule);
     }
@@ -392,7 +392,7 @@ impl Session {
         self.phase = Phase::Open(rule);
     }
 
-    /// The account of signs of life, if both ends give them.
+    /// The keepalive timers, if both ends send keepalives.
     fn silence_with(&self, now: Duration, features: u64, dialled: bool) -> Option<Silence> {
         (features & self.local.features & FEATURE_LANES != 0)
             .then(|| Silence::new(now, self.limits.silence, dialled))
@@ -486,7 +486,7 @@ impl Session {
                 self.expect_here(number(header.dst))?;
             }
             (Rule::FromClient, Header::Extended(header)) => self.admit_client(header)?,
-            (Rule::FromLegacyStranger, Header::LegacyRequest(header)) => {
+            (Rule::FromLegacyUnidentified, Header::LegacyRequest(header)) => {
                 let Some(peer) = legacy_peer(header, known) else {
                     self.admit_visitor(header)?;
                     turn.opened = Some(Remote::Client);
@@ -551,7 +551,7 @@ impl Session {
             (0, _) => {
                 Err(CloseReason::OutOfPlace { what, place: Rule::FromLegacyVisitor(0).place() })
             }
-            (_, Senders::LegacyStrangers) => Ok(()),
+            (_, Senders::LegacyNonPeers) => Ok(()),
             (src, _) => Err(CloseReason::UnknownPeer(src.into())),
         }
     }
@@ -583,7 +583,7 @@ impl Rule {
     const fn version(self) -> Version {
         match self {
             Self::FromNode(_) | Self::ToNode(_) | Self::FromClient => Version::Extended,
-            Self::FromLegacyStranger
+            Self::FromLegacyUnidentified
             | Self::FromLegacy(_)
             | Self::FromLegacyVisitor(_)
             | Self::ToLegacy(_) => Version::Legacy,
@@ -596,7 +596,7 @@ impl Rule {
             Self::FromNode(_) => "from a peer",
             Self::ToNode(_) => "on a version 1 connection that we dialled",
             Self::FromClient | Self::FromLegacyVisitor(_) => "from a client",
-            Self::FromLegacyStranger | Self::FromLegacy(_) => {
+            Self::FromLegacyUnidentified | Self::FromLegacy(_) => {
                 "on a version 0 connection that a peer dialled"
             }
             Self::ToLegacy(_) => "on a version 0 connection that we dialled",

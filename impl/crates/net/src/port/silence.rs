@@ -8,17 +8,17 @@
 
 use std::time::Duration;
 
-/// Signs of life that must be missing in a row.
-const SIGNS: u32 = 4;
+/// Keepalives that must be missing in a row.
+const MISSED_MAX: u32 = 4;
 
-/// One end's account.
+/// One end's keepalive timers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Silence {
     /// How long the other end may be silent.
     limit: Duration,
     /// When it was heard last.
     heard: Duration,
-    /// Time between our own signs.
+    /// Time between our own keepalives.
     interval: Duration,
     /// When the next one is due.
     speak_at: Duration,
@@ -37,7 +37,7 @@ impl Silence {
     /// The connection opens. Whoever dialled gives up after `limit`, whoever accepted after twice
     /// that: so the end that dials again knows first, and why.
     pub(super) fn new(now: Duration, limit: Duration, dialled: bool) -> Self {
-        let interval = limit / SIGNS;
+        let interval = limit / MISSED_MAX;
         Self {
             limit: if dialled { limit } else { limit * 2 },
             heard: now,
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_heard_lives() {
+    fn a_peer_that_is_heard_stays_connected() {
         let mut silence = Silence::new(ms(0), ms(1000), true);
         for now in (900..90_000).step_by(900).map(ms) {
             assert_eq!(silence.due(now), Some(Due::Speak));

@@ -11,37 +11,37 @@ use std::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
     /// Has not introduced itself yet.
-    Stranger,
+    Unidentified,
     /// A native client.
     Client,
     /// HTTP: API, metrics, dashboard.
     Http,
-    /// One `GET` for which there was no other place.
+    /// One `GET` for which there was no other slot.
     Probe,
     /// A peer; bounded by the configuration, one connection of each lane.
     Peer,
 }
 
-/// Places beside all others, for strangers and for HTTP, that only connections from this machine
-/// get: its operator sees the node's status however many clients there are.
-const LOCAL_PLACES: usize = 8;
+/// Extra slots for unidentified and HTTP connections, reserved for this machine: its operator sees
+/// the node's status however many clients there are.
+const LOCAL_SLOTS: usize = 8;
 
-/// Places beside all others for one `GET` each, from anywhere: an orchestrator whose health check
+/// Extra slots reserved for one `GET` each, from anywhere: an orchestrator whose health check
 /// is refused would restart a node that is only busy.
-const PROBE_PLACES: usize = 8;
+const PROBE_SLOTS: usize = 8;
 
-/// Counts connections. Strangers have a quarter of the room to themselves: however many clients
-/// there are, a peer can introduce itself.
+/// Counts connections. A quarter of the slots is reserved for unidentified ones: however many
+/// clients there are, a peer can introduce itself.
 ///
-/// Only the port's thread takes places, so that nobody takes one between its look and its taking.
-/// Any thread gives them back.
+/// Only the port's thread takes slots, so checking for a free one and taking it cannot race. Any
+/// thread releases them.
 #[derive(Debug)]
 pub(crate) struct Slots {
     taken: [AtomicUsize; 5],
     max: usize,
 }
 
-/// A connection's place; it is free again when this is dropped. `Send`, since the API may serve its
+/// A connection's slot; it is free again when this is dropped. `Send`, since the API may serve its
 /// connections elsewhere.
 #[derive(Debug)]
 pub struct ConnectionSlot {
@@ -49,7 +49,7 @@ pub struct ConnectionSlot {
     class: Class,
     /// Whether the other end is on this machine.
     local: bool,
-    /// Lives as long as this place is held.
+    /// Lives as long as this slot is held.
     held: Token<()>,
 }
 
@@ -58,11 +58,11 @@ impl Slots {
         Arc::new(Self { taken: Default::default(), max })
     }
 
-    /// A place for a stranger, if there is one.
-    pub(crate) fn stranger(self: &Arc<Self>, remote: IpAddr) -> Option<ConnectionSlot> {
+    /// A slot for a connection that was just accepted, if one is free.
+    pub(crate) fn unidentified(self: &Arc<Self>, remote: IpAddr) -> Option<ConnectionSlot> {
         let local = remote.to_canonical().is_loopback();
-        let max = self.strangers_max() + if local { LOCAL_PLACES } else { 0 };
-        (self.count(Class::Stranger) < max).then(|| self.take(Class::Stranger, local))
+        let max = self.unidentified_max() + if local { LOCAL_SLOTS } else { 0 };
+        (self.count(Class::Unidentified) < max).then(|| self.take(Class::Unidentified, local))
     }
 
     pub(crate) fn count(&self, class: Class) -> usize {
@@ -74,14 +74,14 @@ impl Slots {
         ConnectionSlot { slots: Arc::clone(self), class, local, held: Default::default() }
     }
 
-    fn strangers_max(&self) -> usize {
+    fn unidentified_max(&self) -> usize {
         (self.max / 4).max(1)
     }
 
     const fn of(&self, class: Class) -> &AtomicUsize {
-        let [strangers, clients, http, probes, peers] = &self.taken;
+        let [unidentified, clients, http, probes, peers] = &self.taken;
         match class {
-            Class::Stranger => strangers,
+            Class::Unidentified => unidentified,
             Class::Client => clients,
             Class::Http => http,
             Class::Probe => probes,
@@ -102,7 +102,7 @@ impl ConnectionSlot {
         self.promote(class)
     }
 
-    /// Can be upgraded until this place is given back, or exchanged for one of another class.
+    /// Can be upgraded until this slot is released, or exchanged for one of another class.
     pub(crate) fn watch(&self) -> Weak<()> {
         Token::downgrade(&self.held)
     }
@@ -114,12 +114,12 @@ impl ConnectionSlot {
 
     fn fits(&self, class: Class) -> bool {
         let others = self.slots.count(Class::Client) + self.slots.count(Class::Http);
-        let shared = self.slots.max - self.slots.strangers_max().min(self.slots.max);
+        let shared = self.slots.max - self.slots.unidentified_max().min(self.slots.max);
         match class {
             Class::Peer => true,
-            Class::Probe => self.slots.count(class) < PROBE_PLACES,
-            Class::Http if self.local => others < shared + LOCAL_PLACES,
-            Class::Http | Class::Client | Class::Stranger => others < shared,
+            Class::Probe => self.slots.count(class) < PROBE_SLOTS,
+            Class::Http if self.local => others < shared + LOCAL_SLOTS,
+            Class::Http | Class::Client | Class::Unidentified => others < shared,
         }
     }
 }
@@ -139,18 +139,19 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
     /// As many as get in.
-    fn crowd(slots: &Arc<Slots>, from: IpAddr, class: Class) -> Vec<ConnectionSlot> {
-        std::iter::from_fn(|| slots.stranger(from)?.promote(class)).collect()
+    fn fill(slots: &Arc<Slots>, from: IpAddr, class: Class) -> Vec<ConnectionSlot> {
+        std::iter::from_fn(|| slots.unidentified(from)?.promote(class)).collect()
     }
 
     #[test]
-    fn clients_leave_room_for_strangers_and_strangers_for_clients() {
+    fn clients_and_unidentified_connections_leave_slots_for_each_other() {
         let slots = Slots::new(8);
-        let clients = crowd(&slots, FAR, Class::Client);
-        assert_eq!((clients.len(), slots.count(Class::Stranger)), (6, 0));
-        let strangers = [slots.stranger(FAR), slots.stranger(FAR), slots.stranger(FAR)];
-        assert_eq!(strangers.iter().flatten().count(), 2);
-        let [first, ..] = strangers;
+        let clients = fill(&slots, FAR, Class::Client);
+        assert_eq!((clients.len(), slots.count(Class::Unidentified)), (6, 0));
+        let unidentified =
+            [slots.unidentified(FAR), slots.unidentified(FAR), slots.unidentified(FAR)];
+        assert_eq!(unidentified.iter().flatten().count(), 2);
+        let [first, ..] = unidentified;
         let peer = first.and_then(|slot| slot.promote(Class::Peer));
         assert!(peer.is_some(), "peers always get in");
         drop(clients);
@@ -158,21 +159,21 @@ mod tests {
     }
 
     /// Goal: the operator on the machine sees the status, whoever else fills the node. Method:
-    /// strangers and clients take all they get, from near and far.
+    /// unidentified connections and clients take all they get, from near and far.
     #[test]
-    fn http_from_this_machine_has_places_of_its_own() {
+    fn http_from_this_machine_has_reserved_slots() {
         let slots = Slots::new(8);
-        let _clients = [crowd(&slots, FAR, Class::Http), crowd(&slots, HERE, Class::Client)];
-        let _strangers: Vec<_> = std::iter::from_fn(|| slots.stranger(FAR)).collect();
-        assert!(slots.stranger(FAR).is_none());
-        assert_eq!(crowd(&slots, HERE, Class::Http).len(), LOCAL_PLACES);
+        let _clients = [fill(&slots, FAR, Class::Http), fill(&slots, HERE, Class::Client)];
+        let _unidentified: Vec<_> = std::iter::from_fn(|| slots.unidentified(FAR)).collect();
+        assert!(slots.unidentified(FAR).is_none());
+        assert_eq!(fill(&slots, HERE, Class::Http).len(), LOCAL_SLOTS);
     }
 
     #[test]
-    fn a_get_from_afar_has_a_place_when_clients_have_all_others() {
+    fn a_remote_get_has_a_slot_when_clients_have_all_others() {
         let slots = Slots::new(8);
-        let gets: Vec<_> = std::iter::from_fn(|| slots.stranger(FAR)?.promote_get()).collect();
+        let gets: Vec<_> = std::iter::from_fn(|| slots.unidentified(FAR)?.promote_get()).collect();
         let probes = gets.iter().filter(|slot| slot.is_probe()).count();
-        assert_eq!((gets.len() - probes, probes), (6, PROBE_PLACES));
+        assert_eq!((gets.len() - probes, probes), (6, PROBE_SLOTS));
     }
 }

@@ -22,7 +22,7 @@ pub struct PortStatus {
 /// Accepted connections that are open, by what they turned out to be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConnectionCounts {
-    /// Have not introduced themselves yet.
+    /// Unidentified: they have not introduced themselves yet.
     pub strangers: usize,
     /// Native clients.
     pub clients: usize,
@@ -62,7 +62,7 @@ pub enum LinkState {
     Connecting,
     /// Negotiated; frames can be sent.
     Connected {
-        /// The header version for the link's life.
+        /// The header version while the link is open.
         version: Version,
     },
     /// Waiting before the next attempt; it could not be reached or the link was lost.

@@ -81,7 +81,7 @@ pub const DOMAIN: &str = "roadstead.internal";
 /// same again.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// As many as the port lets strangers in with its usual limits.
+/// As many as the port accepts unidentified connections with its default limits.
 const HANDSHAKES_MAX: usize = 1024;
 
 impl TlsOptions {

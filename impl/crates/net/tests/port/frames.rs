@@ -132,7 +132,7 @@ fn a_frame_that_stalls_is_given_up() {
 
 /// Whoever does not introduce itself in time is closed, whichever byte it stopped at.
 #[test]
-fn strangers_that_say_nothing_are_closed() {
+fn unidentified_connections_that_say_nothing_are_closed() {
     run(async {
         let mut options = options(1);
         options.timers.handshake = Duration::from_millis(30);

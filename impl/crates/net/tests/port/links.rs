@@ -399,7 +399,7 @@ fn peers_are_added_and_removed_at_run_time() {
         let (mut one, two) = pair();
         let entry = one.peers.remove(0);
         let (mut one, mut two) = (Node::start(one), Node::start(two));
-        // Until it is added it is a stranger.
+        // Until it is added it is an unknown peer.
         one.closed("refused", 1).await;
         one.port.add_peer(entry);
         assert_eq!(one.up().await, Version::Extended);

@@ -10,7 +10,8 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-/// Bytes of another protocol are closed by name, without an answer that a stranger could misread.
+/// Bytes of another protocol are closed by name, without an answer that the other end could
+/// misread.
 #[test]
 fn other_first_bytes_are_closed_by_name() {
     run(async {

@@ -139,7 +139,7 @@ fn two_sessions_introduce_themselves() {
     assert!(matches!(turn.close, Some(CloseReason::OutOfPlace { .. })), "{turn:?}");
 }
 
-/// Both ends of either lane give signs of life that nobody is told of, and whoever dialled gives up
+/// Both ends of either lane send keepalives that nobody is told of, and whoever dialled gives up
 /// first. A node that does not read goes on speaking.
 #[test]
 fn silence_ends_a_connection_between_nodes() {

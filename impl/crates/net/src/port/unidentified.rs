@@ -7,27 +7,27 @@ use super::slots::ConnectionSlot;
 use std::{collections::VecDeque, sync::Weak};
 use tokio::task::{AbortHandle, yield_now};
 
-/// The place of each, and its task.
+/// Each connection's slot and task, oldest first.
 #[derive(Default)]
-pub(super) struct Strangers(VecDeque<(Weak<()>, AbortHandle)>);
+pub(super) struct Unidentified(VecDeque<(Weak<()>, AbortHandle)>);
 
-impl Strangers {
+impl Unidentified {
     /// Starts the task of a connection that was just accepted.
     pub(super) fn admit(
         &mut self,
         slot: ConnectionSlot,
         spawn: impl FnOnce(ConnectionSlot) -> AbortHandle,
     ) {
-        self.0.retain(|(place, _)| place.strong_count() > 0);
+        self.0.retain(|(slot, _)| slot.strong_count() > 0);
         self.0.push_back((slot.watch(), spawn(slot)));
     }
 
-    /// Closes the oldest one, and returns when its place is free. False if there is none.
+    /// Closes the oldest one, and returns when its slot is free. False if there is none.
     pub(super) async fn close_oldest(&mut self) -> bool {
-        self.0.retain(|(place, _)| place.strong_count() > 0);
-        let Some((place, task)) = self.0.pop_front() else { return false };
+        self.0.retain(|(slot, _)| slot.strong_count() > 0);
+        let Some((slot, task)) = self.0.pop_front() else { return false };
         task.abort();
-        while place.strong_count() > 0 {
+        while slot.strong_count() > 0 {
             yield_now().await;
         }
         true
