@@ -55,11 +55,11 @@ impl Large {
             let part: f64 = make_rng::<StdRng>().random_range(0.0..0.9);
             sleep(took.min(deadline - Instant::now()).mul_f64(part)).await;
         }
-        let (bytes, patience) = (bytes.min(BYTES_MAX) as u32, deadline - Instant::now());
+        let (bytes, time_left) = (bytes.min(BYTES_MAX) as u32, deadline - Instant::now());
         let room = timeout_at(deadline, self.room.acquire_many(bytes)).await.ok()?.ok()?;
         // One that has hardly waited goes in any case, and finds out whether things have got
         // better.
-        let needed = Duration::from_millis(2 * self.took_ms.load(Relaxed)).min(patience / 10 * 9);
+        let needed = Duration::from_millis(2 * self.took_ms.load(Relaxed)).min(time_left / 10 * 9);
         let begun = Instant::now();
         (deadline - begun >= needed).then(|| UnderWay { of: self, begun, deadline, _room: room })
     }

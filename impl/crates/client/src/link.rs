@@ -118,7 +118,7 @@ pub(super) struct InFlight {
 }
 
 impl Link {
-    /// Negotiates, within `patience`, on a connection to `address`. The link lives on a task of its
+    /// Negotiates, within `limit`, on a connection to `address`. The link lives on a task of its
     /// own until either end closes it.
     pub(super) async fn open(
         mut stream: Stream,
@@ -126,12 +126,12 @@ impl Link {
         caller: Caller,
         nonce: u64,
         limits: Limits,
-        patience: Duration,
+        limit: Duration,
     ) -> Result<Arc<Self>, NoLink> {
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
-        let agreed = timeout(patience, negotiate(&mut stream, address, caller, nonce)).await;
+        let agreed = timeout(limit, negotiate(&mut stream, address, caller, nonce)).await;
         let (node, version, features) =
-            agreed.map_err(|_| failed(format!("no answer within {patience:?}")))??;
+            agreed.map_err(|_| failed(format!("no answer within {limit:?}")))??;
         let state = State {
             out: Vec::new(),
             appended: 0,

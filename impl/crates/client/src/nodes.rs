@@ -184,20 +184,19 @@ impl Nodes {
     }
 
     async fn open(&self, address: &str, to: &mut Address) -> Result<Arc<Link>, NoLink> {
-        let patience = self.options.connect_timeout;
+        let limit = self.options.connect_timeout;
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
-        let tcp = to.connect(patience).await.map_err(|error| failed(error.to_string()))?;
+        let tcp = to.connect(limit).await.map_err(|error| failed(error.to_string()))?;
         tune(&tcp).map_err(|error| failed(error.to_string()))?;
-        let secured = timeout(patience, self.secure(address, tcp)).await;
-        let stream =
-            secured.unwrap_or_else(|_| Err(format!("no TLS handshake within {patience:?}")));
+        let secured = timeout(limit, self.secure(address, tcp)).await;
+        let stream = secured.unwrap_or_else(|_| Err(format!("no TLS handshake within {limit:?}")));
         Link::open(
             stream.map_err(failed)?,
             address,
             self.caller,
             self.draw(|rng| rng.random()),
             self.options.frames,
-            patience,
+            limit,
         )
         .await
     }

@@ -39,7 +39,7 @@ pub(super) struct Policy {
 pub(super) struct Asked {
     /// Serves the request, if named.
     pub(super) group: Option<GroupId>,
-    /// The client's patience, but at most the node's.
+    /// The client's timeout, but at most the node's.
     pub(super) timeout: Duration,
     /// Whether to wait for a leader.
     pub(super) require_leader: bool,

@@ -175,7 +175,7 @@ impl Drop for Place {
         }
         let mut txn = leave(self.key.clone(), self.created);
         txn.compare.push(Compare { target: CompareTarget::Version(1), ..created(&self.key, 0) });
-        // The client's patience is over, and does not count. If this fails, the key ends with its
+        // The client's timeout no longer applies. If this fails, the key ends with its
         // lease.
         let mut queue = self.queue.clone();
         (queue.asked.timeout, queue.asked.require_leader) = (queue.etcd.0.policy.timeout, false);

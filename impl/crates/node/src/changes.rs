@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Longer than an election with the default timers, shorter than a client's default deadline.
-const PATIENCE: Duration = Duration::from_secs(4);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 impl Handle {
@@ -32,7 +32,7 @@ impl Handle {
     ) -> Result<(), GroupError> {
         let refused = |why| Err(GroupError::NotChanged { group, why });
         let (begun, mut is_asked, mut last) = (Instant::now(), false, NotChanged::Unknown);
-        while begun.elapsed() < PATIENCE {
+        while begun.elapsed() < CHANGE_TIMEOUT {
             let Some(status) = self.group(group).await else {
                 let own = NodeId(self.status().await.ok_or(GroupError::ShuttingDown)?.node);
                 let is_done =

@@ -267,14 +267,14 @@ impl Handle {
     /// # Errors
     /// When this node does not lead the group, or the other one does not take over.
     pub async fn lead(&self, group: GroupId, to: NodeId) -> Result<(), GroupError> {
-        let patience = self.begin_transfer(group, to).await?;
+        let time_limit = self.begin_transfer(group, to).await?;
         let begun = Instant::now();
         loop {
             let status = self.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
             if status.leader == Some(to.0) {
                 return Ok(());
             }
-            if begun.elapsed() >= patience {
+            if begun.elapsed() >= time_limit {
                 return Err(GroupError::NotPassedOn { group, why: NotPassedOn::GivenUp(to) });
             }
             sleep(LOOK_AGAIN).await;

@@ -156,7 +156,7 @@ impl FolderLock {
         let open =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
         let mut file = open.map_err(FormatError::io("open", &path))?;
-        match flock_patiently(&file) {
+        match flock_with_retries(&file) {
             Ok(()) => {}
             Err(rustix::io::Errno::WOULDBLOCK) => {
                 let holder = fs::read_to_string(&path).unwrap_or_default();
@@ -176,17 +176,17 @@ impl FolderLock {
 }
 
 /// How long a lock that seems to be taken is asked for again.
-const LOCK_PATIENCE: Duration = Duration::from_millis(500);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// A lock lives as long as any copy of its file does: a child that was forked and has not yet
 /// executed its program, or a process that is just ending, holds it for a moment longer than its
 /// owner.
-fn flock_patiently(file: &File) -> rustix::io::Result<()> {
+fn flock_with_retries(file: &File) -> rustix::io::Result<()> {
     let begun = Instant::now();
     loop {
         match rustix::fs::flock(file, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
-            Err(rustix::io::Errno::WOULDBLOCK) if begun.elapsed() < LOCK_PATIENCE => {
+            Err(rustix::io::Errno::WOULDBLOCK) if begun.elapsed() < LOCK_TIMEOUT => {
                 std::thread::sleep(LOCK_PAUSE)
             }
             result => return result,

@@ -17,7 +17,7 @@ use std::{
 };
 
 /// Only a test that hangs waits so long.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A put of as much as one turn applies.
 fn large(local: u32, index: u64) -> Job {
@@ -99,7 +99,7 @@ impl StateMachine for Slow {
 
     fn query(&self, _: &[u8], _: &dyn StateRead) -> Result<Bytes, StateMachineError> {
         self.began.send(()).unwrap();
-        self.end.lock().unwrap().recv_timeout(PATIENCE).unwrap();
+        self.end.lock().unwrap().recv_timeout(TIMEOUT).unwrap();
         Ok(Bytes::from_static(b"at last"))
     }
 
@@ -127,7 +127,7 @@ fn a_long_query_holds_up_its_own_group_only() {
         log_base: Index(0),
     };
     let ask = |local, work| thread.sender().try_send(vec![Job::Group(group(local), work)]).unwrap();
-    let next = || match done.recv_timeout(PATIENCE).unwrap() {
+    let next = || match done.recv_timeout(TIMEOUT).unwrap() {
         Done::Group(key, outcome) => (key.local.0, outcome),
         other => panic!("{other:?}"),
     };
@@ -135,7 +135,7 @@ fn a_long_query_holds_up_its_own_group_only() {
     ask(2, open(FIRST_EPOCH));
     assert!(matches!((next(), next()), ((1, Outcome::Opened { .. }), (2, Outcome::Opened { .. }))));
     ask(1, query("", 0));
-    begins.recv_timeout(PATIENCE).unwrap();
+    begins.recv_timeout(TIMEOUT).unwrap();
     ask(1, apply(1, &["own"]));
     ask(1, Work::Close);
     for index in 1..=100 {
@@ -191,7 +191,7 @@ fn a_slow_machine_holds_up_its_own_group_only() {
     let machine = Box::new(Heavy(Slow { began, end: Mutex::new(ends) }));
     let send = |job| thread.sender().try_send(vec![job]).unwrap();
     let ask = |local, work| send(Job::Group(group(local), work));
-    let next = || done.recv_timeout(PATIENCE).unwrap();
+    let next = || done.recv_timeout(TIMEOUT).unwrap();
     let is_applied =
         |local| matches!(next(), Done::Group(key, Outcome::Applied { .. }) if key == group(local));
     ask(1, Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) });
@@ -199,14 +199,14 @@ fn a_slow_machine_holds_up_its_own_group_only() {
     drop((next(), next()));
 
     ask(1, apply(1, &["first"]));
-    begins.recv_timeout(PATIENCE).unwrap();
+    begins.recv_timeout(TIMEOUT).unwrap();
     [apply(2, &["second"]), query("", 2), Work::Close].into_iter().for_each(|work| ask(1, work));
     ask(2, apply(1, &["add n"]));
     assert!(is_applied(2));
     end.send(()).unwrap();
     assert!(is_applied(1));
 
-    begins.recv_timeout(PATIENCE).unwrap();
+    begins.recv_timeout(TIMEOUT).unwrap();
     send(Job::Checkpoint);
     let Done::Checkpoint { durable } = next() else { panic!("no checkpoint") };
     assert!(
@@ -231,7 +231,7 @@ fn the_end_does_not_wait_for_the_job_of_a_slow_machine() {
     let open = Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) };
     let jobs = [open, apply(1, &["long"; 1_000])].map(|work| Job::Group(group(1), work));
     thread.sender().try_send(jobs.into()).unwrap();
-    begins.recv_timeout(PATIENCE).unwrap();
+    begins.recv_timeout(TIMEOUT).unwrap();
     let stopping = std::thread::spawn(|| thread.stop());
     for (command, ()) in std::iter::once(()).chain(begins).enumerate() {
         assert!(command < 300, "the machine goes on");

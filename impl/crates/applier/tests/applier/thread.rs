@@ -19,7 +19,7 @@ use std::{
 };
 
 /// Only a test that hangs waits so long.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn spawn(engine: Arc<dyn Engine>) -> (ApplierThread, Receiver<Done>, Receiver<EngineError>) {
     let (to_done, done) = channel();
@@ -52,7 +52,7 @@ fn applies_checkpoints_and_finds_all_again() {
         sender.try_send(jobs.into()).unwrap();
     }
     sender.try_send(vec![Job::Checkpoint]).unwrap();
-    let answers = std::iter::from_fn(|| Some(done.recv_timeout(PATIENCE).unwrap()));
+    let answers = std::iter::from_fn(|| Some(done.recv_timeout(TIMEOUT).unwrap()));
     let durable = answers
         .filter_map(
             |done| if let Done::Checkpoint { durable } = done { Some(durable) } else { None },
@@ -67,7 +67,7 @@ fn applies_checkpoints_and_finds_all_again() {
         ])
         .unwrap();
     while !matches!(
-        done.recv_timeout(PATIENCE).unwrap(),
+        done.recv_timeout(TIMEOUT).unwrap(),
         Done::Group(key, Outcome::Destroyed) if key == group(2)
     ) {}
     thread.stop();
@@ -85,11 +85,11 @@ fn applies_checkpoints_and_finds_all_again() {
         ])
         .unwrap();
     assert!(matches!(
-        done.recv_timeout(PATIENCE),
+        done.recv_timeout(TIMEOUT),
         Ok(Done::Group(_, Outcome::Opened { applied })) if applied == id(1, 101)
     ));
     assert!(matches!(
-        done.recv_timeout(PATIENCE),
+        done.recv_timeout(TIMEOUT),
         Ok(Done::Group(_, Outcome::Answered { answer, .. })) if answer == "101"
     ));
 }
@@ -164,10 +164,10 @@ fn a_failed_commit_is_reported_once_and_ends_the_threads() {
     let (thread, done, fatal) = spawn(Arc::new(engine.clone()));
     let sender = thread.sender();
     sender.try_send(vec![Job::Group(group(1), open(FIRST_EPOCH))]).unwrap();
-    done.recv_timeout(PATIENCE).unwrap();
+    done.recv_timeout(TIMEOUT).unwrap();
     engine.fail();
     sender.try_send(vec![Job::Group(group(1), apply(1, &["put a 1"]))]).unwrap();
-    assert_eq!(fatal.recv_timeout(PATIENCE).unwrap().what, "commit");
+    assert_eq!(fatal.recv_timeout(TIMEOUT).unwrap().what, "commit");
     thread.stop();
     assert!(matches!(sender.try_send(Vec::new()), Err(NotSent::Stopped(_))));
 }
@@ -177,10 +177,10 @@ fn a_failed_sync_is_reported_too() {
     let engine = MemoryEngine::new();
     let (thread, done, fatal) = spawn(Arc::new(engine.clone()));
     thread.sender().try_send(vec![Job::Group(group(1), open(FIRST_EPOCH))]).unwrap();
-    done.recv_timeout(PATIENCE).unwrap();
+    done.recv_timeout(TIMEOUT).unwrap();
     engine.fail();
     thread.sender().try_send(vec![Job::Checkpoint]).unwrap();
-    assert_eq!(fatal.recv_timeout(PATIENCE).unwrap().what, "sync");
+    assert_eq!(fatal.recv_timeout(TIMEOUT).unwrap().what, "sync");
 }
 
 /// The applier stalls in its callback; the queue takes what it can hold and gives the rest back at

@@ -23,8 +23,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-/// After such a part of a request's time one more member is asked.
-const PATIENCE_PARTS: u32 = 8;
+/// After each wait of `timeout / HEDGE_PARTS`, the request is sent to one more member.
+const HEDGE_PARTS: u32 = 8;
 
 /// One PBFT group, for commands whose answers are verified. Clones share their connections.
 ///
@@ -139,7 +139,7 @@ impl Shared {
                 });
             }
             let missing = tally.missing();
-            match timeout(self.timeout / PATIENCE_PARTS, asked.join_next()).await {
+            match timeout(self.timeout / HEDGE_PARTS, asked.join_next()).await {
                 Ok(Some(Ok((member, end)))) => tally.hear(member, end.into()),
                 Err(_) if missing > 0 => silent += 1,
                 Ok(_) | Err(_) => return tally.outcome(),

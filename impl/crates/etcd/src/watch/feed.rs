@@ -94,7 +94,7 @@ impl Feeds {
             return Ok(feed);
         }
         let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
-        let (revision, from) = patiently(|| etcd.0.revision(asked, group, true)).await?;
+        let (revision, from) = retry_while_busy(|| etcd.0.revision(asked, group, true)).await?;
         let users: UsersVersion =
             read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
         let mut feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,7 +186,7 @@ fn is_busy(status: &Status) -> bool {
 
 /// Repeats a read of this member's store while the member is too busy for it. Clients give up a
 /// watch that is canceled.
-pub(super) async fn patiently<T, F>(read: impl Fn() -> F) -> Result<T, Status>
+pub(super) async fn retry_while_busy<T, F>(read: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
@@ -364,7 +364,7 @@ async fn read(
     request: NodeRequest,
 ) -> Result<Answered, Status> {
     let query = query(request.encode(), true);
-    patiently(|| etcd.0.ask(asked, group, query.clone())).await
+    retry_while_busy(|| etcd.0.ask(asked, group, query.clone())).await
 }
 
 /// Changes as the store has them.

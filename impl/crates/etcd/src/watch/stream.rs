@@ -2,7 +2,7 @@
 
 use super::{
     super::{Etcd, answer::Answerer, asked::Asked, error},
-    feed::{Feed, Step, changes, patiently},
+    feed::{Feed, Step, changes, retry_while_busy},
     message::Mark,
     outgoing::{Outgoing, Over},
     places::{Place, Waker, Wanted},
@@ -171,7 +171,8 @@ impl Stream {
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
         // Not the feed's revision, which may be behind: a client has seen its own writes.
-        let (revision, from) = patiently(|| self.etcd.0.revision(&self.asked, group, true)).await?;
+        let (revision, from) =
+            retry_while_busy(|| self.etcd.0.revision(&self.asked, group, true)).await?;
         *now = (from, revision);
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
@@ -215,7 +216,8 @@ impl Stream {
     /// without [asking again](Watch::may_go_on).
     async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
         let request = may_read(wanted);
-        let answered = patiently(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
+        let answered =
+            retry_while_busy(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
         if matches!(answered.response(), Ok(kv::Response::Auth(users)) if !users.enabled) {
             return Ok(());
         }
@@ -390,7 +392,8 @@ impl Watch {
     /// Whether the users of this member still permit it.
     async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
         let request = may_read(&self.wanted);
-        let answered = patiently(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
+        let answered =
+            retry_while_busy(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
         // The user may be able to log in again, as after a change of the key that signs tokens.
         // etcd's clients do so when they open the next stream, and resume their watches.
         if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {

@@ -133,7 +133,7 @@ mod tests {
         thread,
     };
 
-    const PATIENCE: Duration = Duration::from_millis(20);
+    const TIMEOUT: Duration = Duration::from_millis(20);
 
     /// A name server that says nothing until it is told to.
     struct NameServer {
@@ -181,7 +181,7 @@ mod tests {
                 Address { look_up: |_| SERVER.look_up(), ..Address::new("n.example:1") };
             for _ in 0..3 {
                 let silent = NotConnected::Name("the name servers have not answered yet".into());
-                assert_eq!(address.connect(PATIENCE).await.unwrap_err(), silent);
+                assert_eq!(address.connect(TIMEOUT).await.unwrap_err(), silent);
             }
             SERVER.say(Some(listener.local_addr().unwrap().port()));
             address.connect(Duration::from_secs(60)).await.unwrap();
@@ -213,7 +213,7 @@ mod tests {
                 look_up: |text| panic!("{text} was looked up on {:?}", thread::current()),
                 ..Address::new("[::1]:9")
             };
-            assert_eq!(address.find(PATIENCE).await, Ok(vec!["[::1]:9".parse().unwrap()]));
+            assert_eq!(address.find(TIMEOUT).await, Ok(vec!["[::1]:9".parse().unwrap()]));
         });
     }
 }

@@ -118,16 +118,16 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
         Ok(visitor) => visitor,
         Err(reason) => return refuse(&inner, remote, &reason),
     };
-    let patience = inner.timers.handshake;
+    let limit = inner.timers.handshake;
     let reason = match traffic {
         // Whoever is too many costs no more than this.
         Err(CloseReason::TooManyHandshakes) => CloseReason::TooManyHandshakes,
         Err(reason) => {
-            say(&mut stream, b"", patience).await; // the handshake has sent an alert
+            say(&mut stream, b"", limit).await; // the handshake has sent an alert
             reason
         }
         Ok(Traffic::Http) if proof.protection < inner.demands().http().min(Protection::Tls) => {
-            say(&mut stream, tls_wanted().as_bytes(), patience).await;
+            say(&mut stream, tls_wanted().as_bytes(), limit).await;
             CloseReason::PlainText("clients and admin")
         }
         Ok(Traffic::Http) => match (&inner.http, slot_for_http(slot, &mut stream).await) {
@@ -147,7 +147,7 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
             return inner.log_accepted(remote, &reason);
         }
         Ok(Traffic::Tls) => {
-            say(&mut stream, &TLS_ALERT, patience).await;
+            say(&mut stream, &TLS_ALERT, limit).await;
             CloseReason::Tls
         }
         Ok(Traffic::ExtendedBeforeHello) => CloseReason::ExtendedBeforeHello,
@@ -205,7 +205,7 @@ fn tls_wanted() -> String {
 
 /// Last words, so that the other end's error says what is wrong. What it sends is read until it has
 /// heard them: closing over unread bytes resets the connection, and they would be lost.
-async fn say(stream: &mut Stream, words: &[u8], patience: Duration) {
+async fn say(stream: &mut Stream, words: &[u8], limit: Duration) {
     let talk = async {
         stream.write_all(words).await?;
         stream.shutdown().await?;
@@ -214,5 +214,5 @@ async fn say(stream: &mut Stream, words: &[u8], patience: Duration) {
         io::Result::Ok(())
     };
     // It is refused either way; whether it hears why is its own affair.
-    let _ = timeout(patience, talk).await;
+    let _ = timeout(limit, talk).await;
 }

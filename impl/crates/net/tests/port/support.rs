@@ -23,7 +23,7 @@ use tokio::task::LocalSet;
 use tokio::time::timeout;
 
 /// A test that hangs is a test that fails; nothing waits for this in a test that passes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const CLUSTER: ClusterId = ClusterId(0xC1);
 
 /// Runs a test as a node runs: on one thread.
@@ -31,7 +31,7 @@ pub(crate) fn run<T>(test: impl Future<Output = T>) -> T {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     LocalSet::new().block_on(&runtime, async {
-        timeout(PATIENCE, test).await.expect("the test came to its end")
+        timeout(TIMEOUT, test).await.expect("the test came to its end")
     })
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn local(node: u32) -> Local {
     }
 }
 
-/// Options of a node without peers, that dials fast and is patient otherwise.
+/// Options of a node without peers, that dials fast and has long timeouts otherwise.
 pub(crate) fn options(node: u32) -> PortOptions {
     PortOptions {
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),

@@ -8,7 +8,7 @@ use roadstead_spec::{
 };
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Cluster {
     fn leading(&self) -> Vec<u64> {
@@ -24,7 +24,7 @@ impl Cluster {
     fn stop(&mut self, nodes: &[NodeId]) -> u64 {
         let begun = self.now;
         for node in nodes {
-            self.members.get_mut(node).expect("it runs").shard.end(begun, PATIENCE);
+            self.members.get_mut(node).expect("it runs").shard.end(begun, TIMEOUT);
         }
         while !nodes.iter().all(|node| self.members[node].shard.has_ended()) {
             self.step();
@@ -151,7 +151,7 @@ fn an_older_release_is_not_told_to_lead() {
     let leader = &mut cluster.members.get_mut(&old).expect("it runs").shard;
     let passed = leader.pass_on(now, GroupId::new(1).expect("a group"), next);
     assert_eq!(passed, Err(NotPassedOn::TooOld(next)));
-    leader.end(now, PATIENCE);
+    leader.end(now, TIMEOUT);
     cluster.run(20);
     assert_eq!(cluster.busiest(), old, "it stops as before");
 }

@@ -33,7 +33,7 @@ fn what_is_lost_is_repeated_twice_per_timeout() {
     }
 }
 
-/// Goal: the first write after a quiet time has as much patience as any other.
+/// Goal: the first write after a quiet time gets the whole view-change timeout, like any other.
 #[test]
 fn a_group_that_was_idle_does_not_complain_about_its_next_write() {
     let mut group = Group::new(Pbft);
@@ -129,7 +129,7 @@ fn a_primary_that_serves_nobody_is_replaced() {
     let primary = group.leader;
     group.lose(move |sent| sent.name == "Requests" && sent.to == primary);
     let write = group.write(group.third, "a");
-    // Its own patience, and then that of those whom it has told.
+    // Its own view-change timer, and then that of those whom it has told.
     between(4_000, group.within(4_400, |group| view(group) == 2), 4_400);
     assert_eq!(group.count(write, 100), 1);
     group.rests_with(1);
@@ -148,7 +148,7 @@ fn others_pass_on_what_the_primary_does_not_hear_from_one() {
 }
 
 #[test]
-fn patience_doubles_with_each_view_that_does_not_begin() {
+fn the_view_change_timeout_doubles_with_each_view_that_does_not_begin() {
     let mut group = Group::new(Pbft);
     let (old, last) = (group.leader, NodeId(4));
     group.lose(move |sent| sent.name == "NewView" || sent.from == old);

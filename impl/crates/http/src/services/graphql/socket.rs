@@ -65,10 +65,9 @@ impl Connection {
     }
 
     async fn talk(&mut self) -> Result<(), Closed> {
-        let (patience, mut leaving) =
+        let (period, mut leaving) =
             (self.group.host.read_timeout, self.group.visitor.leaving.clone());
-        let (mut pings, mut heard) =
-            (interval_at(Instant::now() + patience, patience), Instant::now());
+        let (mut pings, mut heard) = (interval_at(Instant::now() + period, period), Instant::now());
         loop {
             let answer = tokio::select! {
                 message = self.socket.recv() => {
@@ -81,7 +80,7 @@ impl Connection {
                 }
                 Some((id, answer)) = self.answers.next() => Some(self.next(&id, answer)),
                 _ = pings.tick() => {
-                    if heard.elapsed() > 3 * patience {
+                    if heard.elapsed() > 3 * period {
                         return Err((4408, "no sign of life"));
                     }
                     self.send(Message::Ping(Default::default())).await.map(|()| None)?
