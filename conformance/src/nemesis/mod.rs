@@ -173,7 +173,7 @@ pub enum Failed {
     #[error("the network or the disks of the nodes cannot be made: {0}; try --ground loopback")]
     Ground(String),
     /// What this kind of fault needs is missing.
-    #[error("{0:?} needs {1}; leave it out of --faults, or mend that")]
+    #[error("{0:?} needs {1}; leave it out of --faults, or fix that")]
     Needs(Kind, &'static str),
     /// Too few nodes.
     #[error("pbft needs {PBFT_MEMBERS_MIN} nodes; raise --nodes")]

@@ -15,7 +15,7 @@ fn every_bug_has_its_place_in_the_code() {
             let text = |key| part.get(key).and_then(Value::as_str).unwrap_or_default();
             let (file, place) = (text("file"), [text("after"), text("old")].concat());
             let count = read(file).matches(&place).count();
-            assert_eq!(count, 1, "{name}: `{place}` in {file}; mend conformance/bugs.toml");
+            assert_eq!(count, 1, "{name}: `{place}` in {file}; fix conformance/bugs.toml");
         }
     }
 }

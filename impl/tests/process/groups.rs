@@ -185,7 +185,7 @@ fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     assert_eq!(cluster.nodes[0].group(9).unwrap()["generation"], 2);
 }
 
-/// Who wants to mend one member must not delete the others' copies.
+/// Whoever wants to repair one member must not delete the others' copies.
 #[test]
 fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
     let mut cluster = Cluster::start(&[1, 9], "");

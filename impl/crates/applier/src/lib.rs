@@ -62,7 +62,7 @@ pub use transaction::read_state;
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.
 pub const TURN_COST_MAX: usize = 1 << 20;
-/// Slow groups that work at once. If there are more, they take turns.
+/// Slow groups that work at once. If there are more, they run round robin.
 pub const SLOW_THREADS: usize = 4;
 pub use roadstead_base::settings::CHUNK_BYTES_MAX;
 /// Views of snapshots that are held at once, over all groups: each keeps old data from being

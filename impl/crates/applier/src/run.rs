@@ -84,7 +84,7 @@ impl Run<'_> {
     }
 
     /// Every member needs this answer, and its size decides what the table forgets before the next
-    /// command is judged. So the machine gets the command alone.
+    /// command is checked. So the machine gets the command alone.
     fn numbered(&mut self, payload: &Bytes, is_awaited: bool) -> Result<(), Failure> {
         self.flush()?;
         let (id, Scratch { answers, awaited, .. }) = (self.last, &mut *self.scratch);

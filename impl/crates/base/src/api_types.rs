@@ -137,7 +137,7 @@ pub enum PeerState {
     Connected,
     /// Dialling, or waiting before the next attempt.
     Connecting,
-    /// One end refuses the other; time alone will not mend it.
+    /// One end refuses the other; time alone will not fix it.
     Refused,
 }
 

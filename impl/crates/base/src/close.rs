@@ -266,7 +266,7 @@ impl CloseReason {
     }
 
     /// Whether one end refuses the other: an operator must act, though a restart or new files may
-    /// mend it.
+    /// fix it.
     pub const fn is_refusal(&self) -> bool {
         matches!(
             self,

@@ -167,7 +167,7 @@ impl Nodes {
         if let Some(link) = endpoint.open_link() {
             return Ok(link);
         }
-        // Whoever waited while an attempt failed shares its outcome: a crowd of requests does not
+        // Whoever waited while an attempt failed shares its outcome: a burst of requests does not
         // knock one after the other.
         if let Some((at, failure)) = connecting.last_failure.as_ref().filter(|(at, _)| *at >= began)
         {

@@ -48,7 +48,7 @@ impl Etcd {
     }
 
     /// Whether the user may write the keys that these leases have in other groups than this one.
-    /// Their owner could not renew a lease any more that has a stranger's key. A group that does
+    /// Their owner could not renew a lease any more that has another user's key. A group that does
     /// not answer stops no write.
     async fn may_attach(&self, asked: &Asked, group: GroupId, ids: &[i64]) -> Result<(), Status> {
         let groups = self.0.all_groups().unwrap_or_default();

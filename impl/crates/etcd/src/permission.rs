@@ -18,8 +18,8 @@ impl Etcd {
         self.may_on_node(asked, &Request::Lease(LeaseRequest::Get { id: 0, keys: false })).await
     }
 
-    /// Judges by the newest users. Operators must be able to look at a cluster without a quorum and
-    /// to repair it, so then the last users that this node has count.
+    /// Checks against the newest users. Operators must be able to look at a cluster without a
+    /// quorum and to repair it, so then the last users that this node has count.
     async fn may_on_node(&self, asked: &Asked, request: &Request) -> Result<(), Status> {
         // Without routed groups nobody can turn users on.
         let Ok(groups) = self.0.all_groups() else { return Ok(()) };

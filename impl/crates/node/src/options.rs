@@ -343,7 +343,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// 2 for what the configuration must mend, 1 for everything else.
+    /// 2 for an error in the configuration, 1 for everything else.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Group(_)

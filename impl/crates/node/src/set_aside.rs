@@ -81,7 +81,7 @@ impl EventLoop {
                 return tracing::error!(
                     %group, %error,
                     "the data of another history cannot be set aside, and the group stays stopped; \
-                     mend that, and start the node again"
+                     fix that, and start the node again"
                 );
             }
         };

@@ -102,7 +102,7 @@ impl Kept {
 
 /// What is wrong with one group's data.
 #[derive(Debug, thiserror::Error)]
-#[error("group {group}: {why}; the other groups are not affected. To mend it, {RESET}")]
+#[error("group {group}: {why}; the other groups are not affected. To repair it, {RESET}")]
 pub struct GroupDamage {
     /// The group.
     pub group: roadstead_spec::GroupId,

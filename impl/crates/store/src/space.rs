@@ -219,7 +219,7 @@ impl SpaceWatch {
                 {
                     return;
                 }
-                // A disk that does not tell is judged by what it said last; whether it is broken,
+                // If the disk cannot be measured, its last figures count; whether it is broken,
                 // the next sync finds out.
                 disk = Disk::of(&place).unwrap_or(disk);
                 shown.store(disk.free, Relaxed);

@@ -193,12 +193,12 @@ fn a_gap_between_jobs_of_one_turn_applies_none_of_them() {
 fn an_unknown_group_or_incarnation_is_reported() {
     let mut node = Node::with_groups(&[1]);
     let successor = GroupKey { incarnation: Incarnation(9), ..group(1) };
-    for stranger in [group(2), successor] {
+    for unknown in [group(2), successor] {
         for (work, of) in [
             (apply(1, &["put a 1"]), JobName::Apply),
             (query("count", 0), JobName::Query(QueryId(7))),
         ] {
-            let outcome = node.one(stranger, work);
+            let outcome = node.one(unknown, work);
             assert!(
                 matches!(
                     outcome,

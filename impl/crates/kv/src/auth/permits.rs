@@ -33,7 +33,7 @@ pub(in super::super) struct Auth {
     opens: BTreeMap<String, Opens>,
 }
 
-/// By which rules a request is judged.
+/// By which rules a request is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) enum Rules {
     /// Those of release 0.2: every user may compact, and renew and list all leases.

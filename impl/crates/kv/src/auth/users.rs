@@ -40,8 +40,8 @@ impl Users {
         self.revision
     }
 
-    /// Whether both are states of the same users, as far as that shows: they share a secret that a
-    /// stranger could not have put there.
+    /// Whether both are states of the same users, as far as that shows: they share a secret that
+    /// nobody else could have put there.
     #[doc(hidden)]
     pub fn is_related_to(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(|it| it.users.get(ROOT)?.password.as_deref());

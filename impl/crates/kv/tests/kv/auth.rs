@@ -1,5 +1,5 @@
-//! Users: who may do what, judged when it is done. What clients see is compared with etcd elsewhere
-//! (`tests/etcd/auth.rs`).
+//! Users: who may do what, checked when it is done. What clients see is compared with etcd
+//! elsewhere (`tests/etcd/auth.rs`).
 
 use crate::member::Member;
 use roadstead_kv::*;
@@ -110,7 +110,7 @@ fn only_newer_users_are_installed() {
     }
 }
 
-/// Goal: a log of release 0.2 gives the state that it gave there, while queries are judged by
+/// Goal: a log of release 0.2 gives the state that it gave there, while queries are checked by
 /// today's rules.
 #[test]
 fn stricter_rules_leave_old_logs_alone() {

@@ -67,6 +67,6 @@ pub enum LinkState {
     },
     /// Waiting before the next attempt; it could not be reached or the link was lost.
     Waiting,
-    /// One end refused the other; waiting before the next attempt, since a restart may mend it.
+    /// One end refused the other; waiting before the next attempt, since a restart may fix it.
     Refused,
 }

@@ -209,7 +209,7 @@ fn a_dialer_refuses_another_data_folder() {
 
 /// The peer is met on another connection while the offer is on its way.
 #[test]
-fn a_dialer_judges_the_answer_by_what_it_knows_then() {
+fn a_dialer_checks_the_answer_against_what_it_knows_then() {
     let unmet = Known::Peer { store: None, start: None };
     let (mut dialer, first) = Session::dial(Duration::ZERO, local(2), LIMITS, NodeId(1), unmet, 77);
     let (_, answer) = accepted(&first.write);

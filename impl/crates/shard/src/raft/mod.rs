@@ -81,7 +81,7 @@ impl Replica {
         let params = params(ctx, &record.members)?;
         let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
         let state = raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)
-            .map_err(|error| format!("{error}; to mend it, {RESET}"))?;
+            .map_err(|error| format!("{error}; to repair it, {RESET}"))?;
         let is_alone = params.config(&state.log).voters().eq([state.id]);
         let mut replica = Self {
             outbox: Outbox::new(applied.index),

@@ -31,7 +31,7 @@ impl Keeper {
         }
     }
 
-    /// Records what only a judge needs, since it follows from other records. Costs a branch if
+    /// Records what only trace replay needs, since it follows from other records. Costs a branch if
     /// there is no trace file.
     pub(crate) fn record_whole(
         &mut self,

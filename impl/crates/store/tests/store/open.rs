@@ -280,7 +280,7 @@ fn what_was_put_back_is_refused() {
     let why = store.groups[0].log.as_ref().unwrap_err().to_string();
     assert!(why.contains("term and vote of group 5 is missing"), "{why}");
     drop(store);
-    // Damage that was mended by hand is not believed: the digest of the boot in between did not
+    // Damage that was repaired by hand is not believed: the digest of the boot in between did not
     // count the group.
     change(Some(new_vote));
     assert!(matches!(storage.open().unwrap_err(), OpenError::OtherVotes { .. }));
