@@ -99,18 +99,18 @@ impl Life {
 
     /// A change of the registry is durable.
     pub(super) fn change_durable(&mut self, now: Micros, ticket: u64) {
-        let lives = *self.registry.lives();
+        let boots = *self.registry.boots();
         match self.awaited.remove(&ticket) {
             Some(Awaited::Open { group, old }) => {
                 old.into_iter().for_each(|old| self.shard.destroy(old));
                 self.open(self.clock(now), *group);
             }
             Some(Awaited::Forgot) => {
-                (self.local.boot, self.local.starts) = (lives.boot, lives.starts);
+                (self.local.boot, self.local.starts) = (boots.boot, boots.starts);
                 self.shown.clear();
             }
             Some(Awaited::Fenced { peer, boot }) => {
-                self.shown.insert(peer, (boot, Starts::default().begin(lives.starts.back(0))));
+                self.shown.insert(peer, (boot, Starts::default().begin(boots.starts.back(0))));
             }
             None => {}
         }

@@ -146,7 +146,7 @@ impl Life {
                 cluster: ClusterId(CLUSTER),
                 store: StoreId(store.identity.store),
                 boot: store.boot,
-                starts: store.registry.lives().starts,
+                starts: store.registry.boots().starts,
                 features: FEATURE_LANES
                     | FEATURE_TRANSFER
                     | FEATURE_NUMBERS
@@ -194,7 +194,7 @@ impl Life {
                 let (record, change) = self.registry.plan_create(new_group(*group, plan))?;
                 self.submit_change(change);
                 let hard = HardState::default();
-                let forgot = self.registry.lives().may_have_held(record.protocol);
+                let forgot = self.registry.boots().may_have_held(record.protocol);
                 groups.push(empty(record, if forgot { hard.forgotten() } else { hard }));
             }
         }

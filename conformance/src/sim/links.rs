@@ -169,7 +169,7 @@ impl Cluster {
             end.session.as_ref().and_then(|session| of_refusal(peer, session.boot(), reason));
         let Some(PortEvent::Outdated { loss, boot: told, .. }) = event else { return };
         let Some(current) = self.life(id, life) else { return };
-        let (boot, pbft) = (current.registry.lives().boot, current.registry.pbft_groups(peer));
+        let (boot, pbft) = (current.registry.boots().boot, current.registry.pbft_groups(peer));
         let fence = current.witnesses.refused(peer, loss, (told, boot), pbft);
         self.tell_of_loss(id, life, peer, fence);
     }

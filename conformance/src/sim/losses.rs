@@ -262,7 +262,7 @@ impl Cluster {
         let (now, start) = (self.now, self.rng.random());
         let Some(current) = self.life(id, life) else { return };
         fence.into_iter().for_each(|fence| current.fence(now, by, fence, start));
-        let boot = Some(current.registry.lives().boot).filter(|boot| *boot != current.boot);
+        let boot = Some(current.registry.boots().boot).filter(|boot| *boot != current.boot);
         let (ticket, is_written) = (current.newest_ticket(), !current.changes_registry());
         self.lacks_data(id);
         self.node(id).past.told.get_or_insert(Told { life, ticket, boot });

@@ -122,7 +122,7 @@ async fn group_0_is_not_created_anew_while_a_peer_speaks_legacy() {
 /// back with the first life; alone it is no quorum of it, and must not become one by the vote of
 /// node 1's later life.
 #[tokio::test]
-async fn a_later_life_of_group_0_hears_nothing_over_the_legacy_header() {
+async fn a_later_incarnation_of_group_0_hears_nothing_over_the_legacy_header() {
     let mut cluster = Cluster::prepare(2, &[0], Legacy);
     cluster.set_header(NodeId(1), Auto);
     for node in [1, 2] {

@@ -35,7 +35,7 @@ pub(super) struct Group {
     pub(super) applied: EntryId,
     /// `applied` when a checkpoint last reported it.
     pub(super) reported: EntryId,
-    pub(super) life: Life,
+    pub(super) machine: Machine,
     /// After which entry the data was found to differ from that of a quorum.
     pub(super) corrupt_at: Option<Index>,
     pub(super) staging: Option<Staging>,
@@ -53,7 +53,7 @@ pub(super) struct Group {
 }
 
 /// Whether a group's machine may be called.
-pub(super) enum Life {
+pub(super) enum Machine {
     Running(Fenced),
     Failed(Failure),
 }
@@ -102,7 +102,7 @@ impl Group {
             reported: EntryId::default(),
             is_slow: machine.is_slow(),
             queries: VecDeque::new(),
-            life: Life::Running(machine),
+            machine: Machine::Running(machine),
             corrupt_at: None,
             staging: None,
             executed: Executed::default(),
@@ -132,7 +132,7 @@ impl Group {
             return Err(Failure::StateLost { applied: self.applied, log_base });
         }
         self.executed = Executed::read(read, local, self.epoch)?;
-        let Life::Running(machine) = &mut self.life else { return Ok(()) };
+        let Machine::Running(machine) = &mut self.machine else { return Ok(()) };
         machine.open(&View::new(read, &self.keys), self.applied)
     }
 
@@ -144,9 +144,9 @@ impl Group {
         self.keys = Keys::new(prefix::state_data(self.key.local, epoch.0));
         let opened = Executed::read(read, self.key.local, epoch).and_then(|executed| {
             self.executed = executed;
-            match &mut self.life {
-                Life::Running(machine) => machine.open(&View::new(read, &self.keys), at),
-                Life::Failed(_) => Ok(()),
+            match &mut self.machine {
+                Machine::Running(machine) => machine.open(&View::new(read, &self.keys), at),
+                Machine::Failed(_) => Ok(()),
             }
         });
         if let Err(failure) = opened {
@@ -155,9 +155,9 @@ impl Group {
     }
 
     pub(super) fn failure(&self) -> Option<&Failure> {
-        match &self.life {
-            Life::Running(_) => None,
-            Life::Failed(failure) => Some(failure),
+        match &self.machine {
+            Machine::Running(_) => None,
+            Machine::Failed(failure) => Some(failure),
         }
     }
 
@@ -169,14 +169,16 @@ impl Group {
 
     /// Stops the group: the machine goes, the data stays as it was committed.
     pub(super) fn fail(&mut self, failure: Failure) {
-        if let Life::Running(machine) = std::mem::replace(&mut self.life, Life::Failed(failure)) {
+        if let Machine::Running(machine) =
+            std::mem::replace(&mut self.machine, Machine::Failed(failure))
+        {
             machine.discard();
         }
         self.staging = None;
     }
 
     pub(super) fn close(self) {
-        if let Life::Running(machine) = self.life {
+        if let Machine::Running(machine) = self.machine {
             machine.discard();
         }
     }
@@ -299,9 +301,9 @@ impl Group {
         read: &'a dyn Read,
         buffers: &'a mut Buffers,
     ) -> Result<Run<'a>, Failure> {
-        let machine = match &mut self.life {
-            Life::Running(machine) => machine,
-            Life::Failed(failure) => return Err(failure.clone()),
+        let machine = match &mut self.machine {
+            Machine::Running(machine) => machine,
+            Machine::Failed(failure) => return Err(failure.clone()),
         };
         Ok(Run {
             machine,
@@ -333,7 +335,7 @@ impl Group {
 
     /// Whether the machine wants to know how time passes.
     pub(super) fn waits_for_time(&self) -> bool {
-        matches!(&self.life, Life::Running(machine) if machine.waits_for_time())
+        matches!(&self.machine, Machine::Running(machine) if machine.waits_for_time())
     }
 
     /// Tells the machine how much time has passed; the commands that it has for the leader.
@@ -342,28 +344,28 @@ impl Group {
         elapsed: Duration,
         new_leader: bool,
     ) -> Result<Vec<Bytes>, Failure> {
-        let told = match &mut self.life {
-            Life::Running(machine) => machine.time_passed(elapsed, new_leader, self.applied),
-            Life::Failed(_) => Ok(Vec::new()),
+        let told = match &mut self.machine {
+            Machine::Running(machine) => machine.time_passed(elapsed, new_leader, self.applied),
+            Machine::Failed(_) => Ok(Vec::new()),
         };
         told.inspect_err(|failure| self.fail(failure.clone()))
     }
 
     /// Whether the machine says that a query takes long.
     pub(super) fn takes_long(&self, query: &[u8], read: &dyn Read) -> bool {
-        match &self.life {
-            Life::Running(machine) => machine.takes_long(query, &View::new(read, &self.keys)),
-            Life::Failed(_) => false,
+        match &self.machine {
+            Machine::Running(machine) => machine.takes_long(query, &View::new(read, &self.keys)),
+            Machine::Failed(_) => false,
         }
     }
 
     /// Asks the machine, whose data must be committed.
     pub(super) fn query(&self, query: &[u8], read: &dyn Read) -> Result<Bytes, Failure> {
-        match &self.life {
-            Life::Running(machine) => {
+        match &self.machine {
+            Machine::Running(machine) => {
                 machine.query(query, &View::new(read, &self.keys), self.applied)
             }
-            Life::Failed(failure) => Err(failure.clone()),
+            Machine::Failed(failure) => Err(failure.clone()),
         }
     }
 }

@@ -11,13 +11,13 @@ use super::{chunk::Chunk, digest::SliceDigest, failure::Failure};
 use roadstead_base::state_machine::StateMachine;
 use roadstead_store::{entry::Entry, prefix::Local};
 
-/// One life of a group on this node: its number in the store, never reused, and its incarnation,
+/// Identifies a group on this node: its number in the store, never reused, and its incarnation,
 /// which every completion echoes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupKey {
     /// Number of the group in this node's store.
     pub local: Local,
-    /// Which life of the group.
+    /// The group's incarnation.
     pub incarnation: Incarnation,
 }
 

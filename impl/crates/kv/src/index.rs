@@ -30,9 +30,9 @@ pub(super) struct Stamp {
     pub(super) tombstone: bool,
 }
 
-/// What a put continues: where the key was created and how often it was put since.
+/// A key's generation, as in etcd: the revision that created it, and its puts since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Life {
+pub(super) struct Generation {
     pub(super) create: i64,
     pub(super) version: i64,
 }
@@ -49,7 +49,7 @@ pub(super) struct Size {
 pub(super) struct History {
     last: Stamp,
     /// Of `last`; zeroes if that is a tombstone.
-    life: Life,
+    generation: Generation,
     /// Those before `last`, ascending. Most keys have none, so it costs them a pointer only.
     older: Option<Box<Older>>,
 }
@@ -59,21 +59,25 @@ pub(super) struct History {
 struct Older(VecDeque<Stamp>);
 
 impl History {
-    fn new(revision: Revision, value_bytes: u32, life: Option<Life>) -> Self {
-        let last = Stamp { revision, value_bytes, tombstone: life.is_none() };
-        Self { last, life: life.unwrap_or(Life { create: 0, version: 0 }), older: None }
+    fn new(revision: Revision, value_bytes: u32, generation: Option<Generation>) -> Self {
+        let last = Stamp { revision, value_bytes, tombstone: generation.is_none() };
+        Self {
+            last,
+            generation: generation.unwrap_or(Generation { create: 0, version: 0 }),
+            older: None,
+        }
     }
 
     /// Adds a change; `None` for a tombstone.
-    fn push(&mut self, revision: Revision, value_bytes: u32, life: Option<Life>) {
-        let next = Self::new(revision, value_bytes, life);
+    fn push(&mut self, revision: Revision, value_bytes: u32, generation: Option<Generation>) {
+        let next = Self::new(revision, value_bytes, generation);
         self.older.get_or_insert_default().0.push_back(self.last);
-        (self.last, self.life) = (next.last, next.life);
+        (self.last, self.generation) = (next.last, next.generation);
     }
 
     /// The newest put, unless the key is deleted.
-    pub(super) fn live(&self) -> Option<(Revision, Life)> {
-        (!self.last.tombstone).then_some((self.last.revision, self.life))
+    pub(super) fn live(&self) -> Option<(Revision, Generation)> {
+        (!self.last.tombstone).then_some((self.last.revision, self.generation))
     }
 
     /// The last change at or before a main revision.
@@ -160,15 +164,16 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Adds a put and says what it continues: a new life if the key did not exist.
-    pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Life {
-        let first = Life { create: revision.main, version: 1 };
+    /// Adds a put and returns its generation: a new one if the key did not exist.
+    pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
+        let first = Generation { create: revision.main, version: 1 };
         if let Some(history) = self.keys.get_mut(key) {
-            let life = history
-                .live()
-                .map_or(first, |(_, life)| Life { create: life.create, version: life.version + 1 });
-            history.push(revision, value_bytes, Some(life));
-            return life;
+            let generation = history.live().map_or(first, |(_, generation)| Generation {
+                create: generation.create,
+                version: generation.version + 1,
+            });
+            history.push(revision, value_bytes, Some(generation));
+            return generation;
         }
         self.keys.insert(key.into(), History::new(revision, value_bytes, Some(first)));
         first
@@ -197,21 +202,23 @@ impl Index {
         key: &[u8],
         revision: Revision,
         value_bytes: u32,
-        life: Option<Life>,
+        generation: Option<Generation>,
     ) {
         match self.keys.get_mut(key) {
-            Some(history) => history.push(revision, value_bytes, life),
-            None => drop(self.keys.insert(key.into(), History::new(revision, value_bytes, life))),
+            Some(history) => history.push(revision, value_bytes, generation),
+            None => {
+                drop(self.keys.insert(key.into(), History::new(revision, value_bytes, generation)))
+            }
         }
     }
 
     /// The newest put of a key.
-    pub(super) fn live(&self, key: &[u8]) -> Option<(Revision, Life)> {
+    pub(super) fn live(&self, key: &[u8]) -> Option<(Revision, Generation)> {
         self.keys.get(key)?.live()
     }
 
     /// The newest puts of all keys of a span that exist, in key order.
-    pub(super) fn live_in(&self, span: Span<'_>) -> impl Iterator<Item = (Revision, Life)> {
+    pub(super) fn live_in(&self, span: Span<'_>) -> impl Iterator<Item = (Revision, Generation)> {
         self.histories(span).filter_map(|(_, history)| history.live())
     }
 

@@ -11,7 +11,7 @@ use super::{
     compaction::Compaction,
     copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse},
     cost::{Budget, COMMAND_KEYS_MAX, Cost},
-    index::{Index, Life},
+    index::{Generation, Index},
     internal::{self, NodeRequest},
     item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
     leases::{LeaseRequest, LeaseResponse, Leases},
@@ -243,17 +243,17 @@ impl Kv {
 
     /// Takes a stored item into memory; they come in the order of their revisions.
     fn load(&mut self, revision: Revision, item: Item<'_>) {
-        let (value_bytes, life) = match item.change {
+        let (value_bytes, generation) = match item.change {
             Change::Put { create, version, lease, value } => {
                 self.leases.attach(item.key, lease);
-                (value.len() as u32, Some(Life { create, version }))
+                (value.len() as u32, Some(Generation { create, version }))
             }
             Change::Tombstone => {
                 self.leases.detach(item.key);
                 (0, None)
             }
         };
-        self.index.load(item.key, revision, value_bytes, life);
+        self.index.load(item.key, revision, value_bytes, generation);
         self.current = revision.main;
     }
 

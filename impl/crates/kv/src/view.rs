@@ -9,7 +9,7 @@ use super::{
     command::{
         Compare, CompareResult, CompareTarget, PutRequest, RangeRequest, SortOrder, SortTarget,
     },
-    index::{Index, Life, Span},
+    index::{Generation, Index, Span},
     item::{Revision, corrupt, key_value},
     leases::Leases,
     response::{KeyValue, KvError, RangeResponse},
@@ -151,9 +151,12 @@ impl View<'_> {
         };
         // The index alone knows versions and revisions; values and leases are in the items. A key
         // that does not exist has zeroes.
-        let by_index = |number: fn(Revision, Life) -> i64, given: i64| {
-            let mut found =
-                self.index.live_in(span).map(|(revision, life)| number(revision, life)).peekable();
+        let by_index = |number: fn(Revision, Generation) -> i64, given: i64| {
+            let mut found = self
+                .index
+                .live_in(span)
+                .map(|(revision, generation)| number(revision, generation))
+                .peekable();
             Ok(if found.peek().is_none() {
                 matches(0.cmp(&given))
             } else {
@@ -161,8 +164,8 @@ impl View<'_> {
             })
         };
         match compare.target {
-            CompareTarget::Version(given) => by_index(|_, life| life.version, given),
-            CompareTarget::Create(given) => by_index(|_, life| life.create, given),
+            CompareTarget::Version(given) => by_index(|_, generation| generation.version, given),
+            CompareTarget::Create(given) => by_index(|_, generation| generation.create, given),
             CompareTarget::Mod(given) => by_index(|revision, _| revision.main, given),
             CompareTarget::Value(given) => {
                 self.all_items(span, false, |kv| matches(kv.value.as_ref().cmp(given)))

@@ -213,7 +213,7 @@ impl EventLoop {
         let speaks_legacy = |member: &NodeId| {
             is_theirs && self.parts.port.peer_version(*member) == Some(Version::Legacy)
         };
-        open::may_meet_an_older_life(options)
+        open::may_meet_an_older_incarnation(options)
             .then(|| options.members.iter().copied().find(speaks_legacy))
             .flatten()
     }
@@ -239,8 +239,8 @@ impl EventLoop {
         match self.waiting.changes.remove(&ticket) {
             Some(Change::Peer(peer)) => self.peer_known(peer),
             Some(Change::Forgot) => {
-                let lives = self.parts.registry.lives();
-                self.parts.port.begin_again(lives.boot, lives.starts);
+                let boots = self.parts.registry.boots();
+                self.parts.port.begin_again(boots.boot, boots.starts);
             }
             Some(Change::Fenced { peer, boot }) => self.show(peer, boot),
             Some(Change::Reset { old, group }) => {
@@ -249,7 +249,7 @@ impl EventLoop {
                 self.open_recovered(*group);
             }
             Some(Change::Add { record, machine, is_new }) => {
-                let forgot = self.parts.registry.lives().may_have_held(record.protocol) && !is_new;
+                let forgot = self.parts.registry.boots().may_have_held(record.protocol) && !is_new;
                 self.open_group(open::fresh(record, forgot), machine);
             }
             Some(Change::Open(group)) => self.open_group(*group, None),

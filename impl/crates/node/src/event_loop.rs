@@ -194,7 +194,7 @@ impl EventLoop {
         machine: Option<Box<dyn StateMachine>>,
     ) {
         let id = group.record.group;
-        let first = open::first_life(&self.parts.options, &group.record);
+        let first = open::first_incarnation(&self.parts.options, &group.record);
         if first != group.record.incarnation {
             self.parts.shard.supersede(id, first);
         }

@@ -27,7 +27,7 @@ pub(super) struct Told {
 impl EventLoop {
     /// A node says that this data folder is not the one that it knows; it was shown start `told`.
     pub(super) fn outdated(&mut self, peer: NodeId, loss: Loss, told: u64, is_refusal: bool) {
-        let boot = self.parts.registry.lives().boot;
+        let boot = self.parts.registry.boots().boot;
         if let Loss::OtherFolder { remembered: Some(id) } = loss
             && !std::mem::replace(&mut self.told.has_advised, true)
         {
@@ -106,7 +106,7 @@ impl EventLoop {
     /// The fence of Raft groups is durable: `peer` is shown start `boot`, which has this run's
     /// number.
     pub(super) fn show(&self, peer: NodeId, boot: u64) {
-        let starts = Starts::default().begin(self.parts.registry.lives().starts.back(0));
+        let starts = Starts::default().begin(self.parts.registry.boots().starts.back(0));
         self.parts.port.begin_again_with(peer, boot, starts);
     }
 
@@ -115,7 +115,7 @@ impl EventLoop {
     pub(super) fn found(&mut self, peer: NodeId, address: Address, is_proven: bool) {
         let registry = &self.parts.registry;
         let Some(host_port) = address.host_port.clone() else { return };
-        if !registry.lives().may_have_held(Protocol::Raft)
+        if !registry.boots().may_have_held(Protocol::Raft)
             || host_port.parse::<HostPort>().is_err()
             || self.parts.options.peers.get(&peer) == Some(&host_port)
         {

@@ -105,7 +105,7 @@ impl EventLoop {
         }
     }
 
-    /// Begins a new life of a group, with all that this member holds and nobody else.
+    /// Begins a new incarnation of a group, with all that this member holds and nobody else.
     pub(super) fn recover(&mut self, group: GroupId, reply: Added) {
         match self.begin_alone(group) {
             Ok(incarnation) => drop(self.waiting.added.insert(group, (incarnation, reply))),
@@ -120,7 +120,7 @@ impl EventLoop {
         let (write, mut opened) = alone.map_err(|why| GroupError::NotChanged { group, why })?;
         self.check_service(group, &opened.record.service)?;
         let (now, incarnation) = (self.now(), Incarnation(open::seed()));
-        let planned = self.parts.registry.plan_new_life(group, incarnation);
+        let planned = self.parts.registry.plan_incarnation(group, incarnation);
         self.submit_change(planned.map_err(|reason| GroupError::Registry { group, reason })?);
         tracing::warn!(%group, "the group is recovered from this member alone");
         self.parts.shard.remove(now, group);

@@ -35,7 +35,7 @@ use roadstead_spec::{
 };
 use roadstead_store as store;
 use roadstead_store::{
-    Change, Expected, GroupRecord, Lives, LogSize, NewGroup, OpenedGroup, Reclaimer, Recovered,
+    Boots, Change, Expected, GroupRecord, LogSize, NewGroup, OpenedGroup, Reclaimer, Recovered,
     Registry, Store,
     space::{Disk, Reserve, SpaceWatch},
 };
@@ -124,7 +124,10 @@ pub async fn open(
         port.serve_logins(logins);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
-    store.registry.superseded().for_each(|(group, life)| shard.supersede(group, life));
+    store
+        .registry
+        .superseded()
+        .for_each(|(group, incarnation)| shard.supersede(group, incarnation));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
     let mut node = EventLoop::new(Parts {
@@ -277,7 +280,7 @@ pub(crate) fn plan_group(
     if let Some(other) = registry.group(group.group).filter(|it| it.genesis != group.genesis) {
         compare(group, other)?;
     }
-    if may_meet_an_older_life(group) && options.header == HeaderPolicy::Legacy {
+    if may_meet_an_older_incarnation(group) && options.header == HeaderPolicy::Legacy {
         return Err(GroupError::PeerIsLegacy {
             group: group.group,
             who: "set `header = \"auto\"` on this node".into(),
@@ -306,8 +309,8 @@ pub(crate) fn plan_group(
 }
 
 /// Whether a peer that speaks version 0, which carries no incarnation, could take this group for
-/// one of its earlier lives.
-pub(crate) fn may_meet_an_older_life(group: &GroupOptions) -> bool {
+/// one of its earlier incarnations.
+pub(crate) fn may_meet_an_older_incarnation(group: &GroupOptions) -> bool {
     group.group == GroupId::DEFAULT && group.generation > 1
 }
 
@@ -407,7 +410,7 @@ pub(crate) fn opening(
         };
         error.to_string()
     });
-    let incarnation = first_life(options, &record);
+    let incarnation = first_incarnation(options, &record);
     let genesis = Genesis { incarnation, text: &record.genesis };
     let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
     OpenGroup {
@@ -420,7 +423,7 @@ pub(crate) fn opening(
 }
 
 /// The group's incarnation, unless it was recovered.
-pub(super) fn first_life(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
+pub(super) fn first_incarnation(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
     founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
 }
 
@@ -478,7 +481,7 @@ pub(super) fn peer_options(registry: &Registry, node: NodeId, address: &str) -> 
 }
 
 fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u64) -> PortOptions {
-    let &Lives { boot, starts, .. } = registry.lives();
+    let &Boots { boot, starts, .. } = registry.boots();
     let policy = match options.header {
         HeaderPolicy::Auto => Policy::Auto,
         HeaderPolicy::Legacy => Policy::Legacy,

@@ -123,7 +123,7 @@ impl GroupOptions {
         }
     }
 
-    /// The name of this life of the group: the same on every member that was told the same.
+    /// The group's incarnation: the same on all members that have the same options.
     pub(crate) fn incarnation(&self, cluster: u128) -> Incarnation {
         founding(cluster, (self.group, self.generation), &self.members, &self.genesis)
     }
@@ -413,8 +413,8 @@ pub enum GroupError {
         /// What is wrong, and what is allowed.
         reason: String,
     },
-    /// A new life of group 0 while the legacy header is spoken, which cannot tell one life from
-    /// another.
+    /// A new incarnation of group 0 while the legacy header is spoken, which cannot tell one
+    /// incarnation from another.
     #[error(
         "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, since the \
          legacy one cannot tell the group's lives apart; {who} first (docs/operate/deploy.md, \

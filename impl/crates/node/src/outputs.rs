@@ -116,7 +116,9 @@ impl EventLoop {
                 self.opened(group, Some(reason));
             }
             Lifecycle::SnapshotTaken(group, through) => self.snapshot_over(group, &Ok(through)),
-            Lifecycle::Invited(group, life, invitation) => self.invited(group, life, invitation),
+            Lifecycle::Invited(group, incarnation, invitation) => {
+                self.invited(group, incarnation, invitation)
+            }
             Lifecycle::Removed(group) => drop(self.followed.remove(&group)),
             Lifecycle::Left(group, hard) => self.left(group, hard),
             Lifecycle::Diverged(key, group) => self.waiting.set_aside.push((key, group)),

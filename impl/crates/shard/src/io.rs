@@ -34,7 +34,7 @@ pub enum ReplyTo {
         node: NodeId,
         /// Its boot nonce when it asked.
         boot: u64,
-        /// The life of the group that it asked.
+        /// The incarnation of the group that it asked.
         incarnation: Incarnation,
         /// Its number for the request.
         request: u64,

@@ -8,7 +8,7 @@ mod group;
 mod handover;
 mod host;
 mod lies;
-mod lives;
+mod lifecycle;
 mod logs;
 mod machine;
 mod requests;

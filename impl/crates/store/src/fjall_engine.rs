@@ -295,7 +295,7 @@ impl FjallEngine {
         Ok(())
     }
 
-    /// Rewrites keyspaces in which something was deleted. All that lives in one is written before
+    /// Rewrites keyspaces in which something was deleted. All live data of one is written before
     /// the old tables go, so it must fit.
     fn compact(&self, spare: u64) -> Result<(), fjall::Error> {
         for keyspace in self.spaces.all().filter(|keyspace| keyspace.tree.tombstone_count() > 0) {
@@ -306,8 +306,8 @@ impl FjallEngine {
         Ok(())
     }
 
-    /// Measures what lives, which may mean to read all of a large database: not often if it is too
-    /// much.
+    /// Measures the live data, which may mean to read all of a large database: not often if it is
+    /// too much.
     fn fits(&self, keyspace: &Keyspace, spare: u64) -> Result<bool, fjall::Error> {
         let mut did_not_fit = self.did_not_fit.lock().unwrap_or_else(PoisonError::into_inner);
         if did_not_fit.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {

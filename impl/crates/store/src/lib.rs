@@ -59,7 +59,9 @@ pub use prefix::Local;
 pub use reader::LogReader;
 pub use reclaim::{Reclaimed, Reclaimer};
 pub use recover::{Kept, OpenedGroup, Recovered};
-pub use registry::{Change, GroupRecord, Lives, Met, NewGroup, Protocol, Registry, RegistryError};
+pub use registry::{
+    Boots, Boots as Lives, Change, GroupRecord, Met, NewGroup, Protocol, Registry, RegistryError,
+};
 pub use roadstead_base::engine;
 pub use storage::{Storage, StorageError};
 pub use submission::{Append, Completion, Submission, Write};

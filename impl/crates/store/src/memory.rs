@@ -66,7 +66,7 @@ impl MemoryEngine {
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// What the next life of the store finds: everything synced, and the survivors among the rest.
+    /// What the store finds at its next start: everything synced, and the survivors among the rest.
     /// This one is left as it is.
     pub fn crash(&self, survivors: Survivors) -> Self {
         let inner = self.lock();

@@ -7,7 +7,7 @@ use super::{
     prefix::{Local, Prefix},
     record,
     record::RecordError,
-    registry::{Change, Ended, FIRST_EPOCH, GroupRecord, Lives, Met, Stored},
+    registry::{Boots, Change, Ended, FIRST_EPOCH, GroupRecord, Met, Stored},
     witness::Mark,
 };
 use bytes::Bytes;
@@ -70,7 +70,7 @@ pub(crate) fn mark_key() -> Bytes {
     prefix::NODE.key(b"mark")
 }
 
-fn lives_key() -> Bytes {
+fn boots_key() -> Bytes {
     prefix::NODE.key(b"lives")
 }
 
@@ -115,8 +115,8 @@ pub(crate) fn put_last_local(batch: &mut Batch, local: Local) -> Result<(), Reco
     put(batch, last_local_key(), &local.0)
 }
 
-pub(crate) fn put_lives(batch: &mut Batch, lives: &Lives) -> Result<(), RecordError> {
-    put(batch, lives_key(), lives)
+pub(crate) fn put_boots(batch: &mut Batch, boots: &Boots) -> Result<(), RecordError> {
+    put(batch, boots_key(), boots)
 }
 
 pub(crate) fn put_mark(batch: &mut Batch, mark: Mark) -> Result<(), RecordError> {
@@ -209,7 +209,7 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
         }
         Change::Addresses(addresses) => put(batch, addresses_key(), addresses),
         Change::Peer { node, met } => put(batch, peer_key(*node), met),
-        Change::Forgot { lives, .. } => put_lives(batch, lives),
+        Change::Forgot { lives: boots, .. } => put_boots(batch, boots),
     }
 }
 
@@ -265,7 +265,7 @@ pub(crate) fn get_snapshot(
 pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored), MetaError> {
     let mut stored = Stored {
         last_local: get(read, &last_local_key(), || "the last local number".to_owned())?,
-        lives: get(read, &lives_key(), || "the record of the folder's starts".to_owned())?,
+        boots: get(read, &boots_key(), || "the record of the folder's starts".to_owned())?,
         addresses: match get(read, &addresses_key(), || "the addresses of nodes".to_owned()) {
             Err(MetaError::Missing { .. }) => Default::default(),
             found => found?,

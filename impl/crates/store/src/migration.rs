@@ -8,7 +8,7 @@
 //! | mark, in the database and in the witness | boot, batch, digest | the start's number |
 //! | term and vote | term, vote | what the member may have held; the digest covers it |
 //! | peer | store id | the start in which it was met |
-//! | starts (`Lives`) | none | the folder's own starts |
+//! | starts (`Boots`) | none | the folder's own starts |
 //!
 //! There are three steps, each atomic and durable before the next: one batch of the log database, a
 //! slot of the witness, the identity file. The identity file says whether the migration is
@@ -23,7 +23,7 @@ use super::{
     open,
     open::OpenError,
     prefix, registry,
-    registry::{GroupRecord, Lives, Met},
+    registry::{Boots, GroupRecord, Met},
     space::{Disk, SpaceError},
     witness::{Mark, Witness},
 };
@@ -85,7 +85,7 @@ fn plan(log: &dyn Read, mark: Mark) -> Result<Batch, OpenError> {
         meta::put_change(&mut batch, &registry::Change::Peer { node, met })?;
     }
     meta::put_identity(&mut batch, &Identity { format: FORMAT, ..identity })?;
-    meta::put_lives(&mut batch, &Lives { boot: mark.boot, ..Lives::default() })?;
+    meta::put_boots(&mut batch, &Boots { boot: mark.boot, ..Boots::default() })?;
     meta::put_mark(&mut batch, Mark { batch: mark.batch + 1, digest, ..mark })?;
     Ok(batch)
 }

@@ -18,7 +18,7 @@ use super::{
     record::RecordError,
     recover,
     recover::OpenedGroup,
-    registry::{Lives, Registry},
+    registry::{Boots, Registry},
     rounds::Rounds,
     storage::Storage,
     witness::{Mark, Witness, WitnessError},
@@ -340,13 +340,13 @@ impl Store {
             .iter()
             .map(|group| (group.record.clone(), group.state_epoch))
             .collect();
-        let lives = stored.lives.next(start);
-        stored.lives = lives;
+        let boots = stored.boots.next(start);
+        stored.boots = boots;
         let registry = Registry::recovered(stored)?;
         let digest = recovered.sum;
-        let mark = Mark { boot: lives.boot, start, batch: mark.batch + 1, digest };
+        let mark = Mark { boot: boots.boot, start, batch: mark.batch + 1, digest };
         let mut batch = Batch::default();
-        meta::put_lives(&mut batch, &lives)?;
+        meta::put_boots(&mut batch, &boots)?;
         meta::put_mark(&mut batch, mark)?;
         log.commit(batch, Durability::Synced)?;
         witness.write(mark)?;
@@ -356,7 +356,7 @@ impl Store {
             recovered.failed,
             recovered.removed,
             mark,
-            lives,
+            boots,
         );
         let storage = Storage { rounds, witness };
         let failed = recovered.opened.iter().filter(|group| group.log.is_err()).count();
@@ -462,7 +462,7 @@ fn initialise(
     let mut batch = Batch::default();
     meta::put_identity(&mut batch, identity)?;
     meta::put_last_local(&mut batch, Local(0))?;
-    meta::put_lives(&mut batch, &Lives { forgot, ..Lives::default() })?;
+    meta::put_boots(&mut batch, &Boots { forgot, ..Boots::default() })?;
     meta::put_mark(&mut batch, Mark::default())?;
     log.commit(batch, Durability::Synced)?;
     Ok(Witness::create(witness, identity.store)?)

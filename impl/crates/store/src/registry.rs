@@ -114,7 +114,7 @@ pub enum Change {
         local: Local,
         /// Its number on the wire.
         group: GroupId,
-        /// The life that ends.
+        /// The incarnation that ends.
         incarnation: Incarnation,
         /// What the tombstone says.
         ended: Ended,
@@ -130,14 +130,14 @@ pub enum Change {
     Seat {
         /// The group.
         group: GroupId,
-        /// Its life.
+        /// Its incarnation.
         incarnation: Incarnation,
         /// What is kept.
         hard: HardState,
     },
     /// The group goes on under another incarnation, with all its data.
     NewLife {
-        /// The life that is superseded.
+        /// The incarnation that is superseded.
         old: Incarnation,
         /// The group as it goes on.
         record: GroupRecord,
@@ -165,7 +165,7 @@ pub enum Change {
     /// take part again, and so must those that are ever created here.
     Forgot {
         /// What the folder knows of itself from now on.
-        lives: Lives,
+        lives: Boots,
         /// Groups that do not believe it yet.
         spared: BTreeSet<Local>,
     },
@@ -180,14 +180,14 @@ pub struct Met {
     pub start: Start,
 }
 
-/// What the folder knows of its own starts.
+/// What the folder knows of its own starts: their number, their ids, and whether it lost data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lives {
+pub struct Boots {
     /// How often it was started.
     pub boot: u64,
     /// Drawn at random at the last start, see [`super::witness::Mark::start`].
     pub start: u64,
-    /// The newest starts, as peers are reported.
+    /// The newest starts, as they are reported to peers.
     pub starts: Starts,
     /// Whether it ever turned out to be an older copy: then a group that it does not hold may be
     /// one that it has forgotten.
@@ -197,7 +197,7 @@ pub struct Lives {
     pub fenced: bool,
 }
 
-impl Lives {
+impl Boots {
     /// Whether the folder may have held a group of this protocol that it does not know of.
     pub fn may_have_held(&self, protocol: Protocol) -> bool {
         self.forgot || (self.fenced && protocol == Protocol::Raft)
@@ -231,7 +231,7 @@ pub enum RegistryError {
     /// The number is in use.
     #[error("group {0} exists already; remove it first, or choose another id")]
     Exists(GroupId),
-    /// This life of the group has ended on this node.
+    /// This incarnation of the group has ended on this node.
     #[error(
         "group {group} with this generation and these members was removed from this node and may \
          not vote again; to make a new group under this id raise `generation` on all members"
@@ -239,7 +239,7 @@ pub enum RegistryError {
     Removed {
         /// The group.
         group: GroupId,
-        /// The life that ended.
+        /// The incarnation that ended.
         incarnation: Incarnation,
     },
     /// This node was taken out of the group.
@@ -300,7 +300,7 @@ pub struct Registry {
     tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
     addresses: BTreeMap<NodeId, Address>,
     peers: BTreeMap<NodeId, Met>,
-    lives: Lives,
+    boots: Boots,
     last_local: u32,
     prefixes: Prefixes,
 }
@@ -318,7 +318,7 @@ impl Registry {
             tombstones: stored.tombstones,
             addresses: stored.addresses,
             peers: stored.peers,
-            lives: stored.lives,
+            boots: stored.boots,
             last_local: stored.last_local,
             prefixes,
         })
@@ -334,7 +334,7 @@ impl Registry {
         self.groups.get(&group)
     }
 
-    /// Whether this life of the group has ended on this node.
+    /// Whether this incarnation of the group has ended on this node.
     pub fn is_removed(&self, group: GroupId, incarnation: Incarnation) -> bool {
         self.tombstones.contains_key(&(group, incarnation))
     }
@@ -426,16 +426,16 @@ impl Registry {
 
     /// This folder is an older copy of the one that a peer met in start `met`; `start` is random.
     pub fn plan_forgot(&mut self, met: u64, start: u64) -> Change {
-        self.lives = self.lives.forgot(met, start);
-        Change::Forgot { lives: self.lives, spared: BTreeSet::new() }
+        self.boots = self.boots.forgot(met, start);
+        Change::Forgot { lives: self.boots, spared: BTreeSet::new() }
     }
 
     /// The same for Raft groups alone. The folder keeps its starts, by which other peers can tell
     /// whether it is true.
     pub fn plan_fence(&mut self) -> Change {
-        self.lives.fenced = true;
+        self.boots.fenced = true;
         let others = self.groups().filter(|it| it.protocol != Protocol::Raft);
-        Change::Forgot { lives: self.lives, spared: others.map(|it| it.local).collect() }
+        Change::Forgot { lives: self.boots, spared: others.map(|it| it.local).collect() }
     }
 
     /// The PBFT groups, as they see a peer; `None` if there are none.
@@ -446,8 +446,13 @@ impl Registry {
     }
 
     /// What the folder knows of its own starts.
-    pub fn lives(&self) -> &Lives {
-        &self.lives
+    pub fn boots(&self) -> &Boots {
+        &self.boots
+    }
+
+    #[doc(hidden)]
+    pub fn lives(&self) -> &Boots {
+        self.boots()
     }
 
     /// What is remembered of a peer.
@@ -476,7 +481,7 @@ pub(crate) struct Stored {
     pub(crate) tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
     pub(crate) addresses: BTreeMap<NodeId, Address>,
     pub(crate) peers: BTreeMap<NodeId, Met>,
-    pub(crate) lives: Lives,
+    pub(crate) boots: Boots,
     pub(crate) last_local: u32,
 }
 
@@ -504,16 +509,16 @@ impl Change {
 
 #[cfg(test)]
 mod tests {
-    use super::Lives;
+    use super::Boots;
 
     #[test]
     fn a_folder_remembers_its_starts_until_it_turns_out_to_have_forgotten() {
-        let known = |lives: Lives| {
-            (lives.boot, lives.start, [0, 1].map(|back| lives.starts.back(back)), lives.forgot)
+        let known = |boots: Boots| {
+            (boots.boot, boots.start, [0, 1].map(|back| boots.starts.back(back)), boots.forgot)
         };
-        let lives = Lives::default().next(7).next(8);
-        assert_eq!(known(lives), (2, 8, [8, 7], false));
-        assert_eq!(known(lives.forgot(5, 9)), (6, 9, [9, 0], true));
-        assert_eq!(known(lives.forgot(1, 9).next(0)), (4, 0, [1, 9], true));
+        let boots = Boots::default().next(7).next(8);
+        assert_eq!(known(boots), (2, 8, [8, 7], false));
+        assert_eq!(known(boots.forgot(5, 9)), (6, 9, [9, 0], true));
+        assert_eq!(known(boots.forgot(1, 9).next(0)), (4, 0, [1, 9], true));
     }
 }

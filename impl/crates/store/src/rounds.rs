@@ -8,7 +8,7 @@ use super::{
     log_error::Misuse,
     meta,
     prefix::Local,
-    registry::{Change, FIRST_EPOCH, GroupRecord, Lives},
+    registry::{Boots, Change, FIRST_EPOCH, GroupRecord},
     stats::StorageStats,
     storage::StorageError,
     submission::{Append, Completion, Submission, Write},
@@ -73,7 +73,7 @@ pub(crate) struct Rounds {
     /// Fingerprints of groups whose log does not verify: they can be removed, nothing else.
     failed: BTreeMap<Local, u64>,
     /// Which groups the folder may have forgotten, see [`Change::Forgot`].
-    lives: Lives,
+    boots: Boots,
     stats: Arc<StorageStats>,
 }
 
@@ -98,7 +98,7 @@ impl Rounds {
         failed: BTreeMap<Local, u64>,
         removed: Vec<GroupLog>,
         mark: Mark,
-        lives: Lives,
+        boots: Boots,
     ) -> Self {
         let leftovers = groups
             .iter()
@@ -113,7 +113,7 @@ impl Rounds {
             leftovers,
             removed,
             failed,
-            lives,
+            boots,
             stats: Arc::default(),
         }
     }
@@ -147,7 +147,7 @@ impl Rounds {
         Ok(Committed { completions, mark: self.mark, urgent })
     }
 
-    /// Takes one submission into the round; false if its group's life has ended.
+    /// Takes one submission into the round; false if its group's incarnation has ended.
     fn take(&mut self, submission: Submission, batch: &mut Batch) -> Result<bool, StorageError> {
         let Submission { local, incarnation, ticket, write } = submission;
         if let Write::Registry(change) = write {
@@ -213,7 +213,7 @@ impl Rounds {
         meta::put_change(batch, &change)?;
         let new = HardState::default();
         match change {
-            Change::Create(record) if self.lives.may_have_held(record.protocol) => {
+            Change::Create(record) if self.boots.may_have_held(record.protocol) => {
                 self.begin(&record, new.forgotten(), batch)?
             }
             Change::Create(record) | Change::Begin(record) => self.begin(&record, new, batch)?,
@@ -231,9 +231,9 @@ impl Rounds {
                 self.begin(&record, new.forgotten(), batch)?;
             }
             Change::Remove { local, .. } => self.end(local),
-            Change::Forgot { lives, spared } => {
-                self.lives = lives;
-                (self.mark.boot, self.mark.start) = (lives.boot, lives.start);
+            Change::Forgot { lives: boots, spared } => {
+                self.boots = boots;
+                (self.mark.boot, self.mark.start) = (boots.boot, boots.start);
                 for (local, group) in self.groups.iter_mut().filter(|it| !spared.contains(it.0)) {
                     let hard = group.hard.forgotten();
                     let change = fingerprint_change(*local, group.incarnation, group.hard, hard);

@@ -57,9 +57,9 @@ pub struct Storage {
 
 impl Storage {
     /// One round: makes all submissions durable with one batch and one sync, and returns their
-    /// completions in order. The submissions of a group whose life has ended are dropped without a
-    /// completion. The witness is written here, not beside, when the round carries a term or a vote
-    /// or [`LAG_ROUNDS_MAX`] is reached. An empty list does nothing.
+    /// completions in order. The submissions of a group whose incarnation has ended are dropped
+    /// without a completion. The witness is written here, not beside, when the round carries a term
+    /// or a vote or [`LAG_ROUNDS_MAX`] is reached. An empty list does nothing.
     ///
     /// # Errors
     /// Any error is final, see [`StorageError`].

@@ -14,8 +14,8 @@ use roadstead_spec::{
 pub struct Submission {
     /// Whose step it is; [`Local::NODE`] for a [`Write::Registry`] change that belongs to no group.
     pub local: Local,
-    /// The life of the group that asked; comes back with the completion, so that a re-created group
-    /// never takes its predecessor's.
+    /// The incarnation of the group that asked; comes back with the completion, so that a
+    /// re-created group never takes its predecessor's.
     pub incarnation: Incarnation,
     /// The caller's number; comes back with the completion.
     pub ticket: u64,

@@ -77,7 +77,7 @@ impl Default for MemoryFile {
 }
 
 impl MemoryFile {
-    /// What the next life finds: everything synced, and what was written since if `keep_unsynced`.
+    /// What the next start finds: everything synced, and what was written since if `keep_unsynced`.
     pub fn crash(&self, keep_unsynced: bool) -> Self {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = if keep_unsynced { &inner.now } else { &inner.durable };

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 const GROUPS: [u32; 3] = [1, 2, 3];
 
-/// The command at an index is always the same, so that any life of the node can apply it (again).
+/// The command at an index is always the same, so that any run of the node can apply it (again).
 fn text_at(local: u32, index: u64) -> String {
     match index % 5 {
         0 => format!("del k{}", (index * 3 + u64::from(local)) % 7),
@@ -50,7 +50,7 @@ fn turns() -> impl Strategy<Value = Vec<Turn>> {
     prop::collection::vec(turn, 0..12)
 }
 
-/// Opens all groups, checks what the last life left, and returns what is applied.
+/// Opens all groups, checks what the last run left, and returns what is applied.
 fn open_all(node: &mut Node, durable: &BTreeMap<u32, EntryId>) -> [u64; GROUPS.len()] {
     GROUPS.map(|local| {
         let outcome = node.one(group(local), open(FIRST_EPOCH));
@@ -73,14 +73,14 @@ fn open_all(node: &mut Node, durable: &BTreeMap<u32, EntryId>) -> [u64; GROUPS.l
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-    /// Several lives, each of which ends with the loss of any number of the last unsynced batches.
+    /// Several runs, each of which ends with the loss of any number of the last unsynced batches.
     #[test]
     fn data_and_applied_entry_survive_together(
-        lives in prop::collection::vec((turns(), 0..12usize), 1..4),
+        runs in prop::collection::vec((turns(), 0..12usize), 1..4),
     ) {
         let mut node = Node::new(MemoryEngine::new());
         let mut durable = BTreeMap::new();
-        for (turns, survivors) in lives {
+        for (turns, survivors) in runs {
             let mut applied = open_all(&mut node, &durable);
             for turn in turns {
                 let mut jobs = Vec::new();

@@ -181,7 +181,7 @@ impl Node {
         node
     }
 
-    /// A new life on what a crash leaves.
+    /// A restart on what a crash leaves.
     pub(crate) fn crash(&self, survivors: Survivors) -> Self {
         Self::new(self.engine.crash(survivors))
     }

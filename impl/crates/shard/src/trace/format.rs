@@ -31,7 +31,7 @@ pub struct Header {
     pub format: u32,
     /// The node.
     pub node: NodeId,
-    /// Names the life of its data folder: a wiped one has another.
+    /// Identifies its data folder: a wiped one has another.
     pub store: u128,
     /// Counts the starts of the process on this data folder, without a gap.
     pub boot: u64,

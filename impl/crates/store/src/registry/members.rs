@@ -15,7 +15,7 @@ const ADDRESSES_MAX: usize = 1024;
 /// The longest name of DNS, and a port.
 const ADDRESS_BYTES_MAX: usize = 260;
 
-/// Why a life of a group has ended on this node. The order is stored: append only.
+/// Why an incarnation of a group has ended on this node. The order is stored: append only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ended {
     /// An operator has deleted it. It never comes back.
@@ -40,7 +40,7 @@ impl Registry {
         let seat = match self.tombstones.get(&(new.group, new.incarnation)) {
             Some(Ended::Left(hard)) => Some(*hard),
             Some(Ended::Removed | Ended::Superseded) => None,
-            None if self.lives.may_have_held(new.protocol) => {
+            None if self.boots.may_have_held(new.protocol) => {
                 Some(HardState::default().forgotten())
             }
             None => Some(HardState::default()),
@@ -97,7 +97,7 @@ impl Registry {
         self.end(group, Ended::Left(hard))
     }
 
-    /// Whether this node was taken out of this life of a group.
+    /// Whether this node was taken out of this incarnation of a group.
     pub fn has_left(&self, group: GroupId, incarnation: Incarnation) -> bool {
         matches!(self.tombstones.get(&(group, incarnation)), Some(Ended::Left(_)))
     }
@@ -113,7 +113,7 @@ impl Registry {
     }
 
     /// Gives a group another incarnation.
-    pub fn plan_new_life(
+    pub fn plan_incarnation(
         &mut self,
         group: GroupId,
         incarnation: Incarnation,
@@ -124,12 +124,17 @@ impl Registry {
         Ok(Change::NewLife { old, record: record.clone() })
     }
 
-    /// The lives that this node has ended so.
+    #[doc(hidden)]
+    pub fn plan_new_life(&mut self, id: GroupId, to: Incarnation) -> Result<Change, RegistryError> {
+        self.plan_incarnation(id, to)
+    }
+
+    /// The incarnations that this node has superseded.
     pub fn superseded(&self) -> impl Iterator<Item = (GroupId, Incarnation)> {
         self.tombstones
             .iter()
             .filter(|(_, ended)| **ended == Ended::Superseded)
-            .map(|(life, _)| *life)
+            .map(|(key, _)| *key)
     }
 
     /// The highest id of a node that was ever met, named by an invitation, or given an address.

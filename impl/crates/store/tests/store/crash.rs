@@ -215,7 +215,7 @@ fn spawn_child(dir: &Path) -> (Child, Lines<BufReader<ChildStdout>>) {
     (child, lines)
 }
 
-/// Twelve lives of a process on one folder, each ended by SIGKILL after a random number of reports.
+/// Twelve runs of a process on one folder, each ended by SIGKILL after a random number of reports.
 #[test]
 fn nothing_reported_is_lost_by_kill() {
     let seed = SysRng.try_next_u64().unwrap();
@@ -224,7 +224,7 @@ fn nothing_reported_is_lost_by_kill() {
     let dir = tempfile::tempdir().unwrap();
     let mut models: Vec<Model> =
         (1..=GROUPS).map(|group| Model { group, ..Model::default() }).collect();
-    for life in 1..=12u64 {
+    for run in 1..=12u64 {
         let (mut child, mut lines) = spawn_child(dir.path());
         let wanted = rng.random_range(0..400);
         let mut reports: Vec<String> = lines.by_ref().take(wanted).map(Result::unwrap).collect();
@@ -236,14 +236,14 @@ fn nothing_reported_is_lost_by_kill() {
         let rounds =
             reports.iter().filter_map(|line| line.strip_prefix("round ")?.parse::<u64>().ok());
         let reported = rounds.max().unwrap_or(0);
-        models = verify(dir.path(), 2 * life - 1, models, reported);
+        models = verify(dir.path(), 2 * run - 1, models, reported);
     }
 }
 
 /// Opens the folder as a node would, and finds the round that it stands behind.
 fn verify(dir: &Path, boot: u64, models: Vec<Model>, reported: u64) -> Vec<Model> {
     let store = Store::open(dir, EXPECTED).unwrap();
-    assert_eq!(store.boot, boot + 1, "each life and each look is a boot");
+    assert_eq!(store.boot, boot + 1, "each run and each look is a boot");
     let found: Vec<Model> =
         store.groups.iter().map(|group| Model::found(&store, &group.record)).collect();
     let mut script = Script::new(boot, models);

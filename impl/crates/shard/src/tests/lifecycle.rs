@@ -171,9 +171,13 @@ fn a_member_that_forgot_takes_no_part(kind: Kind) {
 fn frames_that_belong_to_no_group_are_counted_and_change_nothing() {
     let mut group = Group::new(Kind::Raft);
     let (from, to, mut bytes) = (group.follower, group.leader, Vec::new());
-    for (id, life) in [(9, 1), (0, 2), (0, 1), (0, 1)] {
-        let route =
-            Route { from, to, group: GroupId::new(id).unwrap(), incarnation: Incarnation(life) };
+    for (id, incarnation) in [(9, 1), (0, 2), (0, 1), (0, 1)] {
+        let route = Route {
+            from,
+            to,
+            group: GroupId::new(id).unwrap(),
+            incarnation: Incarnation(incarnation),
+        };
         let forward = Forward {
             origin_boot: 1,
             request: 1,
