@@ -118,6 +118,6 @@ pub fn target(name: &str) {
         target.rotate(0, 3);
         target.rotate(1, 3);
         other.join().unwrap();
-        assert_eq!(target.place(3), Some(2));
+        assert_eq!(target.position(3), Some(2));
     });
 }

@@ -63,7 +63,7 @@ impl Views {
         chunk_bytes: usize,
         engine: &dyn Engine,
     ) -> Result<(), Gone> {
-        // Checkpoints have places of their own.
+        // Checkpoints have slots of their own.
         let is_own = |to| to == name.1.sender;
         let alike = self.views.values().filter(|view| is_own(view.to) == is_own(to)).count();
         let has_one = self.views.values().any(|view| view.to == to);

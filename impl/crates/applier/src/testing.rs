@@ -251,8 +251,8 @@ impl StateMachineHarness {
         let make: Make = Arc::new(move || Box::new(make()));
         let commands: Vec<Bytes> =
             commands.iter().map(|command| Bytes::copy_from_slice(command.as_ref())).collect();
-        let expected = Run::of(&make, &commands, queries, Way::OneByOne)?;
-        for way in [Way::AllAtOnce, Way::Restarts, Way::Snapshot] {
+        let expected = Run::of(&make, &commands, queries, Schedule::OneByOne)?;
+        for way in [Schedule::AllAtOnce, Schedule::Restarts, Schedule::Snapshot] {
             Run::of(&make, &commands, queries, way)?.compare(&expected, way.name())?;
         }
         Ok(())
@@ -278,14 +278,14 @@ fn unexpected(outcome: &Outcome) -> HarnessError {
 }
 
 #[derive(Clone, Copy)]
-enum Way {
+enum Schedule {
     OneByOne,
     AllAtOnce,
     Restarts,
     Snapshot,
 }
 
-impl Way {
+impl Schedule {
     fn name(self) -> &'static str {
         match self {
             Self::OneByOne => "one command at a time",
@@ -308,20 +308,20 @@ impl Run {
         make: &Make,
         commands: &[Bytes],
         queries: &[impl AsRef<[u8]>],
-        way: Way,
+        way: Schedule,
     ) -> Result<Self, HarnessError> {
         let mut machine = StateMachineHarness::begin(make.clone())?;
         let mut answers = Vec::new();
-        if let Way::AllAtOnce = way {
+        if let Schedule::AllAtOnce = way {
             answers = machine.apply(commands.iter().cloned())?;
         } else {
             for (place, command) in commands.iter().enumerate() {
                 match way {
-                    Way::Restarts => machine.restart()?,
-                    Way::Snapshot if place == commands.len() / 2 => {
+                    Schedule::Restarts => machine.restart()?,
+                    Schedule::Snapshot if place == commands.len() / 2 => {
                         machine = machine.copy_by_snapshot()?
                     }
-                    Way::OneByOne | Way::AllAtOnce | Way::Snapshot => {}
+                    Schedule::OneByOne | Schedule::AllAtOnce | Schedule::Snapshot => {}
                 }
                 answers.extend(machine.apply([command.clone()])?);
             }

@@ -74,7 +74,7 @@ impl ApplierThread {
         on_fatal: impl FnOnce(EngineError) + Send + 'static,
     ) -> io::Result<Self> {
         let (inbox, jobs) = sync_channel(QUEUED_BATCHES_MAX);
-        // One place: the applier asks for one sync at a time.
+        // One slot: the applier asks for one sync at a time.
         let (to_syncer, tickets) = sync_channel(1);
         let from_syncer = inbox.clone();
         let syncer = Builder::new()
@@ -151,7 +151,7 @@ impl ApplierSender {
     }
 }
 
-/// Threads that share a queue with a place for each. They end when the applier does.
+/// Threads that share a queue with a slot for each. They end when the applier does.
 fn background_threads(
     name: &str,
     count: usize,

@@ -180,10 +180,10 @@ impl GroupClient {
         let max = self.shared.inflight_max;
         let units = u32::try_from(bytes / INFLIGHT_UNIT_BYTES + 1).unwrap_or(u32::MAX).min(max);
         // Bytes count as requests, so that a group has at most half of them.
-        let places = (2 * u64::from(GROUP_REQUESTS_MAX) * u64::from(units)).div_ceil(max.into());
-        let places = places.min(GROUP_REQUESTS_MAX.into()) as u32;
+        let permits = (2 * u64::from(GROUP_REQUESTS_MAX) * u64::from(units)).div_ceil(max.into());
+        let permits = permits.min(GROUP_REQUESTS_MAX.into()) as u32;
         // The semaphores are never closed.
-        let of_group = self.of_group.inflight.acquire_many(places).await.ok()?;
+        let of_group = self.of_group.inflight.acquire_many(permits).await.ok()?;
         Some([of_group, self.shared.inflight.acquire_many(units).await.ok()?])
     }
 

@@ -114,11 +114,11 @@ impl Nodes {
         self.endpoints.read().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    /// The address that `target` points at, with its place; `None` if there is none at all.
+    /// The address that `target` points at, with its position; `None` if there is none at all.
     pub(super) fn at(&self, target: &Target) -> Option<(usize, Arc<Endpoint>)> {
         let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
-        let place = target.place(endpoints.len())?;
-        endpoints.get(place).map(|endpoint| (place, Arc::clone(endpoint)))
+        let position = target.position(endpoints.len())?;
+        endpoints.get(position).map(|endpoint| (position, Arc::clone(endpoint)))
     }
 
     /// Points `target` at the next address, unless another request has moved it already.
@@ -135,12 +135,12 @@ impl Nodes {
         leader: NodeId,
         address: &str,
     ) -> bool {
-        let Some(place) = self.place_of(leader, address) else { return false };
-        target.follow(place);
-        place != from
+        let Some(position) = self.position_of(leader, address) else { return false };
+        target.follow(position);
+        position != from
     }
 
-    fn place_of(&self, node: NodeId, address: &str) -> Option<usize> {
+    fn position_of(&self, node: NodeId, address: &str) -> Option<usize> {
         let mut endpoints = self.endpoints.write().unwrap_or_else(PoisonError::into_inner);
         let is_it = |endpoint: &Arc<Endpoint>| endpoint.node.load(Ordering::Relaxed) == node.0;
         let known = endpoints

@@ -200,24 +200,24 @@ impl<'a> Attempts<'a> {
 
     /// One attempt at the node that the group's target points at.
     async fn attempt(&self) -> Result<End, Verdict> {
-        let Some((place, endpoint)) = self.nodes.at(self.target) else {
+        let Some((position, endpoint)) = self.nodes.at(self.target) else {
             return Ok(End::Rejected(Rejected::NoEndpoints));
         };
         let link = match timeout_at(self.request.deadline, self.nodes.link(&endpoint)).await {
             Ok(Ok(link)) => link,
-            Ok(Err(failure)) => return Err(self.leave(place, failure.to_string())),
+            Ok(Err(failure)) => return Err(self.leave(position, failure.to_string())),
             Err(_) => {
                 // Or requests with little time would all end at the one node that does not answer.
-                self.nodes.rotate(self.target, place);
+                self.nodes.rotate(self.target, position);
                 return Ok(self.timed_out(self.last_failure.clone()));
             }
         };
         let began = Instant::now();
         let mut inflight = match self.begin(&link) {
             Ok(inflight) => inflight,
-            Err(NotBegun::Gone(why)) => return Err(self.leave(place, why)),
+            Err(NotBegun::Gone(why)) => return Err(self.leave(position, why)),
             Err(NotBegun::Legacy(why)) => {
-                self.nodes.rotate(self.target, place);
+                self.nodes.rotate(self.target, position);
                 return Err(Verdict::Legacy(why));
             }
             Err(NotBegun::Unnumbered) => return Ok(End::Unnumbered),
@@ -229,13 +229,13 @@ impl<'a> Attempts<'a> {
             reply = timeout_at(self.request.deadline, inflight.reply()).await;
         }
         match reply {
-            Ok(Reply::Answer(header, body)) => self.check(place, &header, &body),
-            Ok(Reply::Legacy(header, body)) => self.check_legacy(place, &header, &body),
-            Ok(Reply::Lost { sent: false, why }) => Err(self.leave(place, why)),
+            Ok(Reply::Answer(header, body)) => self.check(position, &header, &body),
+            Ok(Reply::Legacy(header, body)) => self.check_legacy(position, &header, &body),
+            Ok(Reply::Lost { sent: false, why }) => Err(self.leave(position, why)),
             Ok(Reply::Lost { sent: true, why }) => {
-                self.interrupted(place, Unknown::ConnectionLost(why))
+                self.interrupted(position, Unknown::ConnectionLost(why))
             }
-            Err(_) => Ok(self.unanswered(place, inflight, began)),
+            Err(_) => Ok(self.unanswered(position, inflight, began)),
         }
     }
 
@@ -269,7 +269,12 @@ impl<'a> Attempts<'a> {
     }
 
     /// What an answer means.
-    fn check(&self, place: usize, header: &ExtendedHeader, body: &Bytes) -> Result<End, Verdict> {
+    fn check(
+        &self,
+        position: usize,
+        header: &ExtendedHeader,
+        body: &Bytes,
+    ) -> Result<End, Verdict> {
         match ClientResponse::decode(header, body) {
             Ok(ClientResponse::Committed { index, term, bytes }) if self.is_write() => {
                 Ok(End::Committed { index, term, answer: body.slice_ref(bytes) })
@@ -277,23 +282,23 @@ impl<'a> Attempts<'a> {
             Ok(ClientResponse::QueryResult { applied, bytes }) if !self.is_write() => {
                 Ok(End::Answered(Answer { applied, bytes: body.slice_ref(bytes) }))
             }
-            Ok(ClientResponse::Rejected(rejection)) => self.on_rejection(place, rejection),
+            Ok(ClientResponse::Rejected(rejection)) => self.on_rejection(position, rejection),
             Ok(ClientResponse::Unknown { why }) => {
-                self.interrupted(place, Unknown::Node(why.to_owned()))
+                self.interrupted(position, Unknown::Node(why.to_owned()))
             }
             Ok(ClientResponse::Committed { .. } | ClientResponse::QueryResult { .. }) => self
                 .interrupted(
-                    place,
+                    position,
                     Unknown::Malformed("the answer is one to another kind of request".to_owned()),
                 ),
-            Err(error) => self.interrupted(place, Unknown::Malformed(error.to_string())),
+            Err(error) => self.interrupted(position, Unknown::Malformed(error.to_string())),
         }
     }
 
     /// What an answer of version 0 means: only writes are asked there.
     fn check_legacy(
         &self,
-        place: usize,
+        position: usize,
         header: &LegacyResponse,
         body: &Bytes,
     ) -> Result<End, Verdict> {
@@ -302,11 +307,11 @@ impl<'a> Attempts<'a> {
             Ok(Heard::Write { outcome, .. }) => outcome,
             Ok(_) => {
                 return self.interrupted(
-                    place,
+                    position,
                     Unknown::Malformed("the answer is one to another kind of request".to_owned()),
                 );
             }
-            Err(error) => return self.interrupted(place, Unknown::Malformed(error.to_string())),
+            Err(error) => return self.interrupted(position, Unknown::Malformed(error.to_string())),
         };
         match outcome {
             WriteOutcome::Committed { index, term, bytes } => {
@@ -314,15 +319,15 @@ impl<'a> Attempts<'a> {
             }
             WriteOutcome::NotLeader(Some(leader)) => {
                 let why = format!("node {leader} leads");
-                let named = self.nodes.follow(self.target, place, leader, "");
+                let named = self.nodes.follow(self.target, position, leader, "");
                 if named {
                     Err(Verdict::Elsewhere { why, named })
                 } else {
-                    Err(self.leave(place, why))
+                    Err(self.leave(position, why))
                 }
             }
             WriteOutcome::NotLeader(None) => {
-                Err(self.leave(place, "no leader is known".to_owned()))
+                Err(self.leave(position, "no leader is known".to_owned()))
             }
             WriteOutcome::Refused(ResultCode::BAD_REQUEST) => {
                 Ok(End::Rejected(Rejected::Malformed {
@@ -336,39 +341,39 @@ impl<'a> Attempts<'a> {
             ))),
             WriteOutcome::Unknown(code) => {
                 let code = code.map_or("none".to_owned(), |code| code.0.to_string());
-                self.interrupted(place, Unknown::Node(format!("NuRaft's result code: {code}")))
+                self.interrupted(position, Unknown::Node(format!("NuRaft's result code: {code}")))
             }
         }
     }
 
     /// The node says that nothing has happened and nothing will.
-    fn on_rejection(&self, place: usize, rejection: Rejection<'_>) -> Result<End, Verdict> {
+    fn on_rejection(&self, position: usize, rejection: Rejection<'_>) -> Result<End, Verdict> {
         let group = self.request.group;
         match rejection {
             Rejection::NotLeader { leader: Some(leader) } => {
                 let why = format!("node {} leads", leader.node);
-                let named = self.nodes.follow(self.target, place, leader.node, leader.address);
+                let named = self.nodes.follow(self.target, position, leader.node, leader.address);
                 if named {
                     Err(Verdict::Elsewhere { why, named })
                 } else {
-                    Err(self.leave(place, why))
+                    Err(self.leave(position, why))
                 }
             }
             Rejection::NotLeader { leader: None } | Rejection::NoLeader => {
-                Err(self.leave(place, "no leader is known".to_owned()))
+                Err(self.leave(position, "no leader is known".to_owned()))
             }
-            Rejection::ShuttingDown => Err(self.leave(place, "the node shuts down".to_owned())),
+            Rejection::ShuttingDown => Err(self.leave(position, "the node shuts down".to_owned())),
             Rejection::GroupFailed(why) => {
-                Err(self.leave(place, format!("the group has stopped on the node: {why}")))
+                Err(self.leave(position, format!("the group has stopped on the node: {why}")))
             }
             Rejection::Unnumbered => Ok(End::Unnumbered),
             Rejection::Busy => Err(Verdict::Again("the node is busy".to_owned())),
             Rejection::NoSuchGroup => {
-                self.nodes.rotate(self.target, place);
+                self.nodes.rotate(self.target, position);
                 Err(Verdict::NotHere)
             }
             Rejection::PeerIsLegacy(why) => {
-                self.nodes.rotate(self.target, place);
+                self.nodes.rotate(self.target, position);
                 Err(Verdict::Legacy(why.to_owned()))
             }
             Rejection::TooLarge { limit } => Ok(End::Rejected(Rejected::TooLarge { group, limit })),
@@ -384,27 +389,29 @@ impl<'a> Attempts<'a> {
     }
 
     /// Nothing has happened at this node: the next one, later.
-    fn leave(&self, place: usize, why: String) -> Verdict {
-        self.nodes.rotate(self.target, place);
+    fn leave(&self, position: usize, why: String) -> Verdict {
+        self.nodes.rotate(self.target, position);
         Verdict::Elsewhere { why, named: false }
     }
 
     /// The attempt may have been carried out.
-    fn interrupted(&self, place: usize, why: Unknown) -> Result<End, Verdict> {
+    fn interrupted(&self, position: usize, why: Unknown) -> Result<End, Verdict> {
         match self.request.operation {
             Operation::Write(_) => Ok(End::Unknown(why)),
             Operation::Numbered(_) => {
-                self.nodes.rotate(self.target, place);
+                self.nodes.rotate(self.target, position);
                 Err(Verdict::InDoubt(why))
             }
-            Operation::Query { .. } | Operation::Floor => Err(self.leave(place, why.to_string())),
+            Operation::Query { .. } | Operation::Floor => {
+                Err(self.leave(position, why.to_string()))
+            }
         }
     }
 
     /// The deadline passed while the attempt was under way.
-    fn unanswered(&self, place: usize, inflight: InFlight, began: Instant) -> End {
+    fn unanswered(&self, position: usize, inflight: InFlight, began: Instant) -> End {
         inflight.give_up(began);
-        self.nodes.rotate(self.target, place);
+        self.nodes.rotate(self.target, position);
         if self.is_write() {
             End::Unknown(Unknown::TimedOut)
         } else {

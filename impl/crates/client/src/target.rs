@@ -2,7 +2,7 @@
 
 use roadstead_base::sync::{AtomicUsize, Relaxed};
 
-/// One place for all requests of a group; whoever learns better moves it for everybody.
+/// Shared by all requests of a group: one that learns of another leader redirects them all.
 #[derive(Debug)]
 pub(crate) struct Target(AtomicUsize);
 
@@ -11,12 +11,12 @@ impl Target {
         Self(AtomicUsize::new(0))
     }
 
-    /// The place, of so many; `None` of none.
-    pub(crate) fn place(&self, of: usize) -> Option<usize> {
+    /// The index into a list of `of` addresses; `None` if the list is empty.
+    pub(crate) fn position(&self, of: usize) -> Option<usize> {
         self.0.load(Relaxed).checked_rem(of)
     }
 
-    /// Points at the next place, unless another request has moved it already.
+    /// Points at the next address, unless another request has moved it already.
     pub(crate) fn rotate(&self, from: usize, of: usize) {
         let next = (from + 1) % of.max(1);
         // Losing the race means that it was moved: good as well.
@@ -25,7 +25,7 @@ impl Target {
 
     /// Points at the leader that a node named. Another request may have been told something newer,
     /// and this one will be told again if it is wrong.
-    pub(crate) fn follow(&self, place: usize) {
-        self.0.store(place, Relaxed);
+    pub(crate) fn follow(&self, position: usize) {
+        self.0.store(position, Relaxed);
     }
 }

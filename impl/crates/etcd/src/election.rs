@@ -26,18 +26,21 @@ impl election::election_server::Election for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let election::CampaignRequest { name, lease, value } = request.into_inner();
         let queue = Queue::new(self, asked, &name)?;
-        let place = queue.join(lease, value.clone()).await?;
-        if place.found.as_ref().is_some_and(|found| *found != value) {
-            proclaim(&queue, (&place.key, place.created, place.lease), value).await?;
+        let waiter = queue.join(lease, value.clone()).await?;
+        if waiter.found.as_ref().is_some_and(|found| *found != value) {
+            proclaim(&queue, (&waiter.key, waiter.created, waiter.lease), value).await?;
         }
-        let (_, place) = place.reach_front().await?;
+        let (_, waiter) = waiter.reach_front().await?;
         let leader = election::LeaderKey {
             name,
-            key: place.key.clone(),
-            rev: place.created,
-            lease: place.lease,
+            key: waiter.key.clone(),
+            rev: waiter.created,
+            lease: waiter.lease,
         };
-        Ok(Response::new(election::CampaignResponse { header: place.joined, leader: Some(leader) }))
+        Ok(Response::new(election::CampaignResponse {
+            header: waiter.joined,
+            leader: Some(leader),
+        }))
     }
 
     /// The leader says something else.

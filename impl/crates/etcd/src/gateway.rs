@@ -156,7 +156,7 @@ async fn call(
         return Err(status);
     }
     let mut answers =
-        Answers { body, read: BytesMut::new(), of: method.output(), account, held: None };
+        ResponseMessages { body, read: BytesMut::new(), of: method.output(), account, held: None };
     if method.is_server_streaming() {
         return Ok(stream(answers));
     }
@@ -221,7 +221,7 @@ fn remove_unknown(value: &mut Value, message: &MessageDescriptor) {
 }
 
 /// The messages of an answer.
-struct Answers {
+struct ResponseMessages {
     body: tonic::body::Body,
     read: BytesMut,
     of: MessageDescriptor,
@@ -230,7 +230,7 @@ struct Answers {
     held: Option<Arc<Permit>>,
 }
 
-impl Answers {
+impl ResponseMessages {
     /// The next one, or why there is none; `None` at the end.
     async fn next(&mut self) -> Option<Result<Value, Status>> {
         loop {
@@ -290,7 +290,7 @@ impl Answers {
 }
 
 /// Each answer as a line, for as long as the client reads.
-fn stream(mut answers: Answers) -> Response {
+fn stream(mut answers: ResponseMessages) -> Response {
     let (out, lines) = mpsc::channel::<Result<Bytes, Infallible>>(1);
     tokio::spawn(async move {
         loop {

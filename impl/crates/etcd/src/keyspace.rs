@@ -28,14 +28,14 @@ pub(super) enum NoGroup {
          ({second}); send one request to each, or name the group that is to serve all of it in the \
          request's metadata, as roadstead-group"
     )]
-    Spans { first: Place, first_group: GroupId, second: Place, second_group: GroupId },
+    Spans { first: KeyPosition, first_group: GroupId, second: KeyPosition, second_group: GroupId },
     /// No route covers a key, and there is no default group.
     #[error(
         "roadstead: no group is meant for {0}; set default_group under [etcd] in the node's \
          configuration, add a [[route]], or name a group in the request's metadata, as \
          roadstead-group"
     )]
-    Unrouted(Place),
+    Unrouted(KeyPosition),
     /// The request names no key, and there is no default group.
     #[error(
         "roadstead: the request has no key that could determine its group; set default_group under \
@@ -47,17 +47,17 @@ pub(super) enum NoGroup {
 
 /// Where in the keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum KeyPosition {
     /// A key.
     Key(Bytes),
     /// What lies behind a key, or is it.
     From(Bytes),
 }
 
-/// Keys of a place that an error shows at most; keys of clients may be long.
+/// Bytes of a key that an error shows at most; keys of clients may be long.
 const SHOWN_MAX: usize = 64;
 
-impl fmt::Display for Place {
+impl fmt::Display for KeyPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (word, key) = match self {
             Self::Key(key) => ("key", key),
@@ -138,19 +138,22 @@ impl Keyspace {
         &self,
         ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
     ) -> Result<GroupId, NoGroup> {
-        let mut found: Option<(Place, GroupId)> = None;
+        let mut found: Option<(KeyPosition, GroupId)> = None;
         for (key, range_end) in ranges {
             for (start, group) in self.segments_of(key, range_end) {
-                let place =
-                    if start == key { Place::Key(key.clone()) } else { Place::From(start.clone()) };
-                let Some(group) = group else { return Err(NoGroup::Unrouted(place)) };
+                let position = if start == key {
+                    KeyPosition::Key(key.clone())
+                } else {
+                    KeyPosition::From(start.clone())
+                };
+                let Some(group) = group else { return Err(NoGroup::Unrouted(position)) };
                 match &found {
-                    None => found = Some((place, group)),
+                    None => found = Some((position, group)),
                     Some((first, first_group)) if *first_group != group => {
                         return Err(NoGroup::Spans {
                             first: first.clone(),
                             first_group: *first_group,
-                            second: place,
+                            second: position,
                             second_group: group,
                         });
                     }
@@ -258,10 +261,13 @@ mod tests {
         let keyspace = keyspace(None, &[("/orders/", 3)]);
         assert_eq!(ask(&keyspace, &[("/orders/a", "")]), Ok(3));
         assert_eq!(ask(&keyspace, &[]), Err(NoGroup::NoDefault));
-        assert_eq!(ask(&keyspace, &[("/a", "")]), Err(NoGroup::Unrouted(Place::Key("/a".into()))));
+        assert_eq!(
+            ask(&keyspace, &[("/a", "")]),
+            Err(NoGroup::Unrouted(KeyPosition::Key("/a".into())))
+        );
         assert_eq!(
             ask(&keyspace, &[("/orders/a", "\0")]),
-            Err(NoGroup::Unrouted(Place::From("/orders0".into())))
+            Err(NoGroup::Unrouted(KeyPosition::From("/orders0".into())))
         );
     }
 }

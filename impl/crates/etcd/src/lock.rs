@@ -14,9 +14,9 @@ impl lock::lock_server::Lock for Etcd {
     ) -> Result<Response<lock::LockResponse>, Status> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let lock::LockRequest { name, lease } = request.into_inner();
-        let place = Queue::new(self, asked, &name)?.join(lease, Bytes::new()).await?;
-        let (header, place) = place.reach_front().await?;
-        Ok(Response::new(lock::LockResponse { header, key: place.key.clone() }))
+        let waiter = Queue::new(self, asked, &name)?.join(lease, Bytes::new()).await?;
+        let (header, waiter) = waiter.reach_front().await?;
+        Ok(Response::new(lock::LockResponse { header, key: waiter.key.clone() }))
     }
 
     async fn unlock(

@@ -27,7 +27,7 @@ pub(super) struct Queue {
 
 /// A key in a queue. Dropped before its turn has come, it leaves the queue: whoever waited is gone.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Waiter {
     queue: Queue,
     pub(super) key: Bytes,
     /// The revision that created it.
@@ -48,21 +48,21 @@ impl Queue {
         Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix })
     }
 
-    /// The queue of a place, which names its key.
+    /// The queue of a waiter, which names its key.
     pub(super) fn of_key(etcd: &Etcd, asked: &Asked, key: &Bytes) -> Result<Self, Status> {
         let group = etcd.0.group_of(asked, [(key, &Bytes::new())])?;
         Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix: Bytes::new() })
     }
 
-    /// Joins at the end, or finds the place that this lease has. Lease 0 stands for a new one.
-    pub(super) async fn join(&self, lease: i64, value: Bytes) -> Result<Place, Status> {
-        // In a task of its own: if the client goes meanwhile, there is a place to be dropped.
+    /// Joins at the end, or finds the waiter that this lease has. Lease 0 stands for a new one.
+    pub(super) async fn join(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
+        // In a task of its own: if the client goes meanwhile, there is a waiter to be dropped.
         let queue = self.clone();
         let joined = tokio::spawn(async move { queue.put_key(lease, value).await });
         joined.await.map_err(|_| error::stopped())?
     }
 
-    async fn put_key(&self, lease: i64, value: Bytes) -> Result<Place, Status> {
+    async fn put_key(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
         let lease = match lease {
             0 => self.etcd.grant(&self.asked, 0, DEFAULT_TTL).await?.id,
             lease => lease,
@@ -87,7 +87,7 @@ impl Queue {
         };
         // What was there before this call is not for it to take away.
         let is_kept = found.is_some();
-        Ok(Place { queue: self.clone(), key, created, lease, joined, found, is_kept })
+        Ok(Waiter { queue: self.clone(), key, created, lease, joined, found, is_kept })
     }
 
     /// The key at the front.
@@ -135,9 +135,9 @@ impl Queue {
     }
 }
 
-impl Place {
-    /// Waits until this place is at the front. Others that are before it are waited for one by one,
-    /// the last of them first, so that one that leaves wakes one.
+impl Waiter {
+    /// Waits until this waiter is at the front. Others that are before it are waited for one by
+    /// one, the last of them first, so that one that leaves wakes one.
     pub(super) async fn reach_front(mut self) -> Result<(Header, Self), Status> {
         loop {
             let (header, revision, before) =
@@ -154,7 +154,7 @@ impl Place {
     }
 }
 
-impl Place {
+impl Waiter {
     /// Its lease may have ended while others were waited for.
     async fn still_exists(&self) -> Result<(), Status> {
         let (_, answer) = self
@@ -168,7 +168,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Waiter {
     fn drop(&mut self) {
         if self.is_kept {
             return;

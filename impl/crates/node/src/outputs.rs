@@ -7,7 +7,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_applier::Job;
 use roadstead_base::frame::ConnId;
-use roadstead_shard::{Answers, LegacyFrames, Lifecycle, Outputs};
+use roadstead_shard::{ClientAnswers, LegacyFrames, Lifecycle, Outputs};
 use roadstead_spec::Incarnation;
 use roadstead_store::{Change, Local, Submission, Write};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl EventLoop {
     }
 
     /// Unread answers of all native clients share a quota. Beyond it the slowest client is closed.
-    fn answer_client(&self, conn: ConnId, answers: Answers) {
+    fn answer_client(&self, conn: ConnId, answers: ClientAnswers) {
         let mut permit = self.client_answers.account().permit();
         let fits = permit.add(answers.frames.len()).is_ok();
         let frames = Arc::new(permit).attach(answers.frames);

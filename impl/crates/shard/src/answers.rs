@@ -16,13 +16,13 @@ const SHORT_BYTES_MAX: usize = 256;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
+pub(crate) struct AnswerLanes {
     /// When the period began; `None` before the first answer.
     since: Option<Millis>,
     sent: Quota<((NodeId, GroupId), Lane)>,
 }
 
-impl Answers {
+impl AnswerLanes {
     /// The lane for an answer of so many bytes; `None` if there is no room for it. `room`: what the
     /// bulk lane to that node took when this turn began, in bytes.
     pub(crate) fn lane_for(

@@ -2,7 +2,7 @@
 
 use super::{
     answers,
-    answers::Answers,
+    answers::AnswerLanes,
     certified::Certified,
     features::Features,
     forwards::Forwards,
@@ -133,7 +133,7 @@ pub(crate) struct Context {
     /// Requests that wait for another member's answer.
     pub(crate) forwarded: Forwards,
     /// Answers to what other members have forwarded.
-    answers: Answers,
+    answers: AnswerLanes,
     /// Queries that the applier runs.
     pub(crate) queries: Queries,
     /// Bytes of entries that the applier has not finished.
@@ -179,7 +179,7 @@ impl Context {
             legacy: Links::default(),
             certified: Certified::default(),
             forwarded: Forwards::default(),
-            answers: Answers::default(),
+            answers: AnswerLanes::default(),
             queries: Queries::default(),
             applying_bytes: 0,
             tail_bytes: 0,

@@ -240,7 +240,7 @@ pub struct Outputs {
     /// One buffer of frames per peer and lane.
     pub peers: Vec<((NodeId, Lane), Vec<u8>)>,
     /// Answers, one buffer per client connection.
-    pub clients: Vec<(ConnId, Answers)>,
+    pub clients: Vec<(ConnId, ClientAnswers)>,
     /// Version 0 requests, one buffer per connection that we dialled.
     pub legacy_requests: Vec<LegacyFrames>,
     /// Version 0 answers, one buffer per connection that a peer dialled.
@@ -274,7 +274,7 @@ pub struct LegacyFrames {
 
 /// Answers for one client connection.
 #[derive(Debug, Default)]
-pub struct Answers {
+pub struct ClientAnswers {
     /// Whole frames.
     pub frames: Vec<u8>,
     /// How many.

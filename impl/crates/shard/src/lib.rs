@@ -42,7 +42,8 @@ pub mod trace;
 
 pub use context::{Counters, Latencies, ShardOptions};
 pub use io::{
-    Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo, Request,
+    ClientAnswers, ClientAnswers as Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation,
+    Outputs, ReadFor, ReplyTo, Request,
 };
 pub use member::Extent;
 pub use raft::{leadership::NotPassedOn, membership::NotChanged};

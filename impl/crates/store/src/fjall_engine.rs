@@ -65,7 +65,7 @@ const WORKERS: usize = 1;
 pub struct FjallEngine {
     database: Database,
     spaces: Spaces,
-    place: PathBuf,
+    path: PathBuf,
     /// When a keyspace's live data was measured last, and did not fit.
     did_not_fit: Mutex<Option<Instant>>,
     /// Per keyspace, the id of the oldest memtable that waits for its flush, and when it was seen
@@ -80,14 +80,14 @@ enum Spaces {
 }
 
 impl FjallEngine {
-    /// Opens the database in `place`, creating it if there is none.
-    pub fn open(place: &Path, kind: Kind) -> Result<Self, EngineError> {
+    /// Opens the database in `path`, creating it if there is none.
+    pub fn open(path: &Path, kind: Kind) -> Result<Self, EngineError> {
         let opened = (|| {
             let (cache, files) = match kind {
                 Kind::Log => (LOG_BLOCK_CACHE_BYTES, LOG_FILES),
                 Kind::State => (STATE_BLOCK_CACHE_BYTES, STATE_FILES),
             };
-            let builder = Database::builder(place).cache_size(cache).max_cached_files(Some(files));
+            let builder = Database::builder(path).cache_size(cache).max_cached_files(Some(files));
             let database =
                 builder.max_journaling_size(JOURNALS_BYTES).worker_threads(WORKERS).open()?;
             let spaces = match kind {
@@ -105,14 +105,14 @@ impl FjallEngine {
             };
             Ok((database, spaces))
         })();
-        let (database, spaces) = opened.map_err(|source| error("open", place, source))?;
+        let (database, spaces) = opened.map_err(|source| error("open", path, source))?;
         let (did_not_fit, unflushed) = Default::default();
-        Ok(Self { database, spaces, place: place.to_owned(), did_not_fit, unflushed })
+        Ok(Self { database, spaces, path: path.to_owned(), did_not_fit, unflushed })
     }
 
     /// Bytes on disk, journals included.
     pub fn disk_bytes(&self) -> Result<u64, EngineError> {
-        self.database.disk_space().map_err(|source| error("measure", &self.place, source))
+        self.database.disk_space().map_err(|source| error("measure", &self.path, source))
     }
 
     /// Rotates full memtables, if fjall's worker has not got to it, and waits while too many are
@@ -135,7 +135,7 @@ impl FjallEngine {
         View {
             snapshot: self.database.snapshot(),
             spaces: self.spaces.clone(),
-            place: self.place.clone(),
+            path: self.path.clone(),
         }
     }
 }
@@ -147,13 +147,13 @@ fn options(memtable_bytes: u64) -> KeyspaceCreateOptions {
         .with_kv_separation(Some(apart))
 }
 
-fn error(what: &'static str, place: &Path, source: fjall::Error) -> EngineError {
-    let free = || Disk::of(place).map_or(u64::MAX, |disk| disk.free);
+fn error(what: &'static str, path: &Path, source: fjall::Error) -> EngineError {
+    let free = || Disk::of(path).map_or(u64::MAX, |disk| disk.free);
     let source: Box<dyn Error + Send + Sync> = match Cause::of(&source, free) {
         Some(cause) => Box::new(cause),
         None => Box::new(source),
     };
-    EngineError { what, place: place.display().to_string(), source }
+    EngineError { what, place: path.display().to_string(), source }
 }
 
 /// Causes for which an operator needs other words than fjall's.
@@ -204,14 +204,14 @@ impl Spaces {
         .flatten()
     }
 
-    fn get(&self, space: Space, place: &Path) -> Result<&Keyspace, EngineError> {
+    fn get(&self, space: Space, path: &Path) -> Result<&Keyspace, EngineError> {
         match (self, space) {
             (Self::Log { meta, .. }, Space::Meta) => Ok(meta),
             (Self::Log { log, .. }, Space::Log) => Ok(log),
             (Self::State(state), Space::State) => Ok(state),
             (Self::Log { .. } | Self::State(_), _) => {
                 let source = io::Error::other(format!("this database has no keyspace {space:?}"));
-                Err(error("use of a keyspace", place, source.into()))
+                Err(error("use of a keyspace", path, source.into()))
             }
         }
     }
@@ -228,28 +228,28 @@ impl Engine for FjallEngine {
         for change in batch.changes {
             match change {
                 Change::Put(space, key, value) => {
-                    write.insert(self.spaces.get(space, &self.place)?, key, value)
+                    write.insert(self.spaces.get(space, &self.path)?, key, value)
                 }
                 Change::Delete(space, key) => {
-                    write.remove(self.spaces.get(space, &self.place)?, key)
+                    write.remove(self.spaces.get(space, &self.path)?, key)
                 }
             }
         }
         self.make_room()
             .and_then(|()| write.commit())
-            .map_err(|source| error("commit", &self.place, source))
+            .map_err(|source| error("commit", &self.path, source))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
         self.database
             .persist(PersistMode::SyncData)
-            .map_err(|source| error("sync", &self.place, source))
+            .map_err(|source| error("sync", &self.path, source))
     }
 
     fn reclaim(&self, spare: u64) -> Result<(), EngineError> {
         self.flush(spare)
             .and_then(|()| self.compact(spare))
-            .map_err(|source| error("reclaim of disk space", &self.place, source))
+            .map_err(|source| error("reclaim of disk space", &self.path, source))
     }
 
     fn flush_wait(&self) -> Duration {
@@ -338,9 +338,9 @@ impl Read for FjallEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let value = self
             .spaces
-            .get(space, &self.place)?
+            .get(space, &self.path)?
             .get(key)
-            .map_err(|source| error("read", &self.place, source))?;
+            .map_err(|source| error("read", &self.path, source))?;
         Ok(value.map(Bytes::from))
     }
 
@@ -360,7 +360,7 @@ impl Read for FjallEngine {
 
 impl fmt::Debug for FjallEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("FjallEngine").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("FjallEngine").field("place", &self.path).finish_non_exhaustive()
     }
 }
 
@@ -368,7 +368,7 @@ impl fmt::Debug for FjallEngine {
 struct View {
     snapshot: Snapshot,
     spaces: Spaces,
-    place: PathBuf,
+    path: PathBuf,
 }
 
 impl View {
@@ -379,7 +379,7 @@ impl View {
     ) -> Result<(), EngineError> {
         for item in items {
             let (key, value) =
-                item.into_inner().map_err(|source| error("scan", &self.place, source))?;
+                item.into_inner().map_err(|source| error("scan", &self.path, source))?;
             if visit(&key, value.into()).is_break() {
                 break;
             }
@@ -390,17 +390,15 @@ impl View {
     fn range(&self, space: Space, range: Range<&[u8]>) -> Result<fjall::Iter, EngineError> {
         // A range that ends before it begins is empty, not an error.
         let end = range.end.max(range.start);
-        Ok(self.snapshot.range(self.spaces.get(space, &self.place)?, range.start..end))
+        Ok(self.snapshot.range(self.spaces.get(space, &self.path)?, range.start..end))
     }
 }
 
 impl Read for View {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let keyspace = self.spaces.get(space, &self.place)?;
-        let value = self
-            .snapshot
-            .get(keyspace, key)
-            .map_err(|source| error("read", &self.place, source))?;
+        let keyspace = self.spaces.get(space, &self.path)?;
+        let value =
+            self.snapshot.get(keyspace, key).map_err(|source| error("read", &self.path, source))?;
         Ok(value.map(Bytes::from))
     }
 

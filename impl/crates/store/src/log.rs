@@ -21,15 +21,15 @@ use std::collections::VecDeque;
 /// batch stays small even when a million entries go.
 const DELETES_MAX: usize = 1024;
 
-/// Where an item lies: 16 bytes, since there may be a million of them.
+/// Which entries an item holds, and its size: 16 bytes, since there may be a million of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct ItemSpan {
     first: u64,
     entries: u32,
     bytes: u32,
 }
 
-impl Place {
+impl ItemSpan {
     pub(crate) fn new(first: Index, entries: usize, bytes: usize) -> Self {
         let narrow = |number| u32::try_from(number).unwrap_or(u32::MAX);
         Self { first: first.0, entries: narrow(entries), bytes: narrow(bytes) }
@@ -48,7 +48,7 @@ pub(crate) struct GroupLog {
     base: EntryId,
     last: Index,
     runs: Vec<Run>,
-    items: VecDeque<Place>,
+    items: VecDeque<ItemSpan>,
     /// Entries of this round; the last one is the log's last.
     tail: Vec<Entry>,
     /// Entries on disk from here on go.
@@ -74,12 +74,12 @@ impl GroupLog {
 
     /// Takes an item whose group is gone, so that it is deleted.
     pub(crate) fn adopt(removed: &mut Vec<Self>, local: Local, first: Index) {
-        let place = Place::new(first, 1, 0);
+        let span = ItemSpan::new(first, 1, 0);
         match removed.last_mut() {
-            Some(log) if log.local == local => log.items.push_back(place),
+            Some(log) if log.local == local => log.items.push_back(span),
             _ => {
                 let mut log = Self::new(local, EntryId::default());
-                log.items.push_back(place);
+                log.items.push_back(span);
                 removed.push(log);
             }
         }
@@ -111,9 +111,9 @@ impl GroupLog {
             }
             at = end;
         }
-        let place = Place::new(first, item.len(), bytes);
-        self.items.push_back(place);
-        self.last = Index(place.last());
+        let span = ItemSpan::new(first, item.len(), bytes);
+        self.items.push_back(span);
+        self.last = Index(span.last());
         Ok(())
     }
 
@@ -162,12 +162,12 @@ impl GroupLog {
 
     /// Where each item on disk begins, and its bytes.
     pub(crate) fn sizes(&self) -> impl Iterator<Item = (Index, u64)> {
-        self.items.iter().map(|place| (Index(place.first), u64::from(place.bytes)))
+        self.items.iter().map(|span| (Index(span.first), u64::from(span.bytes)))
     }
 
     /// Bytes of the items on disk.
     pub(crate) fn bytes(&self) -> u64 {
-        self.items.iter().map(|place| u64::from(place.bytes)).sum()
+        self.items.iter().map(|span| u64::from(span.bytes)).sum()
     }
 
     /// Term of an entry, or of the base; `None` before and behind.
@@ -273,7 +273,7 @@ impl GroupLog {
 
     /// Whether compacted items still wait to be deleted.
     pub(crate) fn has_leftovers(&self) -> bool {
-        self.items.front().is_some_and(|place| place.last() <= self.base.index.0)
+        self.items.front().is_some_and(|span| span.last() <= self.base.index.0)
     }
 
     /// Puts what the round came to into the batch. Of two changes of one key the later one counts.
@@ -304,29 +304,29 @@ impl GroupLog {
         if std::mem::take(&mut self.reset) {
             // A reset happens on a follower that installs a snapshot: its log is short, or it would
             // not need one.
-            for place in self.items.drain(..) {
-                batch.delete(Space::Log, item::key(self.local, Index(place.first)));
+            for span in self.items.drain(..) {
+                batch.delete(Space::Log, item::key(self.local, Index(span.first)));
             }
             return Ok(());
         }
         let Some(cut) = cut else { return Ok(()) };
-        while let Some(place) = self.items.pop_back_if(|place| place.last() >= cut) {
-            let key = item::key(self.local, Index(place.first));
-            if place.first >= cut {
+        while let Some(span) = self.items.pop_back_if(|span| span.last() >= cut) {
+            let key = item::key(self.local, Index(span.first));
+            if span.first >= cut {
                 batch.delete(Space::Log, key);
                 continue;
             }
-            let kept = usize::try_from(cut - place.first).unwrap_or(usize::MAX);
-            let entries = read_item(engine, self.local, Index(place.first))?
+            let kept = usize::try_from(cut - span.first).unwrap_or(usize::MAX);
+            let entries = read_item(engine, self.local, Index(span.first))?
                 .entries(0)
                 .take(kept)
                 .collect::<Result<Vec<_>, _>>();
             let entries = entries.map_err(|source| LogError::Damaged {
                 local: self.local,
-                first: Index(place.first),
+                first: Index(span.first),
                 source,
             })?;
-            self.write(Index(place.first), &entries, batch, &mut Flushed::default());
+            self.write(Index(span.first), &entries, batch, &mut Flushed::default());
             break;
         }
         Ok(())
@@ -336,15 +336,15 @@ impl GroupLog {
     fn delete_compacted(&mut self, batch: &mut Batch) {
         let base = self.base.index.0;
         for _ in 0..DELETES_MAX {
-            let Some(place) = self.items.pop_front_if(|place| place.last() <= base) else { return };
-            batch.delete(Space::Log, item::key(self.local, Index(place.first)));
+            let Some(span) = self.items.pop_front_if(|span| span.last() <= base) else { return };
+            batch.delete(Space::Log, item::key(self.local, Index(span.first)));
         }
     }
 
     fn write(&mut self, first: Index, entries: &[Entry], batch: &mut Batch, flushed: &mut Flushed) {
         let key = item::key(self.local, first);
         let value = item::encode(&key, entries);
-        self.items.push_back(Place::new(first, entries.len(), value.len()));
+        self.items.push_back(ItemSpan::new(first, entries.len(), value.len()));
         flushed.items += 1;
         flushed.entries += entries.len() as u64;
         flushed.bytes += value.len() as u64;
@@ -353,8 +353,8 @@ impl GroupLog {
 
     /// Deletes every item, some per call; true when none is left.
     pub(crate) fn delete_some(&mut self, batch: &mut Batch) -> bool {
-        for place in self.items.drain(..self.items.len().min(DELETES_MAX)) {
-            batch.delete(Space::Log, item::key(self.local, Index(place.first)));
+        for span in self.items.drain(..self.items.len().min(DELETES_MAX)) {
+            batch.delete(Space::Log, item::key(self.local, Index(span.first)));
         }
         self.items.is_empty()
     }

@@ -125,7 +125,7 @@ impl Shared {
 
     /// No refusal is believed from here on: a member that lies can keep the request for later.
     async fn ask(&self, request: Bytes, deadline: Instant) -> Outcome {
-        let first = self.first.place(self.clients.len()).unwrap_or_default();
+        let first = self.first.position(self.clients.len()).unwrap_or_default();
         let mut unasked = (first..self.clients.len()).chain(0..first);
         let mut tally = Tally::new(self.group, &self.members, request.clone());
         let (mut asked, mut silent) = (JoinSet::new(), 0);

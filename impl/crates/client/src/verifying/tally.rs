@@ -27,7 +27,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// What the member at this place says.
+    /// What the member at this position says.
     pub(super) fn hear(&mut self, member: usize, said: Outcome) {
         let (address, key) = &self.members.all()[member];
         let why = match said {

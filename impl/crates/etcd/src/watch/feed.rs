@@ -8,8 +8,8 @@ use super::{
         error,
         shared::{Answered, query},
     },
+    cursors::{CursorId, Cursors, Waker, Wanted},
     message::Events,
-    places::{Place, Places, Waker, Wanted},
 };
 use roadstead_base::memory::WATCH_CACHE_BYTES_MAX;
 use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
@@ -48,7 +48,7 @@ pub(super) struct Feed {
 
 #[derive(Debug)]
 struct State {
-    places: Places,
+    cursors: Cursors,
     window: Window,
     /// The changes in the window, and their memory.
     recent: VecDeque<Arc<Batch>>,
@@ -103,7 +103,7 @@ impl Feeds {
             return Ok(feed); // another stream was faster
         }
         let state = State {
-            places: Places::default(),
+            cursors: Cursors::default(),
             window: Window::after(revision),
             recent_bytes: 0,
             recent: VecDeque::new(),
@@ -223,22 +223,22 @@ impl Feed {
         start: i64,
         with_previous: bool,
         stream: (Arc<Waker>, i64),
-    ) -> Place {
+    ) -> CursorId {
         let mut state = self.lock();
         state.want_previous += usize::from(with_previous);
-        state.places.add(wanted, start, stream)
+        state.cursors.add(wanted, start, stream)
     }
 
-    pub(super) fn remove(&self, place: Place, with_previous: bool) {
+    pub(super) fn remove(&self, cursor_id: CursorId, with_previous: bool) {
         let mut state = self.lock();
         state.want_previous -= usize::from(with_previous);
-        state.places.remove(place);
+        state.cursors.remove(cursor_id);
     }
 
     /// What a watch that was woken does next. It has sent what it got before.
-    pub(super) fn step(&self, place: Place, with_previous: bool) -> Step {
+    pub(super) fn step(&self, cursor_id: CursorId, with_previous: bool) -> Step {
         let state = &mut *self.lock();
-        let from = match state.places.poll(place, state.window) {
+        let from = match state.cursors.poll(cursor_id, state.window) {
             None => return state.ended.clone().map_or(Step::Rest, Step::Ended),
             Some(Source::Store(from)) => return Step::Store { from },
             Some(Source::Window(from)) => from,
@@ -247,25 +247,27 @@ impl Feed {
         if with_previous && batches.iter().any(|batch| !batch.events.has_previous()) {
             return Step::Store { from };
         }
-        state.places.sent(place, batches.last().map_or(state.window.through, |last| last.through));
+        state
+            .cursors
+            .sent(cursor_id, batches.last().map_or(state.window.through, |last| last.through));
         Step::Recent { batches, from }
     }
 
     /// The watch has got everything up to this revision from the store.
-    pub(super) fn sent(&self, place: Place, through: i64) {
-        self.lock().places.sent(place, through);
+    pub(super) fn sent(&self, cursor_id: CursorId, through: i64) {
+        self.lock().cursors.sent(cursor_id, through);
     }
 
     /// Whether the watch needs no further step until it is woken.
-    pub(super) fn rests(&self, place: Place) -> bool {
+    pub(super) fn rests(&self, cursor_id: CursorId) -> bool {
         let state = &mut *self.lock();
-        state.places.poll(place, state.window).is_none() && state.ended.is_none()
+        state.cursors.poll(cursor_id, state.window).is_none() && state.ended.is_none()
     }
 
     /// Who answers, and the revision of a progress notification, if the watch may have one.
-    pub(super) fn progress(&self, place: Place) -> Option<(Answerer, i64)> {
+    pub(super) fn progress(&self, cursor_id: CursorId) -> Option<(Answerer, i64)> {
         let state = self.lock();
-        Some((state.from, state.places.progress(place, state.window)?))
+        Some((state.from, state.cursors.progress(cursor_id, state.window)?))
     }
 
     /// Waits until a revision of this member's store was read, or never will be.
@@ -291,14 +293,14 @@ impl Feed {
         let state = &mut *self.lock();
         state.from = changes.from;
         if std::mem::replace(&mut state.users, changes.users) != changes.users {
-            state.places.wake_all();
+            state.cursors.wake_all();
         }
         if changes.compact_revision > 0 {
             state.skip(newest);
         } else if changes.through > state.window.through {
             state.push(Batch { through: changes.through, events: changes.events }, share);
         }
-        state.places.moved(state.window);
+        state.cursors.moved(state.window);
         self.moved.notify_waiters();
         Ok(state.window.through < newest)
     }
@@ -307,7 +309,7 @@ impl Feed {
     fn end(&self, why: Status) {
         let mut state = self.lock();
         state.ended = Some(why);
-        state.places.wake_all();
+        state.cursors.wake_all();
         self.moved.notify_waiters();
     }
 }
@@ -329,7 +331,7 @@ impl State {
     /// group would keep its last change, however large.
     fn push(&mut self, batch: Batch, bytes_max: usize) {
         for mark in batch.events.marks() {
-            self.places.changed(&Wanted::one(mark.key.clone()), mark.revision);
+            self.cursors.changed(&Wanted::one(mark.key.clone()), mark.revision);
         }
         self.window.through = batch.through;
         self.recent_bytes += batch.bytes();
@@ -345,7 +347,7 @@ impl State {
     /// What comes next was compacted, or a snapshot has replaced the data. Each watch learns from
     /// the store whether it has missed something.
     fn skip(&mut self, to: i64) {
-        self.places.changed(&Wanted::all(), self.window.through + 1);
+        self.cursors.changed(&Wanted::all(), self.window.through + 1);
         (self.window, self.recent, self.recent_bytes) = (Window::after(to), VecDeque::new(), 0);
     }
 }
@@ -409,7 +411,7 @@ mod tests {
     #[test]
     fn a_batch_beyond_the_share_is_left_to_the_store() {
         let mut state = State {
-            places: Places::default(),
+            cursors: Cursors::default(),
             window: Window::after(1),
             recent: VecDeque::new(),
             recent_bytes: 0,

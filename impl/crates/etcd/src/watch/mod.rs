@@ -7,10 +7,10 @@
 //! the same way ([`changed()`]).
 
 mod changed;
+mod cursors;
 mod feed;
 mod message;
 mod outgoing;
-mod places;
 mod stream;
 
 use super::{Etcd, asked::Asked};
@@ -22,7 +22,7 @@ use tonic::{
     metadata::GRPC_CONTENT_TYPE,
 };
 
-pub(super) use self::{changed::changed, feed::Feeds, places::Wanted};
+pub(super) use self::{changed::changed, cursors::Wanted, feed::Feeds};
 
 /// The service's one method.
 pub(super) fn serve<B>(etcd: Etcd, request: Request<B>, message_bytes_max: usize) -> Response<Body>

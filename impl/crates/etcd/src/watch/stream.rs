@@ -2,10 +2,10 @@
 
 use super::{
     super::{Etcd, answer::Answerer, asked::Asked, error},
+    cursors::{CursorId, Waker, Wanted},
     feed::{Feed, Step, changes, retry_while_busy},
     message::Mark,
     outgoing::{Outgoing, Over},
-    places::{Place, Waker, Wanted},
 };
 use bytes::Bytes;
 use roadstead_base::flow::Permit;
@@ -53,7 +53,7 @@ pub(super) struct Stream {
 /// What a client watches.
 struct Watch {
     feed: Arc<Feed>,
-    place: Place,
+    cursor_id: CursorId,
     wanted: Wanted,
     prev_kv: bool,
     fragment: bool,
@@ -70,7 +70,7 @@ struct Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.feed.remove(self.place, self.prev_kv);
+        self.feed.remove(self.cursor_id, self.prev_kv);
     }
 }
 
@@ -186,7 +186,7 @@ impl Stream {
         self.permit.add_fairly(bytes).map_err(error::exceeded)?;
         let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         let has = |filter| request.filters.contains(&(filter as i32));
-        let place = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
+        let cursor_id = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
         self.feeds.entry(group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
         if request.progress_notify {
             self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
@@ -196,7 +196,7 @@ impl Stream {
         }
         let watch = Watch {
             feed,
-            place,
+            cursor_id,
             wanted,
             prev_kv: request.prev_kv,
             fragment: request.fragment,
@@ -272,7 +272,8 @@ impl Stream {
     async fn step(&mut self, id: i64) -> Result<(), Status> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         let mut events = Vec::new();
-        let (step, mut users) = (watch.feed.step(watch.place, watch.prev_kv), watch.feed.users());
+        let (step, mut users) =
+            (watch.feed.step(watch.cursor_id, watch.prev_kv), watch.feed.users());
         let who = match step {
             Step::Rest => watch.feed.now(),
             Step::Ended(status) => return Err(status),
@@ -295,7 +296,7 @@ impl Stream {
                     // A watch that is ahead of the window would get no answer.
                     watch.feed.reached(read.through).await;
                 }
-                watch.feed.sent(watch.place, read.through);
+                watch.feed.sent(watch.cursor_id, read.through);
                 read.events.select(watch.prev_kv, |mark| watch.wants(mark), &mut events);
                 users = read.users;
                 (read.from, read.revision)
@@ -306,7 +307,7 @@ impl Stream {
             watch.may_go_on(&self.etcd, &self.asked).await?;
             watch.permitted = Some(users);
         }
-        if !watch.feed.rests(watch.place) {
+        if !watch.feed.rests(watch.cursor_id) {
             self.waker.wake(id);
         }
         // All events of a revision go in one response, unless the client takes fragments.
@@ -352,7 +353,7 @@ impl Stream {
     /// that may have one.
     fn answer_progress(&mut self) {
         self.progress_asked = false;
-        let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.place)?, *id));
+        let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.cursor_id)?, *id));
         let each: Vec<_> = self.watches.iter().filter_map(of).collect();
         match each.first() {
             Some((at, _)) if self.feeds.len() == 1 && each.len() == self.watches.len() => {
@@ -367,7 +368,7 @@ impl Stream {
         self.notify_at = Some(Instant::now() + self.etcd.0.progress_interval);
         for (id, watch) in self.watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
             if !std::mem::take(&mut watch.was_busy)
-                && let Some(at) = watch.feed.progress(watch.place)
+                && let Some(at) = watch.feed.progress(watch.cursor_id)
             {
                 self.out.push(&header(at, *id), &[]);
             }

@@ -1,6 +1,6 @@
 //! Answers requests to group 0 on inbound connections with NuRaft's header (version 0).
 
-use super::places::{Owed, Seat, round_of};
+use super::answer_order::{Owed, Seat, round_of};
 use crate::{
     Shard,
     context::Context,

@@ -1,6 +1,6 @@
 //! The calls by which Raft's driver leaves NuRaft's special cases to this module.
 
-use super::places::is_legacy_round;
+use super::answer_order::is_legacy_round;
 use crate::{context::Context, raft::core::Core};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{

@@ -7,10 +7,10 @@
 //! closed. And every request is answered or its connection is closed: so nobody's answer can be
 //! taken for somebody else's, whatever is dropped within this node.
 
+mod answer_order;
 mod answering;
 mod asking;
 mod hooks;
-mod places;
 
 pub(crate) use hooks::{
     answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, send, send_chunk,
@@ -18,8 +18,8 @@ pub(crate) use hooks::{
 };
 
 use super::{io::Outputs, raft::core::Core, timers::Millis};
+use answer_order::Answering;
 use asking::Asking;
-use places::Answering;
 use roadstead_base::{close::CloseReason, frame::ConnId};
 use roadstead_spec::{
     GroupId, NodeId, Term,

@@ -98,9 +98,9 @@ enum Point {
     End,
 }
 
-/// A watch within its group.
+/// Identifies a watch's cursor within its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place(u64);
+pub(super) struct CursorId(u64);
 
 #[derive(Debug)]
 struct Watch {
@@ -111,69 +111,69 @@ struct Watch {
     id: i64,
 }
 
-/// All watches of a group on this node.
+/// The cursors of all watches of a group on this node.
 #[derive(Debug, Default)]
-pub(super) struct Places {
-    watches: BTreeMap<Place, Watch>,
+pub(super) struct Cursors {
+    watches: BTreeMap<CursorId, Watch>,
     last: u64,
     /// Those that wait for a change, by their keys.
-    synced: IntervalMap<Point, BTreeSet<Place>>,
+    synced: IntervalMap<Point, BTreeSet<CursorId>>,
     /// Those that wait for a revision.
-    ahead: BTreeSet<(i64, Place)>,
+    ahead: BTreeSet<(i64, CursorId)>,
 }
 
-impl Places {
+impl Cursors {
     /// Adds a watch from a revision on, and wakes its stream.
     pub(super) fn add(
         &mut self,
         wanted: &Wanted,
         start: i64,
         (stream, id): (Arc<Waker>, i64),
-    ) -> Place {
+    ) -> CursorId {
         self.last += 1;
         stream.wake(id);
         let watch = Watch { keys: wanted.interval(), cursor: Cursor::New(start), stream, id };
-        self.watches.insert(Place(self.last), watch);
-        Place(self.last)
+        self.watches.insert(CursorId(self.last), watch);
+        CursorId(self.last)
     }
 
-    pub(super) fn remove(&mut self, place: Place) {
-        let Some(watch) = self.watches.remove(&place) else { return };
+    pub(super) fn remove(&mut self, cursor_id: CursorId) {
+        let Some(watch) = self.watches.remove(&cursor_id) else { return };
         if let Cursor::Ahead(next) = watch.cursor {
-            self.ahead.remove(&(next, place));
-        } else if let Some(places) = self.synced.get_mut(&watch.keys)
-            && places.remove(&place)
-            && places.is_empty()
+            self.ahead.remove(&(next, cursor_id));
+        } else if let Some(ids) = self.synced.get_mut(&watch.keys)
+            && ids.remove(&cursor_id)
+            && ids.is_empty()
         {
             self.synced.remove(&watch.keys);
         }
     }
 
     /// Where the watch reads next; `None`: its stream is woken when there is something.
-    pub(super) fn poll(&mut self, place: Place, window: Window) -> Option<Source> {
-        let watch = self.watches.get_mut(&place)?;
+    pub(super) fn poll(&mut self, cursor_id: CursorId, window: Window) -> Option<Source> {
+        let watch = self.watches.get_mut(&cursor_id)?;
         let source = watch.cursor.poll(window);
         match watch.cursor {
             Cursor::Synced => match self.synced.get_mut(&watch.keys) {
-                Some(places) => drop(places.insert(place)),
-                None => drop(self.synced.insert(watch.keys.clone(), BTreeSet::from([place]))),
+                Some(ids) => drop(ids.insert(cursor_id)),
+                None => drop(self.synced.insert(watch.keys.clone(), BTreeSet::from([cursor_id]))),
             },
-            Cursor::Ahead(next) => drop(self.ahead.insert((next, place))),
+            Cursor::Ahead(next) => drop(self.ahead.insert((next, cursor_id))),
             Cursor::New(_) | Cursor::Unsynced(_) => {}
         }
         source
     }
 
     /// The watch has read up to this revision, and is to be polled again.
-    pub(super) fn sent(&mut self, place: Place, through: i64) {
-        if let Some(watch) = self.watches.get_mut(&place) {
+    pub(super) fn sent(&mut self, cursor_id: CursorId, through: i64) {
+        if let Some(watch) = self.watches.get_mut(&cursor_id) {
             watch.cursor = Cursor::sent(through);
         }
     }
 
     /// See [`Cursor::progress`].
-    pub(super) fn progress(&self, place: Place, window: Window) -> Option<i64> {
-        self.watches.get(&place)?.cursor.progress(window)
+    pub(super) fn progress(&self, cursor_id: CursorId, window: Window) -> Option<i64> {
+        self.watches.get(&cursor_id)?.cursor.progress(window)
     }
 
     /// Keys were changed at this revision: wakes whoever wants one of them.
@@ -182,16 +182,16 @@ impl Places {
         let found: Vec<_> =
             self.synced.find_all_overlap(&keys).into_iter().map(|(keys, _)| keys.clone()).collect();
         for keys in found {
-            for place in self.synced.remove(&keys).unwrap_or_default() {
-                self.wake_if_moved(place, |cursor| cursor.changed(revision));
+            for cursor_id in self.synced.remove(&keys).unwrap_or_default() {
+                self.wake_if_moved(cursor_id, |cursor| cursor.changed(revision));
             }
         }
     }
 
     /// The window has a new end: wakes whoever waited for it.
     pub(super) fn moved(&mut self, window: Window) {
-        while let Some(&(_, place)) = self.ahead.first()
-            && self.wake_if_moved(place, |cursor| cursor.moved(window))
+        while let Some(&(_, cursor_id)) = self.ahead.first()
+            && self.wake_if_moved(cursor_id, |cursor| cursor.moved(window))
         {
             self.ahead.pop_first();
         }
@@ -202,8 +202,8 @@ impl Places {
         self.watches.values().for_each(|watch| watch.stream.wake(watch.id));
     }
 
-    fn wake_if_moved(&mut self, place: Place, next: impl FnOnce(Cursor) -> Cursor) -> bool {
-        let Some(watch) = self.watches.get_mut(&place) else { return false };
+    fn wake_if_moved(&mut self, cursor_id: CursorId, next: impl FnOnce(Cursor) -> Cursor) -> bool {
+        let Some(watch) = self.watches.get_mut(&cursor_id) else { return false };
         let before = watch.cursor;
         watch.cursor = next(before);
         if watch.cursor != before {
@@ -228,34 +228,37 @@ mod tests {
     }
 
     /// Watches with the ids 1, 2, … that wait at revision 4.
-    fn waiting(watches: &[(Wanted, i64)]) -> (Places, Arc<Waker>) {
-        let (mut places, stream) = (Places::default(), Arc::new(Waker::default()));
+    fn waiting(watches: &[(Wanted, i64)]) -> (Cursors, Arc<Waker>) {
+        let (mut cursors, stream) = (Cursors::default(), Arc::new(Waker::default()));
         for ((wanted, start), id) in watches.iter().zip(1..) {
-            let place = places.add(wanted, *start, (Arc::clone(&stream), id));
-            assert_eq!((woken(&stream), places.poll(place, Window::after(4))), (vec![id], None));
+            let cursor_id = cursors.add(wanted, *start, (Arc::clone(&stream), id));
+            assert_eq!(
+                (woken(&stream), cursors.poll(cursor_id, Window::after(4))),
+                (vec![id], None)
+            );
         }
-        (places, stream)
+        (cursors, stream)
     }
 
     /// Goal: a change wakes those that want it, once, and they go on from there.
     #[test]
     fn changes_wake_who_wants_them() {
         let all = [("a", ""), ("a", "c"), ("c", "\0"), ("x", ""), ("A", "a")];
-        let (mut places, stream) = waiting(&all.map(|(key, end)| (wanted(key, end), 5)));
-        places.changed(&wanted("a", ""), 7);
+        let (mut cursors, stream) = waiting(&all.map(|(key, end)| (wanted(key, end), 5)));
+        cursors.changed(&wanted("a", ""), 7);
         assert_eq!(woken(&stream), [1, 2]);
-        places.changed(&wanted("a", ""), 8);
+        cursors.changed(&wanted("a", ""), 8);
         assert_eq!(woken(&stream), NOBODY, "they are on their way");
         let window = Window { since: 4, through: 8 };
-        assert_eq!(places.poll(Place(1), window), Some(Source::Window(7)));
-        places.sent(Place(1), 8);
-        assert_eq!(places.poll(Place(1), window), None);
-        places.changed(&wanted("a\0", ""), 9);
+        assert_eq!(cursors.poll(CursorId(1), window), Some(Source::Window(7)));
+        cursors.sent(CursorId(1), 8);
+        assert_eq!(cursors.poll(CursorId(1), window), None);
+        cursors.changed(&wanted("a\0", ""), 9);
         assert_eq!(woken(&stream), NOBODY, "another key");
-        places.remove(Place(3));
-        places.changed(&wanted("x", ""), 10);
+        cursors.remove(CursorId(3));
+        cursors.changed(&wanted("x", ""), 10);
         assert_eq!(woken(&stream), [4], "the third has gone");
-        places.changed(&Wanted::all(), 11);
+        cursors.changed(&Wanted::all(), 11);
         assert_eq!(woken(&stream), [1, 5]);
     }
 
@@ -269,16 +272,16 @@ mod tests {
             (Wanted { key: vec![first].into(), range_end: vec![first + keys].into() }, 5)
         };
         let all: Vec<_> = (0..150).map(|_| range()).collect();
-        let (mut places, stream) = waiting(&all);
+        let (mut cursors, stream) = waiting(&all);
         for revision in 5..3_000 {
             let key = range().0.key;
             let wants = all.iter().zip(1..).filter(|((wanted, _), _)| wanted.contains(&key));
             let expected: Vec<i64> = wants.map(|(_, id)| id).collect();
-            places.changed(&Wanted::one(key), revision);
+            cursors.changed(&Wanted::one(key), revision);
             assert_eq!(woken(&stream), expected);
-            for place in expected.into_iter().map(|id| Place(id as u64)) {
-                places.sent(place, revision);
-                places.poll(place, Window::after(revision));
+            for cursor_id in expected.into_iter().map(|id| CursorId(id as u64)) {
+                cursors.sent(cursor_id, revision);
+                cursors.poll(cursor_id, Window::after(revision));
             }
         }
     }
@@ -288,21 +291,21 @@ mod tests {
     fn idle_watches_cost_a_change_next_to_nothing() {
         let all: Vec<_> = (0..20_000).map(|n| (Wanted::one(format!("k{n}").into()), 5)).collect();
         let begun = std::time::Instant::now();
-        let (mut places, _) = waiting(&all);
+        let (mut cursors, _) = waiting(&all);
         let adding = begun.elapsed();
         for key in ["a", "k5x", "z"].into_iter().cycle().take(50_000) {
-            places.changed(&wanted(key, ""), 5);
+            cursors.changed(&wanted(key, ""), 5);
         }
         assert!(begun.elapsed() < 30 * adding, "{:?}, {adding:?} to add them", begun.elapsed());
     }
 
     #[test]
     fn a_snapshot_wakes_watches_whose_start_it_passes() {
-        let (mut places, stream) = waiting(&[7, 8, 50].map(|start| (wanted("a", ""), start)));
-        places.remove(Place(1));
-        places.moved(Window::after(20));
+        let (mut cursors, stream) = waiting(&[7, 8, 50].map(|start| (wanted("a", ""), start)));
+        cursors.remove(CursorId(1));
+        cursors.moved(Window::after(20));
         assert_eq!(woken(&stream), [2]);
-        assert_eq!(places.poll(Place(2), Window::after(20)), Some(Source::Store(8)));
+        assert_eq!(cursors.poll(CursorId(2), Window::after(20)), Some(Source::Store(8)));
     }
 
     /// Goal: a watch that is woken all the time keeps no other from sending.
