@@ -4,6 +4,7 @@
 //! the database. Entries that are not yet applied are never evicted: their number is bounded where
 //! writes are accepted (`Limits::unapplied_entries_max`).
 
+use crate::context::Context;
 use roadstead_spec::Index;
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
@@ -23,6 +24,23 @@ impl Tail {
     /// An empty tail behind `last`, the last entry of the log.
     pub(crate) fn behind(last: Index) -> Self {
         Self { first: last.next(), entries: VecDeque::new(), bytes: 0 }
+    }
+
+    /// Makes a change, and updates the node's total of cached bytes.
+    pub(crate) fn change(&mut self, ctx: &mut Context, change: impl FnOnce(&mut Self)) {
+        let others = ctx.tail_bytes.saturating_sub(self.bytes);
+        change(self);
+        ctx.tail_bytes = others + self.bytes;
+    }
+
+    /// Bytes that this tail may hold: what other groups leave of the node's limit.
+    pub(crate) fn room(&self, ctx: &Context) -> usize {
+        ctx.options.limits.log_cache_bytes.saturating_sub(ctx.tail_bytes.saturating_sub(self.bytes))
+    }
+
+    /// Adds entries from `first` on.
+    pub(crate) fn extend(&mut self, first: Index, entries: &[Entry]) {
+        (first.0..).zip(entries).for_each(|(at, entry)| self.push(Index(at), entry.clone()));
     }
 
     /// Adds the entry at `index`, dropping whatever is held from there on (a conflict overwrote

@@ -45,7 +45,6 @@ pub(super) struct Log {
 impl Log {
     /// The log as the store has it. Entries through `applied` are known to be committed.
     pub(super) fn recover(
-        ctx: &mut Context,
         key: GroupKey,
         recovered: &Recovered,
         size: LogSize,
@@ -61,7 +60,8 @@ impl Log {
         let (chain, tail) = (Chain::behind(start, view), Tail::behind(*since));
         let (first, locks) = (base.index.next(), VecDeque::new());
         let mut log = Self { key, chain, tail, size, first, record, hard: *hard, locks };
-        log.extend(ctx, since.next(), entries);
+        entries.iter().for_each(|entry| log.chain.push(entry));
+        log.tail.extend(since.next(), entries);
         let committed = applied.max(*since);
         if log.chain.at(committed).is_none() || log.chain.last().index != *last {
             return Err("the log ends before what its state machine has applied".to_owned());
@@ -111,15 +111,9 @@ impl Log {
     }
 
     pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
-        self.extend(ctx, first, entries);
+        entries.iter().for_each(|entry| self.chain.push(entry));
+        self.tail.change(ctx, |tail| tail.extend(first, entries));
         self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
-    }
-
-    fn extend(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
-        for (entry, index) in entries.iter().zip(first.0..) {
-            self.chain.push(entry);
-            self.change_tail(ctx, |tail| tail.push(Index(index), entry.clone()));
-        }
     }
 
     /// Removes the entries from `from` on. Locked ones move to the record.
@@ -130,14 +124,14 @@ impl Log {
             self.record.truncated = Truncated { after: from.prev(), packed: pack(entries) };
             self.save_record(ctx);
         }
-        self.change_tail(ctx, |tail| tail.truncate_from(from));
+        self.tail.change(ctx, |tail| tail.truncate_from(from));
         self.size.truncate(from);
         self.chain.truncate_from(from);
     }
 
     /// Empties the log: it goes on behind a transferred state, whose last entry is of `view`.
     pub(super) fn restore(&mut self, ctx: &mut Context, at: Position, view: Term) {
-        self.change_tail(ctx, |tail| *tail = Tail::behind(at.index));
+        self.tail.change(ctx, |tail| *tail = Tail::behind(at.index));
         (self.chain, self.size) = (Chain::behind(at, view), LogSize::default());
         (self.first, self.record.restored) = (at.index.next(), Some(at));
         self.save_record(ctx);
@@ -158,15 +152,7 @@ impl Log {
     /// Drops applied entries from memory.
     pub(super) fn evict(&mut self, ctx: &mut Context, applied: Index, is_busy: bool) {
         let unneeded = applied.0.saturating_sub(if is_busy { RECENT_ENTRIES } else { 0 });
-        let other_groups = ctx.tail_bytes.saturating_sub(self.tail.bytes());
-        let room = ctx.options.limits.log_cache_bytes.saturating_sub(other_groups);
-        self.change_tail(ctx, |tail| tail.evict(Index(unneeded), applied, room));
-    }
-
-    /// Keeps the shard's count of cached bytes in step with a change of the tail.
-    fn change_tail(&mut self, ctx: &mut Context, change: impl FnOnce(&mut Tail)) {
-        let before = self.tail.bytes();
-        change(&mut self.tail);
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(before) + self.tail.bytes();
+        let room = self.tail.room(ctx);
+        self.tail.change(ctx, |tail| tail.evict(Index(unneeded), applied, room));
     }
 }

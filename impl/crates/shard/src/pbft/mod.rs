@@ -105,8 +105,10 @@ impl Replica {
         let limits = Limits { open_batches_max: OPEN_BATCHES_MAX };
         let params = Params::new(&record.members, limits).map_err(|error| error.to_string())?;
         let signer = Signer::new(keys, node, record)?;
-        let log = Log::recover(ctx, key, &recovered, size, applied.index)?;
+        let log = Log::recover(key, &recovered, size, applied.index)?;
         let state = recover(node, hard, &log)?;
+        // Only after the last error: a group that fails to start releases nothing.
+        ctx.tail_bytes += log.tail.bytes();
         let core = Core { group, key, params, state, signer };
         core.trace(ctx, || PbftFact::Recovered {
             params: Box::new(core.params.clone()),

@@ -35,28 +35,19 @@ impl Log {
         Self { tail: Tail::behind(last), size, epoch, durable_state: base, snapshot: base }
     }
 
-    /// Changes the cache, and keeps the node's sum of cached bytes right.
-    fn change_tail(&mut self, ctx: &mut Context, change: impl FnOnce(&mut Tail)) {
-        let others = ctx.tail_bytes.saturating_sub(self.tail.bytes());
-        change(&mut self.tail);
-        ctx.tail_bytes = others + self.tail.bytes();
-    }
-
     pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
-        self.change_tail(ctx, |tail| {
-            (first.0..).zip(entries).for_each(|(at, entry)| tail.push(Index(at), entry.clone()));
-        });
+        self.tail.change(ctx, |tail| tail.extend(first, entries));
         self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
     }
 
     pub(super) fn truncate(&mut self, ctx: &mut Context, from: Index) {
-        self.change_tail(ctx, |tail| tail.truncate_from(from));
+        self.tail.change(ctx, |tail| tail.truncate_from(from));
         self.size.truncate(from);
     }
 
     /// Drops all entries; the next one follows `last`.
     pub(super) fn clear(&mut self, ctx: &mut Context, last: Index) {
-        self.change_tail(ctx, |tail| *tail = Tail::behind(last));
+        self.tail.change(ctx, |tail| *tail = Tail::behind(last));
         self.size = LogSize::default();
     }
 
@@ -65,9 +56,8 @@ impl Log {
         let needed = core.state.as_leader().map_or(applied, |leader| {
             leader.peers.iter().map(|(_, progress)| progress.matched).min().unwrap_or(applied)
         });
-        let others = ctx.tail_bytes.saturating_sub(self.tail.bytes());
-        let room = ctx.options.limits.log_cache_bytes.saturating_sub(others);
-        self.change_tail(ctx, |tail| tail.evict(applied.min(needed), applied, room));
+        let room = self.tail.room(ctx);
+        self.tail.change(ctx, |tail| tail.evict(applied.min(needed), applied, room));
     }
 
     /// Whether a snapshot through `at` is worthwhile: enough entries follow the last one, or the

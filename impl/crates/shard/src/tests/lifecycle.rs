@@ -3,15 +3,18 @@
 use super::{
     frames,
     group::{GROUP, Group, Kind, between, on},
+    host::Host,
     opening,
 };
-use crate::{Input, Lifecycle};
+use crate::{Input, Lifecycle, Millis};
+use roadstead_applier::{Done, GroupKey, Outcome};
 use roadstead_base::{
     api_types::{Flow, GroupState, Role},
     response::{Rejection, Response},
+    settings::Limits,
 };
 use roadstead_spec::{
-    GroupId, Incarnation, NodeId,
+    EntryId, GroupId, Incarnation, Index, NodeId, Term,
     wire::{
         Version,
         body::{
@@ -20,6 +23,7 @@ use roadstead_spec::{
         },
     },
 };
+use roadstead_store::entry::{Entry, EntryKind};
 use std::time::Duration;
 
 on! {
@@ -197,6 +201,26 @@ fn frames_that_belong_to_no_group_are_counted_and_change_nothing() {
     assert_eq!([counters.no_such_group, counters.wrong_incarnation, counters.malformed], [1, 1, 2]);
     assert_eq!(group.sent("NoSuchGroup").len(), 2);
     group.rests_with(0);
+}
+
+/// Goal: a group that fails to start keeps no share of the log cache. Method: its log has one
+/// entry, and its state machine claims to have applied two.
+#[test]
+fn a_pbft_group_that_fails_to_start_holds_no_bytes() {
+    let members = [1, 2, 3, 4].map(NodeId);
+    let mut host = Host::new(Kind::Pbft, members[0], &members, Limits::default());
+    let entry = Entry { term: Term(1), kind: EntryKind::Command, payload: "a".into() };
+    host.log.insert(Index(1), entry);
+    host.applier_stalls = true;
+    host.restart(Millis(0));
+    let record = opening(1).record;
+    let key = GroupKey { local: record.local, incarnation: record.incarnation };
+    let applied = EntryId { term: Term(1), index: Index(2) };
+    host.inbox.push(Input::Done(vec![Done::Group(key, Outcome::Opened { applied })]));
+    host.turn(Millis(0));
+    let why = "the log ends before what its state machine has applied";
+    assert_eq!(host.lifecycle, [Lifecycle::Failed(GROUP, why.to_owned())]);
+    assert_eq!(host.shard.ctx.tail_bytes, 0);
 }
 
 #[test]
