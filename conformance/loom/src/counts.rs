@@ -26,7 +26,8 @@ pub fn slots(name: &str, max: usize, acceptors: usize) {
         let slots = Slots::new(max);
         let accept = move |slots: &Arc<Slots>| {
             let slot = slots.unidentified(FAR).and_then(|slot| slot.promote(Class::Http));
-            let (unidentified, others) = (slots.count(Class::Unidentified), slots.count(Class::Http));
+            let unidentified = slots.count(Class::Unidentified);
+            let others = slots.count(Class::Http);
             assert!(
                 unidentified <= 1 && others < max,
                 "{unidentified} and {others} are in {max} slots, of which one is reserved"

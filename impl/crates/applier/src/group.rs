@@ -169,9 +169,8 @@ impl Group {
 
     /// Stops the group: the machine goes, the data stays as it was committed.
     pub(super) fn fail(&mut self, failure: Failure) {
-        if let Machine::Running(machine) =
-            std::mem::replace(&mut self.machine, Machine::Failed(failure))
-        {
+        let old = std::mem::replace(&mut self.machine, Machine::Failed(failure));
+        if let Machine::Running(machine) = old {
             machine.discard();
         }
         self.staging = None;

@@ -200,24 +200,24 @@ impl<'a> Attempts<'a> {
 
     /// One attempt at the node that the group's target points at.
     async fn attempt(&self) -> Result<End, Verdict> {
-        let Some((position, endpoint)) = self.nodes.at(self.target) else {
+        let Some((at, endpoint)) = self.nodes.at(self.target) else {
             return Ok(End::Rejected(Rejected::NoEndpoints));
         };
         let link = match timeout_at(self.request.deadline, self.nodes.link(&endpoint)).await {
             Ok(Ok(link)) => link,
-            Ok(Err(failure)) => return Err(self.leave(position, failure.to_string())),
+            Ok(Err(failure)) => return Err(self.leave(at, failure.to_string())),
             Err(_) => {
                 // Or requests with little time would all end at the one node that does not answer.
-                self.nodes.rotate(self.target, position);
+                self.nodes.rotate(self.target, at);
                 return Ok(self.timed_out(self.last_failure.clone()));
             }
         };
         let began = Instant::now();
         let mut inflight = match self.begin(&link) {
             Ok(inflight) => inflight,
-            Err(NotBegun::Gone(why)) => return Err(self.leave(position, why)),
+            Err(NotBegun::Gone(why)) => return Err(self.leave(at, why)),
             Err(NotBegun::Legacy(why)) => {
-                self.nodes.rotate(self.target, position);
+                self.nodes.rotate(self.target, at);
                 return Err(Verdict::Legacy(why));
             }
             Err(NotBegun::Unnumbered) => return Ok(End::Unnumbered),
@@ -229,13 +229,13 @@ impl<'a> Attempts<'a> {
             reply = timeout_at(self.request.deadline, inflight.reply()).await;
         }
         match reply {
-            Ok(Reply::Answer(header, body)) => self.check(position, &header, &body),
-            Ok(Reply::Legacy(header, body)) => self.check_legacy(position, &header, &body),
-            Ok(Reply::Lost { sent: false, why }) => Err(self.leave(position, why)),
+            Ok(Reply::Answer(header, body)) => self.check(at, &header, &body),
+            Ok(Reply::Legacy(header, body)) => self.check_legacy(at, &header, &body),
+            Ok(Reply::Lost { sent: false, why }) => Err(self.leave(at, why)),
             Ok(Reply::Lost { sent: true, why }) => {
-                self.interrupted(position, Unknown::ConnectionLost(why))
+                self.interrupted(at, Unknown::ConnectionLost(why))
             }
-            Err(_) => Ok(self.unanswered(position, inflight, began)),
+            Err(_) => Ok(self.unanswered(at, inflight, began)),
         }
     }
 
@@ -269,12 +269,7 @@ impl<'a> Attempts<'a> {
     }
 
     /// What an answer means.
-    fn check(
-        &self,
-        position: usize,
-        header: &ExtendedHeader,
-        body: &Bytes,
-    ) -> Result<End, Verdict> {
+    fn check(&self, at: usize, header: &ExtendedHeader, body: &Bytes) -> Result<End, Verdict> {
         match ClientResponse::decode(header, body) {
             Ok(ClientResponse::Committed { index, term, bytes }) if self.is_write() => {
                 Ok(End::Committed { index, term, answer: body.slice_ref(bytes) })
@@ -282,23 +277,23 @@ impl<'a> Attempts<'a> {
             Ok(ClientResponse::QueryResult { applied, bytes }) if !self.is_write() => {
                 Ok(End::Answered(Answer { applied, bytes: body.slice_ref(bytes) }))
             }
-            Ok(ClientResponse::Rejected(rejection)) => self.on_rejection(position, rejection),
+            Ok(ClientResponse::Rejected(rejection)) => self.on_rejection(at, rejection),
             Ok(ClientResponse::Unknown { why }) => {
-                self.interrupted(position, Unknown::Node(why.to_owned()))
+                self.interrupted(at, Unknown::Node(why.to_owned()))
             }
             Ok(ClientResponse::Committed { .. } | ClientResponse::QueryResult { .. }) => self
                 .interrupted(
-                    position,
+                    at,
                     Unknown::Malformed("the answer is one to another kind of request".to_owned()),
                 ),
-            Err(error) => self.interrupted(position, Unknown::Malformed(error.to_string())),
+            Err(error) => self.interrupted(at, Unknown::Malformed(error.to_string())),
         }
     }
 
     /// What an answer of version 0 means: only writes are asked there.
     fn check_legacy(
         &self,
-        position: usize,
+        at: usize,
         header: &LegacyResponse,
         body: &Bytes,
     ) -> Result<End, Verdict> {
@@ -307,11 +302,11 @@ impl<'a> Attempts<'a> {
             Ok(Heard::Write { outcome, .. }) => outcome,
             Ok(_) => {
                 return self.interrupted(
-                    position,
+                    at,
                     Unknown::Malformed("the answer is one to another kind of request".to_owned()),
                 );
             }
-            Err(error) => return self.interrupted(position, Unknown::Malformed(error.to_string())),
+            Err(error) => return self.interrupted(at, Unknown::Malformed(error.to_string())),
         };
         match outcome {
             WriteOutcome::Committed { index, term, bytes } => {
@@ -319,16 +314,14 @@ impl<'a> Attempts<'a> {
             }
             WriteOutcome::NotLeader(Some(leader)) => {
                 let why = format!("node {leader} leads");
-                let named = self.nodes.follow(self.target, position, leader, "");
+                let named = self.nodes.follow(self.target, at, leader, "");
                 if named {
                     Err(Verdict::Elsewhere { why, named })
                 } else {
-                    Err(self.leave(position, why))
+                    Err(self.leave(at, why))
                 }
             }
-            WriteOutcome::NotLeader(None) => {
-                Err(self.leave(position, "no leader is known".to_owned()))
-            }
+            WriteOutcome::NotLeader(None) => Err(self.leave(at, "no leader is known".to_owned())),
             WriteOutcome::Refused(ResultCode::BAD_REQUEST) => {
                 Ok(End::Rejected(Rejected::Malformed {
                     group,
@@ -341,39 +334,39 @@ impl<'a> Attempts<'a> {
             ))),
             WriteOutcome::Unknown(code) => {
                 let code = code.map_or("none".to_owned(), |code| code.0.to_string());
-                self.interrupted(position, Unknown::Node(format!("NuRaft's result code: {code}")))
+                self.interrupted(at, Unknown::Node(format!("NuRaft's result code: {code}")))
             }
         }
     }
 
     /// The node says that nothing has happened and nothing will.
-    fn on_rejection(&self, position: usize, rejection: Rejection<'_>) -> Result<End, Verdict> {
+    fn on_rejection(&self, at: usize, rejection: Rejection<'_>) -> Result<End, Verdict> {
         let group = self.request.group;
         match rejection {
             Rejection::NotLeader { leader: Some(leader) } => {
                 let why = format!("node {} leads", leader.node);
-                let named = self.nodes.follow(self.target, position, leader.node, leader.address);
+                let named = self.nodes.follow(self.target, at, leader.node, leader.address);
                 if named {
                     Err(Verdict::Elsewhere { why, named })
                 } else {
-                    Err(self.leave(position, why))
+                    Err(self.leave(at, why))
                 }
             }
             Rejection::NotLeader { leader: None } | Rejection::NoLeader => {
-                Err(self.leave(position, "no leader is known".to_owned()))
+                Err(self.leave(at, "no leader is known".to_owned()))
             }
-            Rejection::ShuttingDown => Err(self.leave(position, "the node shuts down".to_owned())),
+            Rejection::ShuttingDown => Err(self.leave(at, "the node shuts down".to_owned())),
             Rejection::GroupFailed(why) => {
-                Err(self.leave(position, format!("the group has stopped on the node: {why}")))
+                Err(self.leave(at, format!("the group has stopped on the node: {why}")))
             }
             Rejection::Unnumbered => Ok(End::Unnumbered),
             Rejection::Busy => Err(Verdict::Again("the node is busy".to_owned())),
             Rejection::NoSuchGroup => {
-                self.nodes.rotate(self.target, position);
+                self.nodes.rotate(self.target, at);
                 Err(Verdict::NotHere)
             }
             Rejection::PeerIsLegacy(why) => {
-                self.nodes.rotate(self.target, position);
+                self.nodes.rotate(self.target, at);
                 Err(Verdict::Legacy(why.to_owned()))
             }
             Rejection::TooLarge { limit } => Ok(End::Rejected(Rejected::TooLarge { group, limit })),
@@ -389,29 +382,27 @@ impl<'a> Attempts<'a> {
     }
 
     /// Nothing has happened at this node: the next one, later.
-    fn leave(&self, position: usize, why: String) -> Verdict {
-        self.nodes.rotate(self.target, position);
+    fn leave(&self, at: usize, why: String) -> Verdict {
+        self.nodes.rotate(self.target, at);
         Verdict::Elsewhere { why, named: false }
     }
 
     /// The attempt may have been carried out.
-    fn interrupted(&self, position: usize, why: Unknown) -> Result<End, Verdict> {
+    fn interrupted(&self, at: usize, why: Unknown) -> Result<End, Verdict> {
         match self.request.operation {
             Operation::Write(_) => Ok(End::Unknown(why)),
             Operation::Numbered(_) => {
-                self.nodes.rotate(self.target, position);
+                self.nodes.rotate(self.target, at);
                 Err(Verdict::InDoubt(why))
             }
-            Operation::Query { .. } | Operation::Floor => {
-                Err(self.leave(position, why.to_string()))
-            }
+            Operation::Query { .. } | Operation::Floor => Err(self.leave(at, why.to_string())),
         }
     }
 
     /// The deadline passed while the attempt was under way.
-    fn unanswered(&self, position: usize, inflight: InFlight, began: Instant) -> End {
+    fn unanswered(&self, at: usize, inflight: InFlight, began: Instant) -> End {
         inflight.give_up(began);
-        self.nodes.rotate(self.target, position);
+        self.nodes.rotate(self.target, at);
         if self.is_write() {
             End::Unknown(Unknown::TimedOut)
         } else {

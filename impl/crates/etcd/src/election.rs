@@ -37,10 +37,8 @@ impl election::election_server::Election for Etcd {
             rev: waiter.created,
             lease: waiter.lease,
         };
-        Ok(Response::new(election::CampaignResponse {
-            header: waiter.joined,
-            leader: Some(leader),
-        }))
+        let header = waiter.joined;
+        Ok(Response::new(election::CampaignResponse { header, leader: Some(leader) }))
     }
 
     /// The leader says something else.

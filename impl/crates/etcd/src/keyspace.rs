@@ -50,7 +50,7 @@ pub(super) enum NoGroup {
 pub(super) enum KeyPosition {
     /// A key.
     Key(Bytes),
-    /// What lies behind a key, or is it.
+    /// The keys from this one on.
     From(Bytes),
 }
 
@@ -141,11 +141,8 @@ impl Keyspace {
         let mut found: Option<(KeyPosition, GroupId)> = None;
         for (key, range_end) in ranges {
             for (start, group) in self.segments_of(key, range_end) {
-                let position = if start == key {
-                    KeyPosition::Key(key.clone())
-                } else {
-                    KeyPosition::From(start.clone())
-                };
+                let kind = if start == key { KeyPosition::Key } else { KeyPosition::From };
+                let position = kind(start.clone());
                 let Some(group) = group else { return Err(NoGroup::Unrouted(position)) };
                 match &found {
                     None => found = Some((position, group)),

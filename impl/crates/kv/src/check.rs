@@ -12,7 +12,7 @@ use super::{
 };
 
 impl<B: AsRef<[u8]>> Request<B> {
-    /// Whether the request makes sense by itself. Whoever passes it on may ask before it takes a
+    /// Whether the request is well-formed. Whoever passes it on may ask before it takes a
     /// place in the log; the state machine asks in any case.
     pub fn check(&self) -> Result<(), KvError> {
         match self {

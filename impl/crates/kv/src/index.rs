@@ -31,7 +31,7 @@ pub(super) struct Stamp {
 }
 
 /// A key's generation, as in etcd: the revision that created it, and its puts since.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Generation {
     pub(super) create: i64,
     pub(super) version: i64,
@@ -61,11 +61,7 @@ struct Older(VecDeque<Stamp>);
 impl History {
     fn new(revision: Revision, value_bytes: u32, generation: Option<Generation>) -> Self {
         let last = Stamp { revision, value_bytes, tombstone: generation.is_none() };
-        Self {
-            last,
-            generation: generation.unwrap_or(Generation { create: 0, version: 0 }),
-            older: None,
-        }
+        Self { last, generation: generation.unwrap_or_default(), older: None }
     }
 
     /// Adds a change; `None` for a tombstone.
@@ -168,10 +164,8 @@ impl Index {
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
         let first = Generation { create: revision.main, version: 1 };
         if let Some(history) = self.keys.get_mut(key) {
-            let generation = history.live().map_or(first, |(_, generation)| Generation {
-                create: generation.create,
-                version: generation.version + 1,
-            });
+            let next = |(_, it): (_, Generation)| Generation { version: it.version + 1, ..it };
+            let generation = history.live().map_or(first, next);
             history.push(revision, value_bytes, Some(generation));
             return generation;
         }
@@ -207,7 +201,7 @@ impl Index {
         match self.keys.get_mut(key) {
             Some(history) => history.push(revision, value_bytes, generation),
             None => {
-                drop(self.keys.insert(key.into(), History::new(revision, value_bytes, generation)))
+                _ = self.keys.insert(key.into(), History::new(revision, value_bytes, generation))
             }
         }
     }

@@ -267,7 +267,7 @@ impl Kv {
         }
     }
 
-    /// Whether the request makes sense by itself, and the asker may ask it.
+    /// Whether the request is well-formed, and the asker may ask it.
     fn check(
         &self,
         asker: Option<Asker<&str>>,

@@ -152,11 +152,7 @@ impl View<'_> {
         // The index alone knows versions and revisions; values and leases are in the items. A key
         // that does not exist has zeroes.
         let by_index = |number: fn(Revision, Generation) -> i64, given: i64| {
-            let mut found = self
-                .index
-                .live_in(span)
-                .map(|(revision, generation)| number(revision, generation))
-                .peekable();
+            let mut found = self.index.live_in(span).map(|(at, it)| number(at, it)).peekable();
             Ok(if found.peek().is_none() {
                 matches(0.cmp(&given))
             } else {

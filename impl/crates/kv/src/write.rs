@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{
     command::{DeleteRangeRequest, PutRequest, RangeRequest},
-    index::{Index, Span},
+    index::{Generation, Index, Span},
     item::{Change, Item, Revision},
     leases::Leases,
     response::{DeleteRangeResponse, PutResponse, RangeResponse},
@@ -77,9 +77,9 @@ impl<'a> Writer<'a> {
             prev.as_ref().filter(|_| request.ignore_lease).map_or(request.lease, |prev| prev.lease);
 
         let revision = Revision { main: self.current + 1, sub: self.changes };
-        let generation = self.index.put(request.key, revision, value.len() as u32);
-        let change =
-            Change::Put { create: generation.create, version: generation.version, lease, value };
+        let Generation { create, version } =
+            self.index.put(request.key, revision, value.len() as u32);
+        let change = Change::Put { create, version, lease, value };
         store(self.state, revision, &Item { key: request.key, change })?;
         self.leases.attach(request.key, lease);
         self.changes += 1;

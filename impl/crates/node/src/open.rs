@@ -124,10 +124,7 @@ pub async fn open(
         port.serve_logins(logins);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
-    store
-        .registry
-        .superseded()
-        .for_each(|(group, incarnation)| shard.supersede(group, incarnation));
+    store.registry.superseded().for_each(|(group, old)| shard.supersede(group, old));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
     let mut node = EventLoop::new(Parts {

@@ -116,9 +116,7 @@ impl EventLoop {
                 self.opened(group, Some(reason));
             }
             Lifecycle::SnapshotTaken(group, through) => self.snapshot_over(group, &Ok(through)),
-            Lifecycle::Invited(group, incarnation, invitation) => {
-                self.invited(group, incarnation, invitation)
-            }
+            Lifecycle::Invited(id, incarnation, invite) => self.invited(id, incarnation, invite),
             Lifecycle::Removed(group) => drop(self.followed.remove(&group)),
             Lifecycle::Left(group, hard) => self.left(group, hard),
             Lifecycle::Diverged(key, group) => self.waiting.set_aside.push((key, group)),

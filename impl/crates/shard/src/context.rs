@@ -70,7 +70,7 @@ pub struct Counters {
     pub no_such_group: u64,
     /// Frames of another incarnation of a group.
     pub wrong_incarnation: u64,
-    /// Frames whose body made no sense.
+    /// Frames whose body was malformed.
     pub malformed: u64,
     /// Messages dropped because a group's queue was full.
     pub dropped: u64,

@@ -295,7 +295,7 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
     Ok((records, stored))
 }
 
-/// Decodes all records under a prefix; `take` says whether the rest of the key made sense.
+/// Decodes all records under a prefix; `take` says whether the rest of the key was well-formed.
 pub(super) fn each<T: DeserializeOwned>(
     read: &dyn Read,
     prefix: Prefix,

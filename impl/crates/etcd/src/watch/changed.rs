@@ -12,13 +12,13 @@ use tonic::Status;
 /// A watch that only waits.
 struct Waits {
     feed: Arc<Feed>,
-    cursor_id: CursorId,
+    cursor: CursorId,
     waker: Arc<Waker>,
 }
 
 impl Drop for Waits {
     fn drop(&mut self) {
-        self.feed.remove(self.cursor_id, false);
+        self.feed.remove(self.cursor, false);
     }
 }
 
@@ -33,11 +33,11 @@ pub(in super::super) async fn changed(
     let asked = &Asked::by_this_node();
     let feed = etcd.0.feeds.of(etcd, asked, group).await?;
     let waker = Arc::<Waker>::default();
-    let cursor_id = feed.add(&wanted, revision + 1, false, (Arc::clone(&waker), 0));
+    let cursor = feed.add(&wanted, revision + 1, false, (Arc::clone(&waker), 0));
     let users = feed.users();
-    let waits = Waits { feed, cursor_id, waker };
+    let waits = Waits { feed, cursor, waker };
     loop {
-        match waits.feed.step(cursor_id, false) {
+        match waits.feed.step(cursor, false) {
             Step::Rest if waits.feed.users() != users => return Ok(()),
             Step::Rest => waits.waker.woken().await,
             Step::Ended(why) => return Err(why),
@@ -53,7 +53,7 @@ pub(in super::super) async fn changed(
                 if found.compact_revision > 0 || !found.events.marks().is_empty() {
                     return Ok(());
                 }
-                waits.feed.sent(cursor_id, found.through);
+                waits.feed.sent(cursor, found.through);
             }
         }
     }

@@ -94,7 +94,7 @@ impl Feeds {
             return Ok(feed);
         }
         let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
-        let (revision, from) = retry_while_busy(|| etcd.0.revision(asked, group, true)).await?;
+        let (revision, from) = retry(|| etcd.0.revision(asked, group, true)).await?;
         let users: UsersVersion =
             read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
         let mut feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,7 +186,7 @@ fn is_busy(status: &Status) -> bool {
 
 /// Repeats a read of this member's store while the member is too busy for it. Clients give up a
 /// watch that is canceled.
-pub(super) async fn retry_while_busy<T, F>(read: impl Fn() -> F) -> Result<T, Status>
+pub(super) async fn retry<T, F>(read: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
@@ -229,16 +229,16 @@ impl Feed {
         state.cursors.add(wanted, start, stream)
     }
 
-    pub(super) fn remove(&self, cursor_id: CursorId, with_previous: bool) {
+    pub(super) fn remove(&self, cursor: CursorId, with_previous: bool) {
         let mut state = self.lock();
         state.want_previous -= usize::from(with_previous);
-        state.cursors.remove(cursor_id);
+        state.cursors.remove(cursor);
     }
 
     /// What a watch that was woken does next. It has sent what it got before.
-    pub(super) fn step(&self, cursor_id: CursorId, with_previous: bool) -> Step {
+    pub(super) fn step(&self, cursor: CursorId, with_previous: bool) -> Step {
         let state = &mut *self.lock();
-        let from = match state.cursors.poll(cursor_id, state.window) {
+        let from = match state.cursors.poll(cursor, state.window) {
             None => return state.ended.clone().map_or(Step::Rest, Step::Ended),
             Some(Source::Store(from)) => return Step::Store { from },
             Some(Source::Window(from)) => from,
@@ -247,27 +247,26 @@ impl Feed {
         if with_previous && batches.iter().any(|batch| !batch.events.has_previous()) {
             return Step::Store { from };
         }
-        state
-            .cursors
-            .sent(cursor_id, batches.last().map_or(state.window.through, |last| last.through));
+        let through = batches.last().map_or(state.window.through, |last| last.through);
+        state.cursors.sent(cursor, through);
         Step::Recent { batches, from }
     }
 
     /// The watch has got everything up to this revision from the store.
-    pub(super) fn sent(&self, cursor_id: CursorId, through: i64) {
-        self.lock().cursors.sent(cursor_id, through);
+    pub(super) fn sent(&self, cursor: CursorId, through: i64) {
+        self.lock().cursors.sent(cursor, through);
     }
 
     /// Whether the watch needs no further step until it is woken.
-    pub(super) fn rests(&self, cursor_id: CursorId) -> bool {
+    pub(super) fn rests(&self, cursor: CursorId) -> bool {
         let state = &mut *self.lock();
-        state.cursors.poll(cursor_id, state.window).is_none() && state.ended.is_none()
+        state.cursors.poll(cursor, state.window).is_none() && state.ended.is_none()
     }
 
     /// Who answers, and the revision of a progress notification, if the watch may have one.
-    pub(super) fn progress(&self, cursor_id: CursorId) -> Option<(Answerer, i64)> {
+    pub(super) fn progress(&self, cursor: CursorId) -> Option<(Answerer, i64)> {
         let state = self.lock();
-        Some((state.from, state.cursors.progress(cursor_id, state.window)?))
+        Some((state.from, state.cursors.progress(cursor, state.window)?))
     }
 
     /// Waits until a revision of this member's store was read, or never will be.
@@ -366,7 +365,7 @@ async fn read(
     request: NodeRequest,
 ) -> Result<Answered, Status> {
     let query = query(request.encode(), true);
-    retry_while_busy(|| etcd.0.ask(asked, group, query.clone())).await
+    retry(|| etcd.0.ask(asked, group, query.clone())).await
 }
 
 /// Changes as the store has them.

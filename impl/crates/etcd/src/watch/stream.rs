@@ -3,7 +3,7 @@
 use super::{
     super::{Etcd, answer::Answerer, asked::Asked, error},
     cursors::{CursorId, Waker, Wanted},
-    feed::{Feed, Step, changes, retry_while_busy},
+    feed::{Feed, Step, changes, retry},
     message::Mark,
     outgoing::{Outgoing, Over},
 };
@@ -53,7 +53,7 @@ pub(super) struct Stream {
 /// What a client watches.
 struct Watch {
     feed: Arc<Feed>,
-    cursor_id: CursorId,
+    cursor: CursorId,
     wanted: Wanted,
     prev_kv: bool,
     fragment: bool,
@@ -70,7 +70,7 @@ struct Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.feed.remove(self.cursor_id, self.prev_kv);
+        self.feed.remove(self.cursor, self.prev_kv);
     }
 }
 
@@ -171,8 +171,7 @@ impl Stream {
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
         // Not the feed's revision, which may be behind: a client has seen its own writes.
-        let (revision, from) =
-            retry_while_busy(|| self.etcd.0.revision(&self.asked, group, true)).await?;
+        let (revision, from) = retry(|| self.etcd.0.revision(&self.asked, group, true)).await?;
         *now = (from, revision);
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
@@ -186,7 +185,7 @@ impl Stream {
         self.permit.add_fairly(bytes).map_err(error::exceeded)?;
         let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         let has = |filter| request.filters.contains(&(filter as i32));
-        let cursor_id = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
+        let cursor = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
         self.feeds.entry(group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
         if request.progress_notify {
             self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
@@ -196,7 +195,7 @@ impl Stream {
         }
         let watch = Watch {
             feed,
-            cursor_id,
+            cursor,
             wanted,
             prev_kv: request.prev_kv,
             fragment: request.fragment,
@@ -216,8 +215,7 @@ impl Stream {
     /// without [asking again](Watch::may_go_on).
     async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
         let request = may_read(wanted);
-        let answered =
-            retry_while_busy(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
+        let answered = retry(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
         if matches!(answered.response(), Ok(kv::Response::Auth(users)) if !users.enabled) {
             return Ok(());
         }
@@ -272,8 +270,7 @@ impl Stream {
     async fn step(&mut self, id: i64) -> Result<(), Status> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         let mut events = Vec::new();
-        let (step, mut users) =
-            (watch.feed.step(watch.cursor_id, watch.prev_kv), watch.feed.users());
+        let (step, mut users) = (watch.feed.step(watch.cursor, watch.prev_kv), watch.feed.users());
         let who = match step {
             Step::Rest => watch.feed.now(),
             Step::Ended(status) => return Err(status),
@@ -296,7 +293,7 @@ impl Stream {
                     // A watch that is ahead of the window would get no answer.
                     watch.feed.reached(read.through).await;
                 }
-                watch.feed.sent(watch.cursor_id, read.through);
+                watch.feed.sent(watch.cursor, read.through);
                 read.events.select(watch.prev_kv, |mark| watch.wants(mark), &mut events);
                 users = read.users;
                 (read.from, read.revision)
@@ -307,7 +304,7 @@ impl Stream {
             watch.may_go_on(&self.etcd, &self.asked).await?;
             watch.permitted = Some(users);
         }
-        if !watch.feed.rests(watch.cursor_id) {
+        if !watch.feed.rests(watch.cursor) {
             self.waker.wake(id);
         }
         // All events of a revision go in one response, unless the client takes fragments.
@@ -353,7 +350,7 @@ impl Stream {
     /// that may have one.
     fn answer_progress(&mut self) {
         self.progress_asked = false;
-        let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.cursor_id)?, *id));
+        let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.cursor)?, *id));
         let each: Vec<_> = self.watches.iter().filter_map(of).collect();
         match each.first() {
             Some((at, _)) if self.feeds.len() == 1 && each.len() == self.watches.len() => {
@@ -368,7 +365,7 @@ impl Stream {
         self.notify_at = Some(Instant::now() + self.etcd.0.progress_interval);
         for (id, watch) in self.watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
             if !std::mem::take(&mut watch.was_busy)
-                && let Some(at) = watch.feed.progress(watch.cursor_id)
+                && let Some(at) = watch.feed.progress(watch.cursor)
             {
                 self.out.push(&header(at, *id), &[]);
             }
@@ -393,8 +390,7 @@ impl Watch {
     /// Whether the users of this member still permit it.
     async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
         let request = may_read(&self.wanted);
-        let answered =
-            retry_while_busy(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
+        let answered = retry(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
         // The user may be able to log in again, as after a change of the key that signs tokens.
         // etcd's clients do so when they open the next stream, and resume their watches.
         if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {

@@ -87,8 +87,7 @@ impl NodeTls {
         tcp: &TcpStream,
     ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
         let shared = &*self.0;
-        let _permit =
-            shared.handshakes.try_acquire().map_err(|_| CloseReason::TooManyHandshakes)?;
+        let _slot = shared.handshakes.try_acquire().map_err(|_| CloseReason::TooManyHandshakes)?;
         let session = ServerConnection::new(Arc::clone(&shared.current.get().server))
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
