@@ -1,4 +1,4 @@
-//! The pieces that count: places of connections, bytes of calls, bytes of answers, and the place of
+//! The pieces that count: slots of connections, bytes of calls, bytes of answers, and the place of
 //! a group's leader.
 
 use crate::{

@@ -124,7 +124,7 @@ fn one_failure_is_reported_if_both_fail() {
 }
 
 #[test]
-fn connections_fit_their_places() {
+fn connections_fit_their_slots() {
     counts::slots("slots", 2, 1);
     counts::slots("more slots", 4, 1);
 }

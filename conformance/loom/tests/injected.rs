@@ -84,21 +84,21 @@ fn nobody_says_that_the_storage_thread_has_ended() {
 }
 
 #[test]
-#[should_panic = "are in 2 places"]
+#[should_panic = "are in 2 slots"]
 fn two_threads_accept() {
     counts::slots("injected", 2, 2);
 }
 
 #[test]
 #[should_panic = "left: 1"]
-fn a_connection_keeps_its_place() {
+fn a_connection_keeps_its_slot() {
     inject(Lost, "net/src/port/slots.rs", "drop", "fetch_sub");
     counts::slots("injected", 4, 1);
 }
 
 #[test]
 #[should_panic = "less than nothing"]
-fn a_connection_takes_its_place_in_two_steps() {
+fn a_connection_takes_its_slot_in_two_steps() {
     inject(Torn, "net/src/port/slots.rs", "take", "fetch_add");
     counts::slots("injected", 4, 1);
 }
