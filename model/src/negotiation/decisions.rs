@@ -54,7 +54,7 @@ pub struct Decisions {
 
 impl Decisions {
     /// As production decides (`impl/crates/net/src/port/session.rs`, `impl/crates/net/src/port/dialer.rs`,
-    /// `impl/crates/shard/src/legacy/places.rs`).
+    /// `impl/crates/shard/src/legacy/answer_order.rs`).
     pub const PRODUCTION: Self = Self {
         start: |caller, target, nonce, out| Dialer::start(caller, target, nonce, out),
         dial: |dialer, buffer| dialer.receive(buffer),
