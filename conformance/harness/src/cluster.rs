@@ -5,7 +5,7 @@ use crate::{admin, mounts::is_root};
 use roadstead_base::keys::{PublicKey, SecretKey};
 use roadstead_client::{Client, ClientOptions};
 use roadstead_tools::free_address;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 use std::{
     env,
@@ -99,9 +99,15 @@ impl Process {
         Self(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().unwrap())
     }
 
-    /// Sends it a signal.
+    /// Sends it a signal. For SIGSTOP, waits until all its threads have stopped.
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
+        let pid = Pid::from_child(&self.0);
+        kill_process(pid, signal).unwrap();
+        if signal == Signal::STOP {
+            // `NOWAIT` leaves the exit status, if it has ended, to `wait`.
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), options).unwrap();
+        }
     }
 
     /// Its process id.
@@ -197,10 +203,11 @@ impl Cluster {
         cluster
     }
 
-    /// Three running nodes whose groups have leaders.
+    /// Three running nodes that have met each other, and whose groups have leaders.
     pub fn start(groups: &[i32], extra: &str) -> Self {
         let mut cluster = Self::new(groups, extra);
         cluster.start_all();
+        cluster.wait_until_connected();
         cluster
     }
 
@@ -208,6 +215,21 @@ impl Cluster {
     pub fn start_all(&mut self) {
         self.nodes.iter_mut().for_each(Node::start);
         self.wait_for_leaders();
+    }
+
+    /// Waits until a node has stored the start that its peer is in. Only from then on can it tell
+    /// that peer's folder from an older or an empty one.
+    pub fn wait_until_met(&self, node: u32, peer: u32) {
+        let node = &self.nodes[node as usize - 1];
+        until("the link", || (node.peer(peer)?["state"] == "connected").then_some(()));
+    }
+
+    /// The same for all pairs of running nodes.
+    pub fn wait_until_connected(&self) {
+        let running = || self.nodes.iter().filter(|node| node.process.is_some()).map(|it| it.id);
+        for node in running() {
+            running().filter(|peer| *peer != node).for_each(|peer| self.wait_until_met(node, peer));
+        }
     }
 
     /// One more node, not started, that knows the others and has no group.

@@ -43,7 +43,7 @@ fn an_older_copy_catches_up_and_counts_again() {
     let backup = node.folder.join("backup");
     copy(&node.data(), &backup);
     node.start();
-    node.wait_until_up();
+    cluster.wait_until_connected();
     load.acknowledged(100);
     cluster.wait_until_level();
 
@@ -81,7 +81,7 @@ fn an_older_copy_does_not_decide_without_those_who_know_more() {
     cluster.node(3).terminate();
     copy(&cluster.node(3).data(), &backup);
     cluster.node(3).start();
-    cluster.node(3).wait_until_up();
+    cluster.wait_until_connected();
     cluster.wait_until_level();
     cluster.node(1).kill();
     put("precious");
@@ -149,7 +149,12 @@ fn a_copy_of_a_running_node_is_noticed_by_its_leader() {
     let follower = cluster.follower(1);
     let backup = copy_while_running(cluster.node(follower));
     cluster.does("kv put precious data");
-    cluster.wait_until_level();
+    let leader = &cluster.nodes[cluster.leader(1) as usize - 1];
+    until("all members to acknowledge it", || {
+        let status = leader.group(1)?;
+        let has_all = |member: &serde_json::Value| member["matched"] == status["last"];
+        status["progress"].as_array()?.iter().all(has_all).then_some(())
+    });
     let node = cluster.node(follower);
     node.kill();
     restore(node, &backup);
@@ -183,15 +188,14 @@ fn one_word_fences_raft_groups_beside_a_pbft_group_and_over_a_restart() {
     copy(&cluster.node(3).data(), &backup);
     cluster.node(3).start();
     cluster.does("kv put precious data --group 1");
-    // Node 4 sends the pbft group's messages only when it has stored whom it has met.
-    cluster.does("kv put met yes --group 2");
+    cluster.wait_until_connected();
 
     cluster.node(1).kill();
     cluster.node(3).kill();
     restore(cluster.node(3), &backup);
     cluster.node(3).start();
     let state = |cluster: &Cluster, group| Some(cluster.nodes[2].group(group)?["state"].clone());
-    until("the link", || (cluster.nodes[2].peer(4)?["state"] == "connected").then_some(()));
+    cluster.wait_until_met(3, 4);
     assert_eq!([1, 2].map(|it| state(&cluster, it).unwrap()), ["recovering", "running"]);
     cluster.node(4).kill();
     cluster.node(3).kill();
@@ -297,6 +301,7 @@ fn a_new_group_needs_nobody_to_remember_it() {
     for id in [1, 2] {
         cluster.node(id).kill();
         replace_disk(cluster.node(id));
+        cluster.wait_until_connected();
         cluster.wait_for_leaders();
         cluster.wait_until_level();
     }

@@ -4,6 +4,7 @@
 use crate::{cluster::until, embedded::Embedded, fault_file};
 use roadstead::{
     GroupId, NodeId,
+    api::types::PeerState,
     config::Timers,
     launcher::Launcher,
     node::{GroupOptions, NodeOptions},
@@ -27,6 +28,19 @@ fn bound(timers: &Timers) -> Duration {
 
 fn others(id: u32) -> Vec<u32> {
     [1, 2, 3].into_iter().filter(|other| *other != id).collect()
+}
+
+#[test]
+fn a_peer_is_connected_only_when_its_start_is_on_the_disk() {
+    let mut cluster = Embedded::start(timers());
+    cluster.fault(1, "stall commit");
+    cluster.restart(3);
+    let (state, _) = until("the reason", || {
+        cluster.peer(1, 3).filter(|(_, reason)| reason.contains("has not stored"))
+    });
+    assert_eq!(state, PeerState::Connecting);
+    cluster.fault(1, "");
+    until("the link", || cluster.peer(1, 3).filter(|(state, _)| *state == PeerState::Connected));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::{
 };
 use roadstead::{
     GroupId, NodeId,
-    api::types::{GroupStatus, Role},
+    api::types::{GroupStatus, PeerState, Role},
     client::{Client, ClientOptions},
     config::Timers,
     launcher::Fatal,
@@ -46,6 +46,18 @@ impl Embedded {
             ..self.nodes.options(NodeId(id))
         };
         self.runtime.block_on(self.nodes.launch(options));
+    }
+
+    pub(crate) fn restart(&mut self, id: u32) {
+        self.runtime.block_on(self.nodes.stop_node(NodeId(id)));
+        self.start_node(id);
+    }
+
+    /// A peer as this node sees it, and why.
+    pub(crate) fn peer(&self, id: u32, peer: u32) -> Option<(PeerState, String)> {
+        let status = self.runtime.block_on(self.nodes.node(NodeId(id)).handle().status())?;
+        let peer = status.peers.into_iter().find(|it| it.id == peer)?;
+        Some((peer.state, peer.reason.unwrap_or_default()))
     }
 
     fn fault_file(&self, id: u32) -> PathBuf {

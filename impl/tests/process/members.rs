@@ -20,15 +20,12 @@ trait Membership {
     fn shows(&self, line: &str) -> String;
     /// A follower may still be applying when the command looks.
     fn wait_for_equal_digests(&self);
-    /// Followers that know their leader need not have reached each other yet.
-    fn wait_until_connected(&self);
     /// Starts one more node, and has the others dial it.
     fn grow(&mut self, extra: &str);
     /// Who leads group 1 by its own word, and what it says.
     fn leading(&self) -> Option<(u32, GroupStatus)>;
     /// Asks the leader of group 1 for these voters; `Some` when it has them.
     fn head_for(&self, voters: &[u32]) -> Option<()>;
-    fn wait_until_met(&mut self, node: u32, peer: u32);
     /// Starts node 3 with an empty folder, and a file that names node 4.
     fn start_3_wiped(&mut self);
     fn deletions(&mut self, node: u32) -> usize;
@@ -46,16 +43,6 @@ impl Membership for Cluster {
             assert!(!said.contains("states differ"), "{said}");
             is_done.then_some(())
         });
-    }
-
-    fn wait_until_connected(&self) {
-        for node in &self.nodes {
-            for peer in self.nodes.iter().filter(|peer| peer.id != node.id) {
-                until("a connection", || {
-                    (node.peer(peer.id)?["state"] == "connected").then_some(())
-                });
-            }
-        }
     }
 
     fn grow(&mut self, extra: &str) {
@@ -78,10 +65,6 @@ impl Membership for Cluster {
         let change = json!(MembersChange { on, voters: voters.to_vec(), learners: Vec::new() });
         admin::send(self.endpoint(leader), "POST", "/v1/groups/1/members", &change).ok()?;
         (status.is_settled() && status.members == voters).then_some(())
-    }
-
-    fn wait_until_met(&mut self, node: u32, peer: u32) {
-        until("the link", || (self.node(node).peer(peer)?["state"] == "connected").then_some(()));
     }
 
     fn start_3_wiped(&mut self) {
@@ -193,6 +176,7 @@ fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
     cluster.grow("");
     cluster.node(3).kill();
     cluster.does("node replace 3 4");
+    cluster.wait_until_connected();
     cluster.node(4).kill();
     fs::remove_dir_all(cluster.node(4).data()).unwrap();
     cluster.node(4).start();
@@ -211,7 +195,6 @@ fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
 #[test]
 fn a_wiped_disk_is_refused_by_a_member_that_joined_while_it_was_down() {
     let mut cluster = Cluster::start(&[1], "");
-    [1, 2].into_iter().for_each(|id| cluster.wait_until_met(id, 3));
     cluster.node(3).kill();
     cluster.grow("");
     until("node 4 to vote", || cluster.head_for(&[1, 3, 4]));
@@ -241,7 +224,6 @@ fn a_wiped_disk_is_refused_by_a_member_that_joined_while_it_was_down() {
 #[test]
 fn a_node_that_met_the_wiped_disk_first_does_not_join_beside_it() {
     let mut cluster = Cluster::start(&[1], "");
-    [1, 2].into_iter().for_each(|id| cluster.wait_until_met(id, 3));
     cluster.node(3).kill();
     // Before a leader can tell it which one counts.
     let new = cluster.add_node("");

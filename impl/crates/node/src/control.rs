@@ -3,6 +3,7 @@
 use super::{
     event_loop::{Ending, EventLoop},
     handle::{Command, Observation},
+    introductions::Introductions,
     open,
     options::{Data, GroupError, GroupOptions},
 };
@@ -237,7 +238,10 @@ impl EventLoop {
 
     pub(super) fn change_durable(&mut self, ticket: u64) {
         match self.waiting.changes.remove(&ticket) {
-            Some(Change::Peer(peer)) => self.peer_known(peer),
+            Some(Change::Peer(peer)) => {
+                let is_up = self.introductions.stored(peer, ticket);
+                self.inbox.extend(is_up.then_some(Input::PeerUp(peer)));
+            }
             Some(Change::Forgot) => {
                 let boots = self.parts.registry.boots();
                 self.parts.port.begin_again(boots.boot, boots.starts);
@@ -304,8 +308,8 @@ impl EventLoop {
         match self.parts.registry.plan_peer(peer, met) {
             Ok(None) => {}
             Ok(Some(change)) => {
-                self.unsettled.insert(peer);
                 let ticket = self.submit_change(change);
+                self.introductions.storing(peer, ticket);
                 self.waiting.changes.insert(ticket, Change::Peer(peer));
                 self.use_store(peer);
             }
@@ -331,7 +335,7 @@ impl EventLoop {
             pid: std::process::id(),
             uptime_seconds: self.parts.started.elapsed().as_secs_f64(),
             listen: port.local_addr.to_string(),
-            peers: port.peers.iter().map(peer_status).collect(),
+            peers: port.peers.iter().map(|it| peer_status(it, &self.introductions)).collect(),
             storage: StorageStatus {
                 sync_seconds_p50: stats.syncs.quantile(0.5),
                 sync_seconds_p99: stats.syncs.quantile(0.99),
@@ -443,18 +447,20 @@ fn folder_bytes(folder: &Path) -> u64 {
     fs::read_dir(folder).into_iter().flatten().map(|entry| size(entry).unwrap_or(0)).sum()
 }
 
-fn peer_status(peer: &roadstead_net::port::PeerStatus) -> PeerStatus {
+fn peer_status(
+    peer: &roadstead_net::port::PeerStatus,
+    introductions: &Introductions,
+) -> PeerStatus {
+    let mut reason = peer.last_error.clone();
     let (state, header_version) = match peer.state {
+        LinkState::Connected { version: Version::Extended } if !introductions.is_up(peer.node) => {
+            reason = Some("this node's disk has not stored the peer's start yet".to_owned());
+            (PeerState::Connecting, None)
+        }
         LinkState::Connected { version: Version::Extended } => (PeerState::Connected, Some(1)),
         LinkState::Connected { version: Version::Legacy } => (PeerState::Connected, Some(0)),
         LinkState::Connecting | LinkState::Waiting => (PeerState::Connecting, None),
         LinkState::Refused => (PeerState::Refused, None),
     };
-    PeerStatus {
-        id: peer.node.0,
-        addr: peer.address.clone(),
-        state,
-        header_version,
-        reason: peer.last_error.clone(),
-    }
+    PeerStatus { id: peer.node.0, addr: peer.address.clone(), state, header_version, reason }
 }

@@ -5,6 +5,7 @@ use super::{
     control::Waiting,
     fence::Told,
     handle::Command,
+    introductions::Introductions,
     open::{self, millis},
     options::{NodeOptions, StartError},
     threads::{Background, LogReads},
@@ -112,12 +113,9 @@ pub struct EventLoop {
     /// Jobs for the applier. What it has no room for stays, and goes before any other.
     pub(super) jobs: Vec<Job>,
     pub(super) waiting: Waiting,
-    /// Peers whose folder, or whose start, is not durable yet: nothing of theirs counts.
-    pub(super) unsettled: BTreeSet<NodeId>,
+    pub(super) introductions: Introductions,
     /// Peers that came with another folder last. What they have sent may still be in the inboxes.
     pub(super) refused: BTreeSet<NodeId>,
-    /// Peers that wait in `unsettled` with a connection that can be sent to.
-    pub(super) held_up: BTreeSet<NodeId>,
     /// Groups of the data folder whose service this node does not know: `add_group` brings their
     /// state machine.
     pub(super) unclaimed: BTreeMap<GroupId, OpenedGroup>,
@@ -153,9 +151,8 @@ impl EventLoop {
             at_once: Vec::new(),
             jobs: Vec::new(),
             waiting: Waiting::default(),
-            unsettled: BTreeSet::new(),
+            introductions: Introductions::default(),
             refused: BTreeSet::new(),
-            held_up: BTreeSet::new(),
             unclaimed: BTreeMap::new(),
             local: BTreeMap::new(),
             client_answers: AtomicQuota::new(CLIENT_ANSWERS_BYTES_MAX),

@@ -9,7 +9,6 @@ use roadstead_base::close::CloseReason;
 use roadstead_net::port::{PortEvent, Via};
 use roadstead_shard::Input;
 use roadstead_spec::{
-    NodeId,
     trace::Linked,
     wire::{Lane, Version},
 };
@@ -67,9 +66,8 @@ impl EventLoop {
                     self.inbox.push(Input::Introduced { peer, features: identity.features });
                 }
                 if via == Via::Dialled && version == Version::Extended {
-                    self.held_up.insert(peer);
-                    if !self.unsettled.contains(&peer) {
-                        self.peer_known(peer);
+                    if self.introductions.linked(peer) {
+                        self.inbox.push(Input::PeerUp(peer));
                     }
                 } else if via == Via::Dialled {
                     tracing::warn!(
@@ -86,7 +84,7 @@ impl EventLoop {
             }
             PortEvent::PeerDown { peer, via: Via::Dialled, conn, version, reason, .. } => {
                 tracing::info!(%peer, %reason, "connection to the peer lost");
-                self.held_up.remove(&peer);
+                self.introductions.unlinked(peer);
                 self.inbox.push(match version {
                     Version::Extended => Input::PeerDown(peer),
                     Version::Legacy => Input::LegacyDown { peer, conn },
@@ -111,7 +109,7 @@ impl EventLoop {
             }
             // As if the network had lost them; they are repeated.
             PortEvent::PeerFrames { peer, .. }
-                if self.unsettled.contains(&peer) || self.refused.contains(&peer) => {}
+                if self.introductions.is_pending(peer) || self.refused.contains(&peer) => {}
             PortEvent::PeerFrames { peer, frames, .. } => {
                 self.inbox.push(Input::PeerFrames { peer, frames })
             }
@@ -122,14 +120,6 @@ impl EventLoop {
                 }
                 self.inbox.push(Input::ClientFrames { conn, frames })
             }
-        }
-    }
-
-    /// What the peer introduced itself as is durable.
-    pub(super) fn peer_known(&mut self, peer: NodeId) {
-        self.unsettled.remove(&peer);
-        if self.held_up.remove(&peer) {
-            self.inbox.push(Input::PeerUp(peer));
         }
     }
 }

@@ -16,6 +16,7 @@ mod group;
 mod handle;
 mod inputs;
 mod inspect;
+mod introductions;
 mod members;
 mod open;
 mod options;
