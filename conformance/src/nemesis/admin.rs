@@ -34,7 +34,7 @@ pub(super) async fn add(address: SocketAddr, group: &GroupSpec) -> io::Result<()
     ask(address, "POST", "/groups", &spec).await.map(drop)
 }
 
-/// Removes a group for good.
+/// Removes a group permanently.
 pub(super) async fn remove(address: SocketAddr, group: i64) -> io::Result<()> {
     ask(address, "DELETE", &format!("/groups/{group}"), "").await.map(drop)
 }

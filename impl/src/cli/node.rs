@@ -19,7 +19,7 @@ use roadstead_command::{block_on, failure::Failure, output::Output, signals::Sto
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \
 when it was told to stop (SIGTERM, Ctrl-C), with 2
-when the configuration must be mended, with 1 when it cannot go on for any other reason; the last \
+when the configuration must be fixed, with 1 when it cannot go on for any other reason; the last \
 ERROR line of the log says what to do.
 
 Examples:

@@ -265,7 +265,7 @@ pub enum GroupState {
     Running,
     /// It opens its data, or installs a snapshot.
     Recovering,
-    /// It stopped for good on this node; the others go on.
+    /// It stopped permanently on this node; the others go on.
     Failed {
         /// Why, and what to do.
         reason: String,

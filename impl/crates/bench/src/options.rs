@@ -52,7 +52,7 @@ pub(super) struct Options {
     /// The groups' service; all but kv are asked for signed transfers [default: kv]
     #[arg(long, value_parser = roadstead_command::service::name)]
     pub(super) service: Option<&'static str>,
-    /// The service utxo: file with the secret of an owner who gives each client one coin, for good
+    /// The service utxo: file with the secret of an owner who gives each client one coin, permanently
     #[arg(long, value_name = "FILE")]
     pub(super) from: Option<std::path::PathBuf>,
     /// Share of the requests that read, 0 to 1 [default: 0]

@@ -110,7 +110,7 @@ pub(super) enum MemberState {
     Unreachable,
     /// It opens its data, or installs a snapshot.
     Recovering,
-    /// It stopped for good.
+    /// It stopped permanently.
     Failed,
     /// Its node does not have the group, or deletes it.
     Absent,

@@ -66,7 +66,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         );
         lines(&table)
     })?;
-    judge(&digests)
+    compare(&digests)
 }
 
 async fn ask(admin: &Admin, members: &[(u32, HostPort)], group: &str) -> Result<Digests, Failure> {
@@ -77,7 +77,7 @@ async fn ask(admin: &Admin, members: &[(u32, HostPort)], group: &str) -> Result<
     questions.collect::<JoinSet<_>>().join_all().await.into_iter().collect()
 }
 
-fn judge(digests: &Digests) -> Result<(), Failure> {
+fn compare(digests: &Digests) -> Result<(), Failure> {
     if !all(digests, |a, b| a.applied != b.applied || a.sha256 == b.sha256) {
         return Err(Failure::failed(
             "the states differ after the same entry; keep the data folders, and report this",
@@ -104,7 +104,7 @@ mod tests {
     fn only_digests_of_the_same_entry_are_compared() {
         let judged = |digests: [(u64, &str); 3]| {
             let digests = digests.map(|(applied, it)| StateDigest { applied, sha256: it.into() });
-            format!("{:?}", judge(&(1..).zip(digests).collect()))
+            format!("{:?}", compare(&(1..).zip(digests).collect()))
         };
         assert_eq!(judged([(7, "a"), (7, "a"), (7, "a")]), "Ok(())");
         assert!(judged([(7, "a"), (8, "b"), (7, "a")]).contains("different entries"));

@@ -38,7 +38,7 @@ Examples:
 const REMOVE_HELP: &str = "\
 The group's data is deleted on every member, not only at the endpoint, and cannot be brought back. \
 A new group under the same id needs a higher --generation.
-To mend a member whose data is damaged while others are healthy, run `roadstead repair DATA \
+To repair a member whose data is damaged while others are healthy, run `roadstead repair DATA \
 --group N` on its node instead.
 
 Example:
@@ -402,7 +402,7 @@ async fn to_delete(
     Ok((group, vec![node]))
 }
 
-/// Whoever wants to mend one member must not delete the others' copies.
+/// Whoever wants to repair one member must not delete the others' copies.
 async fn spare_healthy(
     admin: &Admin,
     path: &str,
@@ -423,7 +423,7 @@ async fn spare_healthy(
         return Ok(());
     };
     Err(Failure::Usage(format!(
-        "group {id} has stopped on node {}{at_risk}. To mend a node, stop it and run `roadstead \
+        "group {id} has stopped on node {}{at_risk}. To repair a node, stop it and run `roadstead \
          repair DATA --group {id}` there; to delete the group everywhere, add --even-healthy",
         list(&stopped),
     )))
@@ -465,7 +465,7 @@ fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Result<(), Fail
     if missing.is_empty() {
         return Ok(());
     }
-    let hint = "mend what the nodes say and repeat the command; nodes that have done it are left \
+    let hint = "fix what the nodes report and repeat the command; nodes that have done it are left \
                 as they are";
     Err(Failure::unavailable(format!("{what}: not done on node {}", list(&missing)), hint))
 }

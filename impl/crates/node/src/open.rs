@@ -248,7 +248,7 @@ fn plan_groups(
         if registry.is_removed(group.group, group.incarnation(options.cluster)) {
             tracing::warn!(
                 group = %group.group, generation = group.generation,
-                "this group was removed from this node for good, but the configuration still names \
+                "this group was permanently removed from this node, but the configuration still names \
                  it; delete its [[group]] from the files of all members, or raise its `generation` \
                  there to make a new group"
             );

@@ -214,7 +214,7 @@ impl Context {
         self.numbers
     }
 
-    /// Something is wrong: the last records are to be kept for good. Of several in one turn the
+    /// Something is wrong: the last records are to be kept permanently. Of several in one turn the
     /// first counts.
     pub(crate) fn dump(&mut self, reason: impl FnOnce() -> String) {
         if self.out.dump.is_none() {

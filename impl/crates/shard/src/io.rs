@@ -286,7 +286,7 @@ pub struct ClientAnswers {
 pub enum Lifecycle {
     /// It runs.
     Opened(GroupId),
-    /// It stopped for good, with the reason.
+    /// It stopped permanently, with the reason.
     Failed(GroupId, String),
     /// The state through this index is durable and the log compacted behind it, as somebody asked.
     SnapshotTaken(GroupId, Index),

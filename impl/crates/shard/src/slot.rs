@@ -26,7 +26,7 @@ pub(crate) enum Phase {
     Opening(Box<Opening>),
     /// It takes part.
     Running(Running),
-    /// It stopped for good; the others go on.
+    /// It stopped permanently; the others go on.
     Failed(String),
     /// Its data is being deleted.
     Removing,
@@ -145,7 +145,7 @@ impl Slot {
         }
     }
 
-    /// Stops the group for good.
+    /// Stops the group permanently.
     pub(crate) fn fail(&mut self, ctx: &mut Context, reason: String) {
         if let Phase::Running(running) = &mut self.phase {
             ctx.dump(|| format!("group {} stopped: {reason}", self.record.group));

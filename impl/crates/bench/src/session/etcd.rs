@@ -28,7 +28,7 @@ pub(super) const GROUP: &str = "roadstead-group";
 pub(in super::super) struct EtcdSessions {
     /// Endpoints that are used, each with its connections.
     used: Vec<(HostPort, Vec<Channel>)>,
-    /// By group: the places in `used` that take its requests in turn, and its metadata.
+    /// By group: the indices into `used` that take its requests in turn, and its metadata.
     groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
     version: String,
     timeout: Duration,
@@ -72,10 +72,10 @@ impl Sessions for EtcdSessions {
     /// Clients take the groups in turn; those of a group take its endpoints in turn, and then their
     /// connections.
     fn session(&self, number: u64) -> EtcdSession {
-        let (places, group) = &self.groups[(number % self.groups.len() as u64) as usize];
+        let (indices, group) = &self.groups[(number % self.groups.len() as u64) as usize];
         let within = number / self.groups.len() as u64;
-        let (_, channels) = &self.used[places[(within % places.len() as u64) as usize]];
-        let channel = &channels[(within / places.len() as u64 % channels.len() as u64) as usize];
+        let (_, channels) = &self.used[indices[(within % indices.len() as u64) as usize]];
+        let channel = &channels[(within / indices.len() as u64 % channels.len() as u64) as usize];
         EtcdSession {
             kv: KvClient::new(channel.clone()),
             group: group.clone(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use roadstead_proto::etcdserverpb::{
     StatusRequest, StatusResponse, maintenance_client::MaintenanceClient,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::{
     metadata::{Ascii, MetadataValue},
     transport::Channel,
@@ -28,7 +28,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 pub(super) struct Leaders {
     /// Endpoints that take requests, each once.
     pub(super) used: Vec<HostPort>,
-    /// By group, in their order: places in `used`, and the metadata that names the group.
+    /// By group, in their order: indices into `used`, and the metadata that names the group.
     pub(super) groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
     /// What the first endpoint that answers says it is.
     pub(super) version: String,
@@ -36,21 +36,21 @@ pub(super) struct Leaders {
 
 impl Leaders {
     /// Asks the endpoints for their status, for each group if that decides where its requests go.
-    /// A group has `patience` to elect a leader.
+    /// A group has `timeout` to elect a leader.
     pub(super) async fn find(
         endpoints: &[HostPort],
         workload: &Workload,
-        patience: Duration,
+        timeout: Duration,
         tls: Option<&ClientTls>,
     ) -> Result<Self, Failure> {
         let mut nodes = Vec::new();
         let mut reasons = Vec::new();
         for endpoint in endpoints {
-            match connect(endpoint, patience, tls).await {
+            match connect(endpoint, timeout, tls).await {
                 Ok(channel) => nodes.push(Node {
                     endpoint,
                     maintenance: MaintenanceClient::new(channel),
-                    patience,
+                    timeout,
                 }),
                 Err(failure) => reasons.push(failure),
             }
@@ -68,7 +68,7 @@ impl Leaders {
                 .group
                 .map(|first| MetadataValue::from(i64::from(first) + i64::from(number)));
             if number == 0 || mode == EndpointMode::Leader {
-                let deadline = Instant::now() + patience;
+                let deadline = Instant::now() + timeout;
                 loop {
                     let statuses = statuses(&mut nodes, group.as_ref()).await;
                     match leaders.add(mode, endpoints, &nodes, statuses) {
@@ -77,9 +77,9 @@ impl Leaders {
                     }
                 }
             } else {
-                let places =
-                    leaders.groups.first().map(|(places, _)| places.clone()).unwrap_or_default();
-                leaders.groups.push((places, None));
+                let indices =
+                    leaders.groups.first().map(|(indices, _)| indices.clone()).unwrap_or_default();
+                leaders.groups.push((indices, None));
             }
             if let Some((_, named)) = leaders.groups.last_mut() {
                 *named = group;
@@ -103,7 +103,7 @@ impl Leaders {
                 .next()
                 .unwrap_or_else(|| "of unknown version".to_owned());
         }
-        let places = match mode {
+        let indices = match mode {
             EndpointMode::All => endpoints.iter().map(|endpoint| self.place(endpoint)).collect(),
             EndpointMode::First => {
                 endpoints.first().into_iter().map(|endpoint| self.place(endpoint)).collect()
@@ -137,7 +137,7 @@ impl Leaders {
                 vec![self.place(leader.endpoint)]
             }
         };
-        self.groups.push((places, None));
+        self.groups.push((indices, None));
         Ok(())
     }
 
@@ -152,7 +152,7 @@ impl Leaders {
 struct Node<'a> {
     endpoint: &'a HostPort,
     maintenance: MaintenanceClient<Channel>,
-    patience: Duration,
+    timeout: Duration,
 }
 
 async fn statuses(
@@ -165,11 +165,11 @@ async fn statuses(
         if let Some(group) = group {
             request.metadata_mut().insert(GROUP, group.clone());
         }
-        let answer = timeout(node.patience, node.maintenance.status(request)).await;
+        let answer = tokio::time::timeout(node.timeout, node.maintenance.status(request)).await;
         statuses.push(match answer {
             Ok(Ok(status)) => Ok(status.into_inner()),
             Ok(Err(status)) => Err(format!("{}: {}", node.endpoint, status.message())),
-            Err(_) => Err(format!("{}: no answer within {:?}", node.endpoint, node.patience)),
+            Err(_) => Err(format!("{}: no answer within {:?}", node.endpoint, node.timeout)),
         });
     }
     statuses

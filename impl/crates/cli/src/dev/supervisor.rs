@@ -127,7 +127,7 @@ impl Supervisor {
     }
 
     /// Notices ended processes. One that ends by itself before the cluster ever was ready ends the
-    /// command: its log says what to mend.
+    /// command: its log says what to fix.
     fn reap(&mut self) -> Result<Vec<Event>, Failure> {
         let mut events = Vec::new();
         for (place, process) in &mut self.nodes {

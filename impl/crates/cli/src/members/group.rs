@@ -78,7 +78,7 @@ pub(super) fn edit(
 ) -> Result<MembersChange, Failure> {
     let (now, id) = (seen.configuration()?, seen.status.id);
     let is_member = |node: &u32| seen.status.everybody().contains(node);
-    let stranger = |node| Err(Failure::refused(format!("node {node} is no member of group {id}")));
+    let no_member = |node| Err(Failure::refused(format!("node {node} is no member of group {id}")));
     let each = |edit: fn(_, _) -> _| nodes.iter().copied().fold(now.unchanged(), edit);
     let change = match (verb, nodes) {
         (verb, _) if learner && verb != Verb::Add => {
@@ -91,7 +91,7 @@ pub(super) fn edit(
         (Verb::Replace, &[old, new]) => {
             match (now.voters.contains(&old), now.learners.contains(&old)) {
                 (false, false) if is_member(&new) => now.unchanged(),
-                (false, false) => return stranger(old),
+                (false, false) => return no_member(old),
                 _ if now.voters.contains(&new) => {
                     return Err(Failure::refused(format!(
                         "node {new} is a voter of group {id} already; name another node, or remove \
@@ -118,7 +118,7 @@ pub(super) fn edit(
     if let Some(node) = nodes.iter().find(|node| !is_member(node))
         && !matches!(verb, Verb::Add | Verb::Replace)
     {
-        return stranger(*node);
+        return no_member(*node);
     }
     if now.changing && change.goal() != now.goal() {
         let hint = format!(

@@ -189,7 +189,7 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
         (_, 0) => Ok(()),
         _ => Err(Failure::unavailable(
             format!("node {old} is still a member of {failed} of {} groups", done + failed),
-            "mend what is said above, and repeat the command",
+            "fix what is reported above, and repeat the command",
         )),
     }
 }

@@ -21,7 +21,7 @@ reaches them, they go on as a second group. Without --yes nothing is changed.
 Example:
   roadstead group recover 7 --lost 1,2";
 
-/// Get a group back that has lost most of its voters for good
+/// Recover a group that has permanently lost most of its voters
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {

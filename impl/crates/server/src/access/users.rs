@@ -27,9 +27,9 @@ use tokio::time::{sleep, timeout};
 
 /// How long a group may take to answer. An operator who repairs a group without a quorum waits so
 /// long with each request.
-const PATIENCE: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same for this member's disk.
-const DISK_PATIENCE: Duration = Duration::from_secs(30);
+const DISK_QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two looks at whether users are on, for the sake of a warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -221,7 +221,7 @@ impl Users {
         // If the group does not answer, the login says so.
         #[cfg(feature = "etcd")]
         if consistency == Consistency::Linearizable {
-            let _ = timeout(PATIENCE, self.etcd.replace_due_key(group)).await;
+            let _ = timeout(QUERY_TIMEOUT, self.etcd.replace_due_key(group)).await;
         }
         let (token, revision) = match self.log_in(group, consistency, credentials).await? {
             Ok(login) => login,
@@ -292,17 +292,19 @@ impl Users {
         let answer = match consistency {
             Consistency::Linearizable => {
                 let query = Operation::Query { bytes, consistency };
-                match timeout(PATIENCE, self.query(group, query)).await {
+                match timeout(QUERY_TIMEOUT, self.query(group, query)).await {
                     Ok(Response::Answered { answer, .. }) => Some(answer),
                     Ok(Response::Rejected(Rejection::DeadlineExceeded)) => None,
                     Ok(Response::Rejected(rejection)) => return Err(rejection),
                     _ => None,
                 }
             }
-            Consistency::Stale => timeout(DISK_PATIENCE, self.handle.stored_users(group, bytes))
-                .await
-                .ok()
-                .transpose()?,
+            Consistency::Stale => {
+                timeout(DISK_QUERY_TIMEOUT, self.handle.stored_users(group, bytes))
+                    .await
+                    .ok()
+                    .transpose()?
+            }
         };
         match kv::decode::<kv::Answer>(&answer.ok_or_else(unknown)?) {
             Ok(Ok(kv::Response::Auth(answer))) => Ok(Ok(answer)),
@@ -314,9 +316,9 @@ impl Users {
     async fn query(&self, group: GroupId, query: Operation) -> Response {
         #[cfg(feature = "etcd")]
         if group == Relay::USERS && self.handle.group(group).await.is_none() {
-            return self.etcd.ask_users_elsewhere(query, PATIENCE).await;
+            return self.etcd.ask_users_elsewhere(query, QUERY_TIMEOUT).await;
         }
-        self.handle.request(group, query, PATIENCE).await
+        self.handle.request(group, query, QUERY_TIMEOUT).await
     }
 
     /// For a node whose peers need no certificate: warns once that this undoes users and the token.

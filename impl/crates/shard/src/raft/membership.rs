@@ -46,7 +46,7 @@ pub enum NotChanged {
     NotHere,
     /// Nobody can commit a change.
     #[error(
-        "it has no leader; start its members, or if most of its voters are lost for good, see \
+        "it has no leader; start its members, or if most of its voters are permanently lost, see \
          `roadstead group recover --help`"
     )]
     NoLeader,

@@ -60,10 +60,10 @@ impl Registry {
     }
 
     /// What is to be remembered of the data folders that a leader names. A node keeps its
-    /// store id for good, also with `--replaces`. So of two ids one is of a wiped disk, and nothing
+    /// store id permanently, also with `--replaces`. So of two ids one is of a wiped disk, and nothing
     /// here tells which.
     fn news(&self, stores: &[(NodeId, StoreId)]) -> Result<BTreeMap<NodeId, Met>, RegistryError> {
-        // A false id would lock an honest member out of a PBFT group for good, and an honest peer
+        // A false id would lock an honest member out of a PBFT group permanently, and an honest peer
         // may have it from a liar.
         let is_signer = |node| {
             self.groups()
