@@ -65,8 +65,16 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+/// The `roadstead` command.
 #[cfg(feature = "cli")]
-pub mod cli;
+pub mod cli {
+    /// Runs the command of this process's arguments.
+    // Inline, so that this crate has no code to generate: that takes a tenth of each rebuild.
+    #[inline]
+    pub fn main() -> std::process::ExitCode {
+        roadstead_cli::main(roadstead_server::process::serve)
+    }
+}
 
 /// The JSON of the admin API.
 pub mod api {

@@ -110,7 +110,7 @@ fn common_options_exist_and_every_variable_is_listed() {
     let options = COMMANDS.iter().flat_map(Command::options);
     let options = options.filter(|(name, variable)| variable.is_some() || is_common(*name));
     // No option stands for the filter of the log.
-    let logging = read("impl/src/cli/logging.rs");
+    let logging = read("impl/crates/cli/src/logging.rs");
     let filter = logging.split('"').find(|text| text.starts_with("ROADSTEAD_"));
     let real = options.map(|(name, variable)| (Some(name), variable)).chain([(None, filter)]);
     assert_same(listed.iter().copied(), real);

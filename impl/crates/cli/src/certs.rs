@@ -14,7 +14,7 @@ pub(super) const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 /// Make certificates to try TLS with
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
 }
@@ -59,7 +59,7 @@ struct Made {
     files: Vec<PathBuf>,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let Command::Init(init) = &args.command;
     let plan = Plan {
         nodes: init.nodes,

@@ -28,12 +28,12 @@ Examples:
 /// Check the data folder of a stopped node
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub struct Args {
+pub(crate) struct Args {
     /// The data folder (`data` of the node's configuration)
     data: PathBuf,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let report = check(&args.data).map_err(|error| Failure::of_store(error.exit_code(), &error))?;
     output.answer(|| report_json(&report), || text(&report).into_bytes())?;
     match report.problems.len() {

@@ -10,7 +10,7 @@ use serde_json::json;
 use std::{fs, path::PathBuf};
 
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Deploy a contract, and print its address
     #[command(after_help = "Example:\n  roadstead contract deploy Token.json Gold 1000000 --from \
                             alice.key")]
@@ -77,7 +77,7 @@ pub enum Command {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct Sender {
+pub(crate) struct Sender {
     /// File with the secret of the sender
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
@@ -91,7 +91,7 @@ pub struct Sender {
     target: Target,
 }
 
-pub fn run(command: &Command, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     match command {
         Command::Deploy { file, arguments, sender } => {
             let compiled = fs::read_to_string(file)

@@ -57,7 +57,7 @@ Examples:
 /// List, add and remove groups while the cluster runs
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
 }
@@ -143,7 +143,7 @@ struct Remove {
     writer: Writer,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     match &args.command {
         Command::List(list) => run_list(list, output),
         Command::Add(add) => run_add(add, output),

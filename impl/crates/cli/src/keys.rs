@@ -26,7 +26,7 @@ Examples:
 /// Make the keys that nodes sign with in pbft groups
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true, after_help = AFTER_HELP)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
 }
@@ -52,7 +52,7 @@ struct Shown {
     key: String,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let key = match &args.command {
         Command::New { file } => SecretKey::create(file),
         Command::Show { file } => SecretKey::load(file),

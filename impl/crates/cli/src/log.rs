@@ -23,7 +23,7 @@ const NEWEST_SHOWN: u64 = 20;
 /// Look into the log of a group
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
 }
@@ -50,7 +50,7 @@ struct Show {
     writer: Writer,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let Command::Show(show) = &args.command;
     if let (Some(from), Some(to)) = (show.from, show.to)
         && from > to

@@ -32,7 +32,7 @@ Examples:
 /// Repair the data folder of a stopped node that was torn by a power cut
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub struct Args {
+pub(crate) struct Args {
     /// The data folder (`data` of the node's configuration)
     data: PathBuf,
     /// Give up this group's log and data here; it comes back from its other members
@@ -43,7 +43,7 @@ pub struct Args {
     yes: bool,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if let Some(group) = args.group.and_then(GroupId::new) {
         let is_old =
             read_identity(&args.data).is_ok_and(|it| it.is_some_and(|it| it.format < FORMAT));

@@ -33,7 +33,7 @@ const GROUPS_SHOWN: usize = 32;
 /// Show the cluster: leaders, quorums, who is behind, what waits
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     endpoints: Endpoints,
     /// Show healthy groups also when there are many
@@ -57,7 +57,7 @@ struct NodeReport {
     error: Option<String>,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let admin = Admin::reader(&args.endpoints)?;
     let answers = block_on(async { Ok(cluster::ask_all(&admin, &args.endpoints.nodes()).await) })?;
     if answers.iter().all(|node| node.answer.is_err()) {

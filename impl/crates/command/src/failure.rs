@@ -30,6 +30,12 @@ impl Failure {
         Self::Failed(ErrorBody { error: error.into(), code: ErrorCode::Internal, hint: None })
     }
 
+    /// Errors of a node belong into its log, once.
+    pub fn logged(exit_code: u8, error: &impl std::fmt::Display) -> Self {
+        tracing::error!("{error}");
+        Self::Logged(exit_code)
+    }
+
     /// What was asked does not fit the group's state.
     pub fn refused(why: impl ToString) -> Self {
         Self::Failed(ErrorBody { error: why.to_string(), code: ErrorCode::BadRequest, hint: None })

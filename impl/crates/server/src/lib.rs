@@ -1,8 +1,10 @@
 //! Assembles a node: [`launcher`] starts it on a thread, `front` serves its HTTP connections, and
-//! `access` checks each request before a handler sees it.
+//! `access` checks each request before a handler sees it. `process` is what `roadstead node` runs.
 
 #[cfg(feature = "http")]
 mod access;
 #[cfg(feature = "http")]
 mod front;
 pub mod launcher;
+#[cfg(feature = "process")]
+pub mod process;

@@ -36,7 +36,7 @@ Examples:
 /// Start a cluster on this machine: three nodes, eight groups, one port each
 #[derive(ClapArgs, Clone, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub struct Args {
+pub(crate) struct Args {
     /// How the groups are replicated: raft survives members that stop, pbft also one that lies
     /// [default: as the folder's groups, else raft]
     #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
@@ -73,7 +73,7 @@ fn protocol(word: &str) -> Result<Protocol, String> {
     Protocol::parse(word).ok_or_else(|| format!("write {}", Protocol::ALLOWED))
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::failed(format!("this program's own path is unknown: {error}")))?;
     let layout = Layout::prepare(args)?;

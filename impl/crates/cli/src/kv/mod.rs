@@ -35,7 +35,7 @@ use super::{
 /// Read and write keys of a group
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
 }
@@ -74,7 +74,7 @@ struct Target {
     user: User,
 }
 
-pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     match &args.command {
         Command::Put(args) => put::run(args, output),
         Command::Get(args) => get::run(args, output),

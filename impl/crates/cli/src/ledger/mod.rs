@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// What both services have.
 #[derive(Debug, Subcommand)]
-pub enum Utxo {
+pub(crate) enum Utxo {
     Transfer(write::Transfer),
     Wallet(read::Wallet),
     List(read::List),
@@ -31,13 +31,13 @@ pub enum Utxo {
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Ledger {
+pub(crate) enum Ledger {
     Create(write::Create),
     #[command(flatten)]
     Both(Utxo),
 }
 
-pub fn run(command: &Ledger, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(command: &Ledger, output: Output) -> Result<(), Failure> {
     match command {
         Ledger::Create(args) => block_on(args.run(output)),
         Ledger::Both(Utxo::Transfer(args)) => block_on(args.run(output)),

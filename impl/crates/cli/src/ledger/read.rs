@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 #[command(after_help = "Examples:\n  \
                         roadstead utxo wallet alice.key\n  \
                         roadstead ledger wallet ed25519:3b6a…")]
-pub struct Wallet {
+pub(crate) struct Wallet {
     /// A public key, or the file of its secret
     #[arg(value_parser = owner)]
     owner: Owner,
@@ -29,7 +29,7 @@ pub struct Wallet {
 #[command(after_help = "Examples:\n  \
                         roadstead utxo list --after 100 --limit 10\n  \
                         roadstead ledger list --asset 9f2c…")]
-pub struct List {
+pub(crate) struct List {
     /// Only the history of this asset
     #[arg(long)]
     asset: Option<Id>,
@@ -46,7 +46,7 @@ pub struct List {
 /// Show one transaction
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  roadstead utxo transaction 9f2c…")]
-pub struct One {
+pub(crate) struct One {
     /// Its id
     id: Id,
     #[command(flatten)]

@@ -25,7 +25,7 @@ Examples:
 /// Create an asset
 #[derive(clap::Args, Debug)]
 #[command(after_help = CREATE_HELP)]
-pub struct Create {
+pub(crate) struct Create {
     /// What it is: any text
     data: String,
     /// How many units of it there are
@@ -44,7 +44,7 @@ pub struct Create {
 /// Give units to others
 #[derive(clap::Args, Debug)]
 #[command(after_help = TRANSFER_HELP)]
-pub struct Transfer {
+pub(crate) struct Transfer {
     /// Who gets how many: a public key or the file of its secret
     #[arg(value_name = "OWNER=AMOUNT", required = true, value_parser = payment)]
     to: Vec<Output>,

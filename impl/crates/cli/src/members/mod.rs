@@ -2,7 +2,7 @@
 
 pub(super) mod group;
 pub(super) mod leaders;
-pub mod node;
+pub(crate) mod node;
 pub(super) mod recover;
 
 use super::{

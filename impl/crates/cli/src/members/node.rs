@@ -36,7 +36,7 @@ Example:
   roadstead node forget 3";
 
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Put a new node in the place of an old one, in all its groups
     #[command(after_help = REPLACE_HELP)]
     Replace {
@@ -79,7 +79,7 @@ pub enum Command {
     },
 }
 
-pub fn run(command: &Command, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     block_on(async {
         match command {
             Command::Address { node, addr, writer } => {

@@ -1,20 +1,18 @@
 //! `roadstead node`: one node, until it is told to stop.
 
-use std::{io::Read, path::PathBuf, thread, time::Duration};
+use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::sync::oneshot;
-use tracing::{error, info, warn};
+use tracing::warn;
 
 use roadstead_config::{Browsers, LogConfig, LogFormat, LogLevel, NodeConfig};
-use roadstead_node::NodeOptions;
-use roadstead_server::launcher::Launcher;
 use roadstead_store::{Expected, Store};
 
-use super::logging;
-use roadstead_cli::members;
-use roadstead_command::{block_on, failure::Failure, output::Output, signals::Stop};
+use crate::{failure::Failure, logging, members, output::Output};
+
+/// Runs a node to its end. The last two arguments are `--trace` and `--exit-with-stdin`.
+pub(crate) type Serve = fn(NodeConfig, Browsers, Option<PathBuf>, bool) -> Result<(), Failure>;
 
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \
@@ -58,7 +56,7 @@ pub(super) struct Args {
     exit_with_stdin: bool,
 }
 
-pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failure> {
     if let Some(command) = &args.command {
         return members::node::run(command, output);
     }
@@ -68,16 +66,16 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         format: args.log.unwrap_or(log.format),
         level: args.log_level.unwrap_or(log.level),
     });
-    let (config, browsers) = config.map_err(|error| logged(2, &error))?;
+    let (config, browsers) = config.map_err(|error| Failure::logged(2, &error))?;
     // What the node writes is for its own user alone, whatever creates the file.
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     if let Some(store) = args.replaces {
         let expected = Expected { cluster: config.cluster.0, node: config.node };
         Store::replace(&config.data, expected, store)
-            .map_err(|error| logged(error.exit_code(), &error))?;
+            .map_err(|error| Failure::logged(error.exit_code(), &error))?;
     }
     raise_open_files();
-    block_on(serve(config, browsers, args))
+    serve(config, browsers, args.trace.clone(), args.exit_with_stdin)
 }
 
 /// A store id as the `identity` file, the log and the status write it.
@@ -96,53 +94,4 @@ fn raise_open_files() {
     {
         warn!(%error, "the limit of open files stays as it is");
     }
-}
-
-/// Errors of a node belong into its log, once.
-fn logged(exit_code: u8, error: &impl std::fmt::Display) -> Failure {
-    error!("{error}");
-    Failure::Logged(exit_code)
-}
-
-async fn serve(config: NodeConfig, browsers: Browsers, args: &Args) -> Result<(), Failure> {
-    let mut stop = Stop::listen()?;
-    let (node, listen, deadline) = (config.node, config.listen, config.timers.shutdown);
-    let options = NodeOptions { trace: args.trace.clone(), ..NodeOptions::from(config) };
-    let builder = Launcher::builder(options);
-    let started =
-        builder.allow_origins(browsers.origins).allow_hosts(browsers.hosts).bind(listen).await;
-    let mut launcher = started.map_err(|error| logged(error.exit_code(), &error))?;
-    info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
-    let mut stdin_end = end_of_stdin(args.exit_with_stdin);
-    tokio::select! {
-        ended = launcher.ended() => return ended.map_err(|error| logged(1, &error)),
-        () = stop.asked() => {}
-        Ok(()) = &mut stdin_end => {}
-    }
-    shut_down(launcher, deadline, stop).await
-}
-
-/// A second signal does not wait: everything acknowledged is on disk at any moment.
-async fn shut_down(launcher: Launcher, deadline: Duration, mut stop: Stop) -> Result<(), Failure> {
-    info!("stopping; groups may finish what they have begun for {deadline:?}");
-    tokio::select! {
-        ended = launcher.shutdown(deadline) => ended.map_err(|error| logged(1, &error)),
-        () = stop.asked() => Err(logged(1, &"stopped at once by a second signal; nothing \
-                                             acknowledged is lost")),
-    }
-}
-
-/// Resolves to `Ok` when stdin ends; to an error, which means nothing, if nobody wants to know.
-fn end_of_stdin(wanted: bool) -> oneshot::Receiver<()> {
-    let (sender, receiver) = oneshot::channel();
-    if wanted {
-        // Not a task: reading stdin cannot be cancelled, and must not hold up the end of the
-        // runtime.
-        thread::spawn(move || {
-            let mut buffer = [0; 64];
-            while std::io::stdin().read(&mut buffer).is_ok_and(|read| read > 0) {}
-            let _ = sender.send(());
-        });
-    }
-    receiver
 }

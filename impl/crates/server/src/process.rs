@@ -1,0 +1,66 @@
+//! A node as a process of its own: it runs until a signal comes, or its supervisor ends.
+
+use crate::launcher::Launcher;
+use roadstead_command::{block_on, failure::Failure, signals::Stop};
+use roadstead_config::{Browsers, NodeConfig};
+use roadstead_node::NodeOptions;
+use std::{io::Read, path::PathBuf, thread, time::Duration};
+use tokio::sync::oneshot;
+use tracing::info;
+
+/// Runs the node of this configuration to its end. It records into the folder `trace`.
+pub fn serve(
+    config: NodeConfig,
+    browsers: Browsers,
+    trace: Option<PathBuf>,
+    exit_with_stdin: bool,
+) -> Result<(), Failure> {
+    let options = NodeOptions { trace, ..NodeOptions::from(config) };
+    block_on(run(options, browsers, exit_with_stdin))
+}
+
+async fn run(
+    options: NodeOptions,
+    browsers: Browsers,
+    exit_with_stdin: bool,
+) -> Result<(), Failure> {
+    let mut stop = Stop::listen()?;
+    let (node, listen, deadline) = (options.node, options.listen, options.timers.shutdown);
+    let builder = Launcher::builder(options);
+    let started =
+        builder.allow_origins(browsers.origins).allow_hosts(browsers.hosts).bind(listen).await;
+    let mut launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
+    info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
+    let mut stdin_end = end_of_stdin(exit_with_stdin);
+    tokio::select! {
+        ended = launcher.ended() => return ended.map_err(|error| Failure::logged(1, &error)),
+        () = stop.asked() => {}
+        Ok(()) = &mut stdin_end => {}
+    }
+    shut_down(launcher, deadline, stop).await
+}
+
+/// A second signal does not wait: everything acknowledged is on disk at any moment.
+async fn shut_down(launcher: Launcher, deadline: Duration, mut stop: Stop) -> Result<(), Failure> {
+    info!("stopping; groups may finish what they have begun for {deadline:?}");
+    tokio::select! {
+        ended = launcher.shutdown(deadline) => ended.map_err(|error| Failure::logged(1, &error)),
+        () = stop.asked() => Err(Failure::logged(1, &"stopped at once by a second signal; nothing \
+                                             acknowledged is lost")),
+    }
+}
+
+/// Resolves to `Ok` when stdin ends; to an error, which means nothing, if nobody wants to know.
+fn end_of_stdin(wanted: bool) -> oneshot::Receiver<()> {
+    let (sender, receiver) = oneshot::channel();
+    if wanted {
+        // Not a task: reading stdin cannot be cancelled, and must not hold up the end of the
+        // runtime.
+        thread::spawn(move || {
+            let mut buffer = [0; 64];
+            while std::io::stdin().read(&mut buffer).is_ok_and(|read| read > 0) {}
+            let _ = sender.send(());
+        });
+    }
+    receiver
+}
