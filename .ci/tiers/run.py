@@ -61,6 +61,12 @@ class Run:
                 running.kill()
                 running.clear()
 
+    def parts(self, parts: Iterable[list[str]]) -> None:
+        """Each part ends before the next begins, which might leave the steps beside no idle core."""
+        for names in parts:
+            done = {result.name for result in self.results}
+            self.all(step for step in with_needs(names) if step.name not in done)
+
     def begin(self, step: Step) -> None:
         if self.failures() & set(step.needs):
             self.results.append(Result(step.name, "not run"))
@@ -147,7 +153,7 @@ def main(words: list[str]) -> int:
         case []:
             run.all(run.short_tier())
         case ["--full", *parts]:
-            run.all(with_needs(it.name for part in known(parts, "part", PARTS) or PARTS for it in PARTS[part]))
+            run.parts([it.name for it in PARTS[part]] for part in known(parts, "part", PARTS) or PARTS)
         case names:
             run.all(with_needs(known(names, "step", STEPS)))
     run.report()

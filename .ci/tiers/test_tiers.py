@@ -5,6 +5,7 @@ import sys
 import unittest
 from contextlib import redirect_stdout
 from pathlib import Path
+from unittest.mock import patch
 
 from run import STEPS, Run, with_needs
 from steps import PARTS, ROOT, Step
@@ -46,6 +47,14 @@ class Tiers(unittest.TestCase):
     def test_the_short_tier_ends_at_the_first_failure(self):
         verdicts, _ = run(Step("bad", "", "false", 1), Step("next", "", "true", 1), ends_at_failure=True)
         self.assertEqual(verdicts, {"bad": "FAILED"})
+
+    def test_a_part_ends_before_the_next_begins_and_no_step_runs_twice(self):
+        steps = [Step("tool", "", "true", 1), Step("slow", "", "sleep 1", 1, ("tool",), beside=True)]
+        steps.append(Step("next", "", "true", 1, ("tool",)))
+        runner = Run(ends_at_failure=False)
+        with patch.dict(STEPS, {it.name: it for it in steps}), redirect_stdout(io.StringIO()):
+            runner.parts([["slow"], ["next"]])
+        self.assertEqual([it.name for it in runner.results], ["tool", "slow", "next"])
 
     def test_each_step_comes_after_those_that_it_needs(self):
         self.assertEqual(len(STEPS), sum(map(len, PARTS.values())))
