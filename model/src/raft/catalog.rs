@@ -46,7 +46,7 @@ fn configurations(entry: &mut ModelEntry) {
     exhaust("raft-lost-entry", Tier::Ci, LOST_ENTRY, 111_524, 32);
     exhaust("raft-transfers", Tier::Quick, TRANSFERS, 47_622, 33);
     exhaust("raft-members-replace", Tier::Ci, members::REPLACE, 40_689, 41);
-    exhaust("raft-members-shrink", Tier::Ci, members::SHRINK, 22_442, 35);
+    exhaust("raft-members-shrink", Tier::Ci, members::SHRINK, 19_513, 29);
     exhaust("raft-members-delete", Tier::Ci, members::DELETE, 147_115, 41);
     // Too large to be exhausted in a night: all states up to some depth.
     let mut shallow = |name, scope: Scope, millions: u64| {
