@@ -43,8 +43,8 @@ points! {
     VoteRefused: "grants_vote", "no";
     VoteCounted: "counts_vote", "yes", not as ['f' 'l']: ONLY_WHO_ASKS;
     VoteNotCounted: "counts_vote", "no", not as ['f' 'l']: ONLY_WHO_ASKS;
-    Elected: "elects", "yes", not as ['l']: LEADS_ALREADY;
-    NotElected: "elects", "no", not as ['l']: LEADS_ALREADY;
+    Elected: "elects", "yes";
+    NotElected: "elects", "no";
     AsksGated: "request_vote_gate", "after persist", not as ['c' 'l']: ONLY_A_PRE_CANDIDATE;
     VoteGated: "vote_gate", "after persist";
     StillLeads: "still_leads", "yes", not as ['f' 'p' 'c']: ONLY_A_LEADER;
