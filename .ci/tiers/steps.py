@@ -62,7 +62,9 @@ SIMULATIONS = {
     "--aimed": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }
-FORGETTING = "--founder --beside-pbft --faults wipe,replace,old-copy,kill,partition,members"
+FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
+# Changes of members beside PBFT can need an operator when a folder is lost, so no run has both.
+NEMESES = ["1.5", "0.5 --protocol pbft --nodes 4", f"1 {FORGETTING},members", f"1 {FORGETTING} --beside-pbft"]
 
 
 def simulation_pieces() -> list[str]:
@@ -293,10 +295,7 @@ PARTS = {
         Step(
             "nemesis",
             "fault injection on real nodes, with both protocols",
-            "; ".join(
-                nemesis(CHECKED, f"--minutes {it}")
-                for it in ["1.5", "0.5 --protocol pbft --nodes 4", f"1 {FORGETTING}"]
-            ),
+            "; ".join(nemesis(CHECKED, f"--minutes {it}") for it in NEMESES),
             15,
             OPTIMIZED,
             pieces=lambda: [nemesis(DEBUG, "--minutes 0.3 --protocol pbft --nodes 4")],

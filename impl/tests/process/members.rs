@@ -324,6 +324,41 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     cluster.wait_for_equal_digests();
 }
 
+/// Node 3 shares a PBFT group with nodes 4 and 5, and was down while they became voters.
+#[test]
+fn a_member_that_trusts_none_of_the_voters_is_brought_back_by_the_operator() {
+    for has_quorum in [true, false] {
+        let mut cluster = Cluster::pbft_of(5, &[2], "");
+        for node in &cluster.nodes[..3] {
+            let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
+            fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
+        }
+        cluster.start_all();
+        cluster.wait_until_connected();
+        cluster.node(3).kill();
+        until("the new voters", || cluster.head_for(&[3, 4, 5]));
+        cluster.does("kv put kept yes --group 1");
+        let asked = if has_quorum {
+            cluster.node(3).start();
+            until("a voter that it knows", || cluster.head_for(&[1, 3, 4, 5]));
+            until("node 1 to lead", || cluster.command("group lead 1 --to 1").0.then_some(()));
+            3
+        } else {
+            let last = cluster.leading().unwrap().1.last;
+            until("node 4 to hold all", || {
+                (cluster.node(4).group(1)?["last"].as_u64()? >= last).then_some(())
+            });
+            cluster.node(5).kill();
+            let recover = "group recover 1 --lost 3,5 --yes";
+            until("the recovery", || cluster.command(recover).0.then_some(()));
+            4
+        };
+        let read = ["kv", "get", "kept", "--group", "1", "--consistency", "stale", "--endpoints"];
+        let read = [&read[..], &[cluster.endpoint(asked)]].concat();
+        until("the value", || roadstead(&read).stdout.ends_with(b"yes\n").then_some(()));
+    }
+}
+
 /// A voter sends nothing to a learner, so the survivor has to speak first.
 #[test]
 fn a_voter_that_returns_after_a_recovery_from_a_learner_is_stopped() {
