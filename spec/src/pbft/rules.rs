@@ -54,15 +54,16 @@ pub trait Rules {
     // Normal case.
 
     /// Whether a member proposes: the primary of a view that it takes part in, unless it may have
-    /// forgotten proposals or too many are open.
+    /// forgotten proposals, too many are open, or its log ends with entries of a later view.
     fn may_propose(params: &Params, state: &State) -> bool {
         matches!(state.phase, Phase::Active { resumed: false })
+            && state.learned <= state.hard.view
             && Self::primary(params, state.hard.view) == state.id
             && state.log.open().len() < usize::from(params.limits().open_batches_max)
     }
 
     /// Whether to take a proposal: of the primary of the view that this member takes part in, right
-    /// behind its log. Paper §4.2; the bound takes the place of its watermarks.
+    /// behind a log without entries of later views. Paper §4.2; the bound replaces its watermarks.
     fn accepts(
         params: &Params,
         state: &State,
@@ -73,6 +74,7 @@ pub trait Rules {
     ) -> bool {
         state.hard.entered
             && view == state.hard.view
+            && state.learned <= view
             && from == Self::primary(params, view)
             && prev == state.log.last()
             && end.index > prev.index

@@ -308,6 +308,24 @@ fn a_view_that_went_on_is_entered_late() {
     }
 }
 
+/// The store refuses a log whose views fall, and ends the node.
+#[test]
+fn nothing_of_an_earlier_view_is_appended_behind_what_a_later_one_committed() {
+    for (made, appends) in [(Term(1), true), (Term(2), false)] {
+        let learned = Event::Learned { end: at(2, 9), made, fork: Index(0) };
+        let mut backup = Member::of_four();
+        backup.take(learned.clone());
+        backup.proposed(at(2, 9), at(3, 9));
+        let mut primary = Member::of_four();
+        primary.state.id = NodeId(1);
+        primary.take(learned);
+        primary.take(Event::Propose { end: at(3, 9) });
+        for member in [backup, primary] {
+            assert_eq!(member.state.log.last() == at(3, 9), appends, "{made}");
+        }
+    }
+}
+
 /// Goal: a state takes the place of the log that led to it, and of nothing that is newer.
 #[test]
 fn a_state_replaces_the_log_that_led_to_it() {
