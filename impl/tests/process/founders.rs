@@ -167,6 +167,35 @@ fn a_second_history_is_set_aside_in_a_backup() {
     );
 }
 
+/// The followers still take node 1 for their leader: their election timeout outlasts the test.
+#[test]
+fn followers_ask_no_leader_that_has_restarted_on_a_copy() {
+    let mut cluster = Cluster::with_founder(IN_FILE);
+    for node in &mut cluster.nodes[1..] {
+        node.kill();
+        let file = fs::read_to_string(node.config()).unwrap();
+        let slow = "profile = \"fast\"\nelection_timeout_ms = 60000\n";
+        fs::write(node.config(), file.replace("profile = \"fast\"\n", slow)).unwrap();
+        node.start();
+        node.wait_until_up();
+    }
+    cluster.put_at(1, "key", "early");
+    for id in [2, 3] {
+        cluster.at(1, &format!("node address {id} {}", cluster.endpoint(id))).unwrap();
+    }
+    cluster.wait_until_connected();
+    let backup = copy_while_running(cluster.node(1));
+    cluster.grow_to(&[2, 3]);
+    cluster.wait_until_level();
+    cluster.node(1).kill();
+    restore(cluster.node(1), &backup);
+    cluster.node(1).start();
+    cluster.put_at(1, "key", "founder");
+    cluster.wait_until_connected();
+    assert_eq!(cluster.at(2, "kv get key --group 9"), None);
+    assert_eq!(cluster.at(2, "kv put key lost --group 9"), None);
+}
+
 /// Node 2 cannot be elected without node 1, and is believed all the same.
 #[test]
 fn a_founder_yields_to_the_one_voter_that_it_has_forgotten() {

@@ -120,6 +120,8 @@ pub(crate) struct Context {
     pub(crate) latencies: Arc<Latencies>,
     /// Peers with a connection that speaks version 1.
     pub(crate) links: BTreeSet<NodeId>,
+    /// The start that each peer introduced itself with last.
+    pub(crate) boots: BTreeMap<NodeId, u64>,
     /// Members of groups here that tolerate liars.
     pub(crate) may_lie: BTreeSet<NodeId>,
     /// The data folders of other nodes, for invitations.
@@ -173,6 +175,7 @@ impl Context {
             counters: Counters::default(),
             latencies: Arc::default(),
             links: BTreeSet::new(),
+            boots: BTreeMap::new(),
             may_lie: BTreeSet::new(),
             stores: BTreeMap::new(),
             counted: BTreeSet::new(),

@@ -312,7 +312,10 @@ impl Shard {
                 frames.into_iter().for_each(|frame| self.client_frame(conn, frame))
             }
             Input::Local { group, request } => self.request(group, request),
-            Input::Linked(linked) => self.ctx.records.linked(linked),
+            Input::Linked(linked) => {
+                self.ctx.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
+                self.ctx.records.linked(linked);
+            }
             Input::Introduced { peer, features } => {
                 self.ctx.features.announced.insert(peer, features);
             }

@@ -71,7 +71,7 @@ impl Admission<'_> {
                 Some(Rejection::Busy("this member has joined or lost data, and has not caught up"))
             }
             Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
-            _ if !core.leads() => return forward(ctx, core, &request),
+            _ if !core.leads() => return forward(ctx, core, self.histories, &request),
             write => space::rejects_write(ctx, core, intake.classifier, write.for_machine())
                 .or_else(|| {
                     let bytes = request.bytes();
@@ -100,8 +100,8 @@ fn too_new(ctx: &Context, core: &Core, intake: &Intake, request: &Request) -> Op
 
 /// Sends a write of one of our clients to the leader. A write is forwarded once only: two members
 /// that each take the other for the leader would send it back and forth.
-fn forward(ctx: &mut Context, core: &Core, request: &Request) {
-    let leader = core.state.leader();
+fn forward(ctx: &mut Context, core: &Core, histories: &Histories, request: &Request) {
+    let leader = core.state.leader().filter(|leader| !histories.has_restarted(ctx, core, *leader));
     let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. });
     let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.reaches(core.group, *to)) else {
         return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });

@@ -31,6 +31,8 @@ pub(super) struct Histories {
     pub(super) own: History,
     /// The leader that was compared last, and its term.
     leader: Option<(NodeId, Term)>,
+    /// The start in which it won that term.
+    leader_boot: Option<u64>,
     /// Its history, which becomes the own one with its snapshot.
     leaders: History,
     /// Members that have another one, with their rank when they spoke last.
@@ -45,11 +47,14 @@ pub(super) enum Check {
     Diverged(Summary),
     /// This member lacks entries that it has acknowledged.
     LostEntries,
+    /// The sender answers as a leader, but its history has not been compared since its start.
+    Uncompared,
 }
 
 impl Histories {
     pub(super) fn new(own: History) -> Self {
-        Self { own, leader: None, leaders: History::default(), others: BTreeMap::new() }
+        let (leaders, others) = Default::default();
+        Self { own, leader: None, leader_boot: None, leaders, others }
     }
 
     /// A snapshot through `at` is installed in `term`; returns the history to store with it.
@@ -83,6 +88,12 @@ impl Histories {
         message: &Message,
         summary: Option<Summary>,
     ) -> Check {
+        if let Message::ReadIndexResponse { index: Some(_), .. } = message
+            && ctx.features.has(from, FEATURE_HISTORY)
+            && !self.knows_start(ctx, from)
+        {
+            return Check::Uncompared;
+        }
         if let Some(summary) = summary {
             if self.own.diverges(&core.state, &summary) {
                 if ctx.links.contains(&from) {
@@ -98,6 +109,9 @@ impl Histories {
                 && *term >= core.state.hard.term
             {
                 let is_another = self.leader.replace((from, *term)) != Some((from, *term));
+                if is_another {
+                    self.leader_boot = ctx.boots.get(&from).copied();
+                }
                 if is_another || summary.history.openings().len() > self.leaders.openings().len() {
                     self.leaders = summary.history;
                 }
@@ -105,6 +119,17 @@ impl Histories {
         }
         self.others.remove(&from);
         Check::Same
+    }
+
+    /// Whether the leader has started anew since it was compared. If it leads all the same, it may
+    /// do so alone on an old copy of its data, and its answers carry no history.
+    pub(super) fn has_restarted(&self, ctx: &Context, core: &Core, leader: NodeId) -> bool {
+        self.leader == Some((leader, core.state.hard.term)) && !self.knows_start(ctx, leader)
+    }
+
+    fn knows_start(&self, ctx: &Context, peer: NodeId) -> bool {
+        self.leader.is_some_and(|(id, _)| id == peer)
+            && ctx.boots.get(&peer) == self.leader_boot.as_ref()
     }
 
     /// Whether a snapshot that `from` sends in `term` may be taken: its history has been compared,

@@ -73,6 +73,7 @@ impl Replica {
         let summary = summary.filter(|_| membership.talks_to(ctx, core, from));
         match histories.check(ctx, core, from, &message, summary) {
             Check::Same => {}
+            Check::Uncompared => return Ok(()),
             Check::Diverged(theirs) => {
                 self.on_diverged(ctx, from, &theirs);
                 return Ok(());
