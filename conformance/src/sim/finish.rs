@@ -5,7 +5,7 @@ use super::{
     plan::{Micros, SECOND},
     survey::{hash_of, question},
 };
-use roadstead::api::types::{GroupState, Role};
+use roadstead::api::types::{GroupState, GroupStatus, Role};
 use roadstead_spec::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,7 +114,7 @@ fn goes_on(cluster: &Cluster, group: GroupId) -> bool {
 
 /// A group has not done in time what it should. If it may wait, the others get their time anew.
 fn late(cluster: &mut Cluster, group: GroupId, what: &str, bound: &mut Micros) {
-    if cluster.may_wait(group) {
+    if cluster.may_wait(group) || is_at_a_documented_limit(cluster, group) {
         cluster.waiting.insert(group);
         *bound = cluster.now + CATCH_UP_MAX / 3;
         return;
@@ -125,6 +125,30 @@ fn late(cluster: &mut Cluster, group: GroupId, what: &str, bound: &mut Micros) {
         states(cluster, group)
     );
     cluster.violated(None, why);
+}
+
+/// The two states in which the manual promises no progress beside or in a PBFT group.
+fn is_at_a_documented_limit(cluster: &Cluster, group: GroupId) -> bool {
+    let all = cluster.plan.members().into_iter().filter_map(|id| cluster.status(id, group));
+    let (running, stopped): (Vec<_>, Vec<_>) = all.partition(|it| it.state == GroupState::Running);
+    if cluster.plan.pbft_groups.contains(&group) {
+        // One member is lost, and another needs entries that the rest have discarded.
+        let is_far_behind = |member: &GroupStatus| {
+            running.iter().filter(|it| it.first > member.last + 1).count() + 1 == running.len()
+        };
+        return !stopped.is_empty() && running.iter().any(is_far_behind);
+    }
+    // A member was away while its leader was added, and so does not trust it.
+    let Some(leader) = running.iter().find(|it| it.role == Role::Leader).and_then(|it| it.leader)
+    else {
+        return false;
+    };
+    let lacks_leader = |member: &GroupStatus| {
+        let others =
+            member.configuration.iter().flat_map(|it| it.voters.iter().chain(&it.learners));
+        member.last > 0 && member.members.iter().chain(others).all(|id| *id != leader)
+    };
+    !cluster.plan.pbft_groups.is_empty() && running.iter().any(lacks_leader)
 }
 
 /// Nodes that run; those that refused their disk never will again.
@@ -227,7 +251,10 @@ fn all_end(cluster: &mut Cluster) {
 fn queued(cluster: &Cluster) -> Option<String> {
     let nodes = cluster.plan.members().into_iter().zip(&cluster.nodes);
     nodes.filter(|(id, _)| Some(*id) != cluster.plan.liar).find_map(|(id, node)| {
-        cluster.plan.groups.iter().find_map(|group| {
+        // A PBFT bundle waits until it is ordered, which a group that waits does not do.
+        let is_stuck =
+            |group| cluster.waiting.contains(group) && cluster.plan.pbft_groups.contains(group);
+        cluster.plan.groups.iter().filter(|group| !is_stuck(*group)).find_map(|group| {
             let queues = node.life.as_ref()?.shard.status(*group)?.queues;
             let waits = queues.writes + queues.write_bytes + queues.reads > 0;
             waits.then(|| format!("what waits in group {group} on node {id} ({queues:?})"))

@@ -7,8 +7,8 @@
 //! - what an unaware node answers by itself, as the only voter that it believes to be;
 //! - the rest of a run in which a node has heard votes or entries from a peer, and is still
 //!   unaware. The two may be a quorum. Members that serve must still be equal in the end;
-//! - the rest of a run in which a group has shrunk to one voter, and that one loses data. Former
-//!   voters may go on without what it has acknowledged alone.
+//! - the rest of a run in which the only voter of a group loses data, after the group has shrunk
+//!   or while its learners lag. The others may go on without what it has acknowledged alone.
 //!
 //! A group may wait for an operator if it has no quorum that kept its data, if two members lack
 //! data at once, or if peers remember different folders of one node.
@@ -69,7 +69,7 @@ pub(super) struct Past {
     /// It has forgotten a life that spoke, and its disk does not say so.
     is_unaware: bool,
     told: Option<Told>,
-    /// When it ran last, a group had shrunk to it as the only voter.
+    /// When it ran last, it was the only voter of a group that others may go on with.
     is_sole_voter: bool,
     /// Votes or entries are in its inbox.
     hears: bool,
@@ -207,14 +207,17 @@ impl Cluster {
         self.node(id).past.knows_of_loss();
     }
 
-    /// A life ends. Notes whether a group has shrunk to this node as its only voter.
+    /// A life ends. Notes whether others could go on without what this node has committed alone.
     pub(super) fn note_sole_voter(&mut self, id: NodeId) {
         if self.node(id).life.is_none() {
             return;
         }
         let is_alone = |group: &GroupId| {
             let status = self.status(id, *group);
-            status.is_some_and(|it| it.members == [id.0] && self.plan.founder != Some(id))
+            status.filter(|it| it.members == [id.0]).is_some_and(|it| {
+                let best_learner = it.progress.iter().map(|learner| learner.matched).max();
+                self.plan.founder != Some(id) || best_learner.is_some_and(|held| held < it.commit)
+            })
         };
         let is_alone = self.plan.groups.iter().any(is_alone);
         self.node(id).past.is_sole_voter = is_alone;
