@@ -20,76 +20,55 @@ pub(super) struct Answerer {
 }
 
 impl Answerer {
+    /// Within a transaction headers have a revision only.
+    const NESTED: Self = Self { cluster_id: 0, member_id: 0, raft_term: 0 };
+
     pub(super) fn header(self, revision: i64) -> Option<pb::ResponseHeader> {
         let Self { cluster_id, member_id, raft_term } = self;
         Some(pb::ResponseHeader { cluster_id, member_id, revision, raft_term })
     }
 }
 
-/// Within a transaction headers have a revision only, and a nested transaction's has not even that.
-fn inner_header(revision: i64) -> Option<pb::ResponseHeader> {
-    Some(pb::ResponseHeader { revision, ..pb::ResponseHeader::default() })
-}
-
 pub(super) fn range(
-    header: Option<pb::ResponseHeader>,
+    by: Answerer,
     response: RangeResponse<&[u8]>,
     from: &Bytes,
 ) -> pb::RangeResponse {
-    let RangeResponse { revision: _, kvs, more, count } = response;
-    pb::RangeResponse { header, kvs: key_values(kvs, from), more, count }
+    let RangeResponse { revision, kvs, more, count } = response;
+    pb::RangeResponse { header: by.header(revision), kvs: key_values(kvs, from), more, count }
 }
 
-pub(super) fn put(
-    header: Option<pb::ResponseHeader>,
-    response: PutResponse<&[u8]>,
-    from: &Bytes,
-) -> pb::PutResponse {
-    pb::PutResponse { header, prev_kv: response.prev_kv.map(|kv| key_value(kv, from)) }
+pub(super) fn put(by: Answerer, response: PutResponse<&[u8]>, from: &Bytes) -> pb::PutResponse {
+    let prev_kv = response.prev_kv.map(|kv| key_value(kv, from));
+    pb::PutResponse { header: by.header(response.revision), prev_kv }
 }
 
 pub(super) fn delete_range(
-    header: Option<pb::ResponseHeader>,
+    by: Answerer,
     response: DeleteRangeResponse<&[u8]>,
     from: &Bytes,
 ) -> pb::DeleteRangeResponse {
     pb::DeleteRangeResponse {
-        header,
+        header: by.header(response.revision),
         deleted: response.deleted,
         prev_kvs: key_values(response.prev_kvs, from),
     }
 }
 
-pub(super) fn txn(
-    header: Option<pb::ResponseHeader>,
-    response: TxnResponse<&[u8]>,
-    from: &Bytes,
-) -> pb::TxnResponse {
+pub(super) fn txn(by: Answerer, response: TxnResponse<&[u8]>, from: &Bytes) -> pb::TxnResponse {
+    use response_op::Response::{ResponseDeleteRange, ResponsePut, ResponseRange, ResponseTxn};
     let operation = |op| {
+        let by = Answerer::NESTED;
         let response = match op {
-            ResponseOp::Range(response) => response_op::Response::ResponseRange(range(
-                inner_header(response.revision),
-                response,
-                from,
-            )),
-            ResponseOp::Put(response) => response_op::Response::ResponsePut(put(
-                inner_header(response.revision),
-                response,
-                from,
-            )),
-            ResponseOp::DeleteRange(response) => response_op::Response::ResponseDeleteRange(
-                delete_range(inner_header(response.revision), response, from),
-            ),
-            ResponseOp::Txn(response) => response_op::Response::ResponseTxn(txn(
-                inner_header(response.revision),
-                response,
-                from,
-            )),
+            ResponseOp::Range(it) => ResponseRange(range(by, it, from)),
+            ResponseOp::Put(it) => ResponsePut(put(by, it, from)),
+            ResponseOp::DeleteRange(it) => ResponseDeleteRange(delete_range(by, it, from)),
+            ResponseOp::Txn(it) => ResponseTxn(txn(by, it, from)),
         };
         pb::ResponseOp { response: Some(response) }
     };
     pb::TxnResponse {
-        header,
+        header: by.header(response.revision),
         succeeded: response.succeeded,
         responses: response.responses.into_iter().map(operation).collect(),
     }

@@ -20,11 +20,9 @@ impl kv_server::Kv for Etcd {
             .query(asked, group, &Request::Range(translate::range(request)?), serializable)
             .await?;
         match answered.response()? {
-            kv::Response::Range(range) => Ok(answered.respond(answer::range(
-                answered.from.header(range.revision),
-                range,
-                &answered.bytes,
-            ))),
+            kv::Response::Range(range) => {
+                Ok(answered.respond(answer::range(answered.from, range, &answered.bytes)))
+            }
             _ => Err(answered.foreign()),
         }
     }
@@ -36,11 +34,9 @@ impl kv_server::Kv for Etcd {
         let answered =
             self.write_keys(asked, group, &Request::Put(translate::put(request))).await?;
         match answered.response()? {
-            kv::Response::Put(put) => Ok(answered.respond(answer::put(
-                answered.from.header(put.revision),
-                put,
-                &answered.bytes,
-            ))),
+            kv::Response::Put(put) => {
+                Ok(answered.respond(answer::put(answered.from, put, &answered.bytes)))
+            }
             _ => Err(answered.foreign()),
         }
     }
@@ -57,11 +53,9 @@ impl kv_server::Kv for Etcd {
             .write(asked, group, &Request::DeleteRange(translate::delete_range(request)))
             .await?;
         match answered.response()? {
-            kv::Response::DeleteRange(deleted) => Ok(answered.respond(answer::delete_range(
-                answered.from.header(deleted.revision),
-                deleted,
-                &answered.bytes,
-            ))),
+            kv::Response::DeleteRange(deleted) => {
+                Ok(answered.respond(answer::delete_range(answered.from, deleted, &answered.bytes)))
+            }
             _ => Err(answered.foreign()),
         }
     }
@@ -78,11 +72,9 @@ impl kv_server::Kv for Etcd {
             self.write_keys(asked, group, &request).await?
         };
         match answered.response()? {
-            kv::Response::Txn(txn) => Ok(answered.respond(answer::txn(
-                answered.from.header(txn.revision),
-                txn,
-                &answered.bytes,
-            ))),
+            kv::Response::Txn(txn) => {
+                Ok(answered.respond(answer::txn(answered.from, txn, &answered.bytes)))
+            }
             _ => Err(answered.foreign()),
         }
     }

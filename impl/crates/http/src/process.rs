@@ -1,5 +1,5 @@
 //! The standard process metrics of Prometheus client libraries, under the names that dashboards and
-//! alerts expect. They are read from Linux's `/proc`; unavailable ones are omitted.
+//! alerts expect. They are read from Linux's `/proc`, and omitted where that is unreadable.
 
 use rustix::{
     process::{Resource, getrlimit},

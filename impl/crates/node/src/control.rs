@@ -209,7 +209,7 @@ impl EventLoop {
 
     /// A member with the legacy header that could take the new group for an older one.
     fn legacy_member(&self, options: &GroupOptions) -> Option<NodeId> {
-        // A node that is itself set to it is told so by `plan_group`.
+        // A node that is itself set to it gets that error from `plan_group`.
         let is_theirs = self.parts.options.header != HeaderPolicy::Legacy;
         let speaks_legacy = |member: &NodeId| {
             is_theirs && self.parts.port.peer_version(*member) == Some(Version::Legacy)

@@ -58,12 +58,7 @@ impl At<'_> {
     where
         Failure: From<E>,
     {
-        block_on(async {
-            match self.place().await? {
-                Place::Group(group) => Ok(request(self.client(group)?).await?),
-                Place::Several(refusal) => Err(refusal.into()),
-            }
-        })
+        block_on(async { Ok(request(self.client(self.only_group().await?)?).await?) })
     }
 
     /// The same for a request that looks for keys. It warns of those that it cannot find.
@@ -74,16 +69,18 @@ impl At<'_> {
     where
         Failure: From<E>,
     {
-        block_on(async {
-            match self.place().await? {
-                // A deletion in one group would leave keys of the range behind, and end with 0.
-                Place::Several(refusal) => Err(refusal.into()),
-                place @ Place::Group(_) => self.find_at(place, request).await,
-            }
-        })
+        block_on(async { self.find_at(Place::Group(self.only_group().await?), request).await })
     }
 
-    /// The same at a known place. Of several groups, group 1 is asked.
+    /// Refuses keys of several groups: a deletion in one would leave some behind, and end with 0.
+    async fn only_group(&self) -> Result<i32, Failure> {
+        match self.place().await? {
+            Place::Group(group) => Ok(group),
+            Place::Several(refusal) => Err(refusal.into()),
+        }
+    }
+
+    /// [`Self::find`] at a known place. Of several groups, group 1 is asked.
     pub(super) async fn find_at<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         place: Place,
