@@ -1,6 +1,5 @@
-//! `docs/verify/invariants.md` says of each invariant of the Raft model which reachability properties give
-//! it meaning and which mutants it may kill: as the code does. `ROADSTEAD_REWRITE=1` writes the
-//! table anew.
+//! `docs/verify/invariants.md` lists the Raft model's own invariants, and the bugs that it cannot
+//! inject, as the code does. `ROADSTEAD_REWRITE=1` writes both tables anew.
 
 use roadstead_model::raft::{
     invariants::INVARIANTS, mutants, mutants::absent::ABSENT, sometimes::SOMETIMES,
@@ -15,36 +14,15 @@ fn file() -> PathBuf {
 }
 
 fn table() -> String {
-    let mut text = String::from(
-        "| id | what holds | means something because this is seen | mutants that it may kill \
-         |\n|---|---|---|---|\n",
-    );
-    for invariant in INVARIANTS {
-        let sometimes: Vec<&str> = SOMETIMES
-            .iter()
-            .filter(|sometimes| sometimes.twin_of.contains(&invariant.id))
-            .map(|sometimes| sometimes.name)
-            .collect();
-        let mutants: Vec<&str> = mutants::all()
-            .filter(|mutant| mutant.invariants.contains(&invariant.id))
-            .map(|mutant| mutant.id)
-            .collect();
-        let cell = |names: &[&str], between: &str| {
-            if names.is_empty() { "–".to_owned() } else { names.join(between) }
-        };
-        writeln!(
-            text,
-            "| {} | {} | {} | {} |",
-            invariant.id,
-            invariant.statement,
-            cell(&sometimes, "; "),
-            cell(&mutants, ", ")
-        )
-        .expect("a string takes everything");
+    let mut text = String::from("| invariant | what holds |\n|---|---|\n");
+    let local = BTreeSet::from_iter(roadstead_spec::invariants::ALL.iter().map(|it| it.id));
+    for invariant in INVARIANTS.iter().filter(|it| !local.contains(it.id)) {
+        writeln!(text, "| {} | {} |", invariant.id, invariant.statement)
+            .expect("a string takes everything");
     }
     text.push_str(
-        "\nRows of the list of bugs that this model cannot put back today:\n\n\
-         | rows | what they wait for |\n|---|---|\n",
+        "\nKnown bugs of other systems that this model cannot inject:\n\n\
+         | bugs | why |\n|---|---|\n",
     );
     for (rows, reason) in ABSENT {
         writeln!(text, "| {rows} | {reason} |").expect("a string takes everything");
