@@ -62,7 +62,7 @@ pub(super) struct Origin {
 pub(super) struct Past {
     pub(super) origin: Origin,
     lives: BTreeSet<u64>,
-    /// Those that have said something to a peer, or acknowledged a write.
+    /// Those that have said something to a peer, or answered a write or a read.
     pub(super) spoke: BTreeSet<u64>,
     /// The first of its stores that a peer has met.
     known_as: Option<u32>,

@@ -70,9 +70,9 @@ impl Cluster {
     /// In the order of production: the record, the disk, the frames, the jobs.
     fn carry_out(&mut self, id: NodeId, life: u64, outputs: Outputs) {
         self.record(id, &outputs.trace);
-        let acknowledges =
-            outputs.local.iter().any(|it| matches!(it.1, Response::Committed { .. }));
-        if acknowledges || !outputs.peers.is_empty() {
+        let names_index =
+            |it| matches!(it, &Response::Committed { .. } | Response::Answered { .. });
+        if outputs.local.iter().any(|it| names_index(&it.1)) || !outputs.peers.is_empty() {
             self.node(id).past.spoke.insert(life);
         }
         let Some(current) = self.life(id, life) else { return };
