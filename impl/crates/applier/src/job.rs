@@ -39,7 +39,7 @@ pub struct TransferId {
     /// Who sends.
     pub sender: NodeId,
     /// Never used before by the sender, in any boot: its boot counter above a counter within the
-    /// boot.
+    /// boot. A receiver stages under a number of its own.
     pub number: u64,
 }
 

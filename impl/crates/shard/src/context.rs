@@ -17,6 +17,7 @@ use super::{
 };
 use crate::trace::Keeper;
 use rand::{RngExt, rngs::StdRng};
+use roadstead_applier::TransferId;
 use roadstead_base::settings;
 use roadstead_base::{
     keys::Keyring,
@@ -215,6 +216,12 @@ impl Context {
     pub(crate) fn number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers
+    }
+
+    /// A new name under which the applier stages a snapshot. The sender's name will not do: an
+    /// aborted transfer may begin again, and a late `Staged` would then install deleted data.
+    pub(crate) fn staging_id(&mut self, sender: NodeId) -> TransferId {
+        TransferId { sender, number: self.number() }
     }
 
     /// Something is wrong: the last records are to be kept permanently. Of several in one turn the

@@ -74,7 +74,7 @@ impl Replica {
             }
             PbftBody::State(StateTransfer::Piece { number, sequence, done, items }) => {
                 let transfer = TransferId { sender: from, number };
-                let chunk = Chunk::new(transfer, sequence, frame.slice_ref(items), done);
+                let chunk = |id| Chunk::new(id, sequence, frame.slice_ref(items), done);
                 self.state_receiver.stage(ctx, core, transfer, chunk);
             }
             PbftBody::Proposals(one, other) => {

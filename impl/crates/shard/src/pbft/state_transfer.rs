@@ -169,6 +169,8 @@ pub(super) struct StateReceiver {
 #[derive(Debug)]
 struct Incoming {
     transfer: TransferId,
+    /// Its name for the applier; see [`Context::staging_id`].
+    staging: TransferId,
     proof: Proof,
     hash: Sha256,
     bytes: u64,
@@ -223,8 +225,8 @@ impl StateReceiver {
 
     /// Discards the incoming state, if there is one.
     pub(super) fn abort(&mut self, ctx: &mut Context, core: &Core) {
-        if let Some(Incoming { transfer, .. }) = self.incoming.take() {
-            ctx.out.job(core.key, Work::StageAbort { transfer });
+        if let Some(Incoming { staging, .. }) = self.incoming.take() {
+            ctx.out.job(core.key, Work::StageAbort { transfer: staging });
         }
     }
 
@@ -239,35 +241,43 @@ impl StateReceiver {
         {
             return;
         }
-        let (transfer, entry) = (id, EntryId { term: view, index: at.index });
-        ctx.out.job(core.key, Work::StageBegin { transfer, at: entry });
+        let (staging, entry) = (ctx.staging_id(id.sender), EntryId { term: view, index: at.index });
+        ctx.out.job(core.key, Work::StageBegin { transfer: staging, at: entry });
         // If this transfer fails, the next member is asked.
         self.attempts = (self.attempts + 1).next_multiple_of(ATTEMPTS_PER_MEMBER);
         self.source = None;
-        let (hash, heard, staged) = (Sha256::new(), ctx.now, None);
-        self.incoming = Some(Incoming { transfer, proof, hash, bytes: 0, next: 0, heard, staged });
+        let (hash, heard, staged, bytes, next) = (Sha256::new(), ctx.now, None, 0, 0);
+        self.incoming =
+            Some(Incoming { transfer: id, staging, proof, hash, bytes, next, heard, staged });
         tracing::info!(
             group = %core.group,
-            from = %transfer.sender,
+            from = %id.sender,
             at = %at.index,
             "receiving the state of a checkpoint"
         );
     }
 
     /// The applier is ready for the chunk with this sequence number.
-    pub(super) fn pull(&self, ctx: &mut Context, core: &Core, transfer: TransferId, next: u64) {
-        let incoming = self.incoming.iter().filter(|it| it.transfer == transfer && it.next == next);
+    pub(super) fn pull(&self, ctx: &mut Context, core: &Core, staging: TransferId, next: u64) {
+        let incoming = self.incoming.iter().filter(|it| it.staging == staging && it.next == next);
         incoming.for_each(|it| it.ask_next(ctx, core));
     }
 
-    pub(super) fn stage(&mut self, ctx: &mut Context, core: &Core, id: TransferId, chunk: Chunk) {
+    pub(super) fn stage(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        id: TransferId,
+        chunk: impl FnOnce(TransferId) -> Chunk,
+    ) {
         let Some(it) = self.incoming.as_mut().filter(|it| it.transfer == id) else { return };
+        let chunk = chunk(it.staging);
         if it.next != chunk.sequence || it.staged.is_some() {
             return;
         }
         it.heard = ctx.now;
         if it.verify(&chunk) {
-            return ctx.out.job(core.key, Work::StageChunk { transfer: id, chunk });
+            return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }
         self.abort(ctx, core);
         tracing::warn!(
@@ -279,13 +289,13 @@ impl StateReceiver {
     }
 
     /// The applier has discarded a transfer.
-    pub(super) fn on_refused(&mut self, transfer: TransferId) {
-        self.incoming.take_if(|it| it.transfer == transfer);
+    pub(super) fn on_refused(&mut self, staging: TransferId) {
+        self.incoming.take_if(|it| it.staging == staging);
     }
 
     /// Every chunk is durable: the event by which the state replaces the log.
-    pub(super) fn on_staged(&mut self, transfer: TransferId, epoch: StateEpoch) -> Option<Event> {
-        let it = self.incoming.as_mut().filter(|it| it.transfer == transfer)?;
+    pub(super) fn on_staged(&mut self, staging: TransferId, epoch: StateEpoch) -> Option<Event> {
+        let it = self.incoming.as_mut().filter(|it| it.staging == staging)?;
         it.staged = Some(epoch);
         Some(Event::Restored { at: it.proof.at, made: it.proof.view })
     }

@@ -50,6 +50,8 @@ struct Outgoing {
 struct Incoming {
     term: Term,
     transfer: TransferId,
+    /// Its name for the applier; see [`Context::staging_id`].
+    staging: TransferId,
     at: EntryId,
     configs: Configs,
     /// All chunks are durable under this epoch.
@@ -259,8 +261,8 @@ impl SnapshotReceiver {
         self.0.is_some()
     }
 
-    fn find(&mut self, transfer: TransferId) -> Option<&mut Incoming> {
-        self.0.as_mut().filter(|incoming| incoming.transfer == transfer)
+    fn find(&mut self, staging: TransferId) -> Option<&mut Incoming> {
+        self.0.as_mut().filter(|incoming| incoming.staging == staging)
     }
 
     /// A chunk has arrived, whose items lie in `body`.
@@ -286,33 +288,29 @@ impl SnapshotReceiver {
             self.answer(ctx, core, transfer, 0, SnapshotResult::Busy);
             return None;
         }
-        if self.0.as_ref().is_none_or(|incoming| incoming.transfer != transfer) {
-            if let Some(other) = &self.0 {
-                // A snapshot that is being installed is not disturbed, nor any by an older one.
-                if staged.is_some() || (term, transfer.number) < (other.term, other.transfer.number)
-                {
-                    return None;
-                }
-                // The applier may have all of it by now, and would refuse every other one.
-                ctx.out.job(core.key, Work::StageAbort { transfer: other.transfer });
+        let staging = match &self.0 {
+            Some(same) if same.transfer == transfer => same.staging,
+            // A snapshot that is being installed is not disturbed, nor any by an older one.
+            Some(_) if staged.is_some() => return None,
+            Some(it) if (term, transfer.number) < (it.term, it.transfer.number) => return None,
+            _ => {
+                // The applier may have all of another one by now, and would refuse this one.
+                self.abort(ctx, core);
+                let staging = ctx.staging_id(from);
+                ctx.out.job(core.key, Work::StageBegin { transfer: staging, at });
+                staging
             }
-            ctx.out.job(core.key, Work::StageBegin { transfer, at });
-        }
-        self.0 = Some(Incoming { term, transfer, at, configs, staged, progress_at: ctx.now });
-        let chunk = Chunk::new(transfer, chunk.sequence, body.slice_ref(chunk.items), chunk.done);
-        ctx.out.job(core.key, Work::StageChunk { transfer, chunk });
+        };
+        let progress_at = ctx.now;
+        self.0 = Some(Incoming { term, transfer, staging, at, configs, staged, progress_at });
+        let chunk = Chunk::new(staging, chunk.sequence, body.slice_ref(chunk.items), chunk.done);
+        ctx.out.job(core.key, Work::StageChunk { transfer: staging, chunk });
         None
     }
 
     /// The applier wants chunk `next`.
-    pub(super) fn wants(
-        &mut self,
-        ctx: &mut Context,
-        core: &Core,
-        transfer: TransferId,
-        next: u64,
-    ) {
-        if self.find(transfer).is_some() {
+    pub(super) fn wants(&mut self, ctx: &mut Context, core: &Core, staging: TransferId, next: u64) {
+        if let Some(&mut Incoming { transfer, .. }) = self.find(staging) {
             self.answer(ctx, core, transfer, next, SnapshotResult::Continue);
         }
     }
@@ -322,16 +320,16 @@ impl SnapshotReceiver {
         &mut self,
         ctx: &mut Context,
         core: &Core,
-        transfer: TransferId,
+        staging: TransferId,
         at: EntryId,
         epoch: StateEpoch,
     ) -> Option<Event> {
-        let incoming = self.find(transfer)?;
+        let incoming = self.find(staging)?;
         incoming.staged = Some(epoch);
-        let (from, term) = (incoming.transfer.sender, incoming.term);
-        let configs = incoming.configs.clone();
+        let (transfer, term, configs) =
+            (incoming.transfer, incoming.term, incoming.configs.clone());
         self.answer(ctx, core, transfer, 0, SnapshotResult::Complete);
-        Some(Event::SnapshotReceived { from, term, at, configs })
+        Some(Event::SnapshotReceived { from: transfer.sender, term, at, configs })
     }
 
     /// Ends the reception of the staged snapshot `at`, and returns the epoch that holds it.
@@ -340,16 +338,15 @@ impl SnapshotReceiver {
     }
 
     /// The applier refuses to stage the snapshot.
-    pub(super) fn refused(&mut self, ctx: &mut Context, core: &Core, transfer: TransferId) {
-        if self.find(transfer).is_some() {
-            self.0 = None;
+    pub(super) fn refused(&mut self, ctx: &mut Context, core: &Core, staging: TransferId) {
+        if let Some(Incoming { transfer, .. }) = self.0.take_if(|it| it.staging == staging) {
             self.answer(ctx, core, transfer, 0, SnapshotResult::Failed);
         }
     }
 
-    /// Deletes what is staged of `transfer`.
-    pub(super) fn discard(&mut self, ctx: &mut Context, core: &Core, transfer: TransferId) {
-        if self.find(transfer).is_some() {
+    /// Deletes what is staged under this name.
+    pub(super) fn discard(&mut self, ctx: &mut Context, core: &Core, staging: TransferId) {
+        if self.find(staging).is_some() {
             self.abort(ctx, core);
         }
     }
@@ -363,8 +360,8 @@ impl SnapshotReceiver {
     }
 
     fn abort(&mut self, ctx: &mut Context, core: &Core) {
-        if let Some(Incoming { transfer, .. }) = self.0.take() {
-            ctx.out.job(core.key, Work::StageAbort { transfer });
+        if let Some(Incoming { staging, .. }) = self.0.take() {
+            ctx.out.job(core.key, Work::StageAbort { transfer: staging });
         }
     }
 

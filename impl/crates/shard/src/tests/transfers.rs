@@ -1,6 +1,7 @@
 //! Tests of snapshot and state transfer to a member that needs entries which the logs have dropped.
 
 use super::group::{Group, Kind, between, on};
+use crate::Input;
 use roadstead_base::{api_types::Flow, settings::Limits};
 use roadstead_store::space::Room;
 
@@ -131,6 +132,33 @@ fn a_snapshot_replaces_one_that_has_just_become_complete() {
     group.host(receiver).applier_stalls = false;
     group.level(2_000);
     assert_eq!(group.hosts[&receiver].asked("Install"), 1);
+}
+
+/// Goal: what an abort has deleted is not installed. Method: the applier's answer to the last chunk
+/// arrives after the receiver has given up, and the same transfer has begun again.
+#[test]
+fn a_late_answer_does_not_complete_a_transfer_that_began_again() {
+    let (mut group, _) = left_behind(Kind::Raft);
+    let (receiver, sender) = (group.third, group.leader);
+    group.within(1_000, |group| group.hosts[&receiver].asked("StageChunk") == WRITES);
+    let answers = std::mem::take(&mut group.host(receiver).inbox);
+    let answers: Vec<_> = answers.into_iter().filter(|it| matches!(it, Input::Done(_))).collect();
+    group.host(receiver).applier_stalls = true;
+    // Without room the receiver aborts, and the sender does not learn of it.
+    group.lose(move |sent| sent.to == sender && sent.name.contains("Snapshot"));
+    let now = group.now;
+    group.host(receiver).shard.set_room(now, Room::Tight);
+    group.within(3_000, |group| group.hosts[&receiver].asked("StageAbort") == 1);
+    let now = group.now;
+    group.host(receiver).shard.set_room(now, Room::Enough);
+    group.within(3_000, |group| group.hosts[&receiver].asked("StageBegin") == 2);
+    group.host(receiver).inbox.extend(answers);
+    group.pass(10);
+    assert_eq!(group.hosts[&receiver].asked("Install"), 0);
+    group.host(receiver).applier_stalls = false;
+    group.lose(|_| false);
+    group.level(25_000);
+    group.rests_with(WRITES as u64);
 }
 
 #[test]
