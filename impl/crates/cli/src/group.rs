@@ -214,16 +214,7 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         is_new: false,
     };
     // The nodes check it, too; but a slip should not cost a request to each of them.
-    GroupDraft {
-        id: spec.id,
-        generation: spec.generation,
-        service: spec.service.as_deref(),
-        protocol: spec.consensus_protocol.as_deref(),
-        members: &spec.members,
-        genesis: &spec.genesis,
-    }
-    .check()
-    .map_err(refuse)?;
+    GroupDraft::from(&spec).check().map_err(refuse)?;
     let admin = Admin::writer(&args.writer)?;
     let outcomes = block_on(async {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;

@@ -1,7 +1,7 @@
 //! A group's settings at its creation, checked the same way whether it comes from a file, a request
 //! or code.
 
-use roadstead_base::settings::PBFT_MEMBERS_MIN;
+use roadstead_base::{api_types::GroupSpec, settings::PBFT_MEMBERS_MIN};
 use std::{collections::BTreeSet, fmt};
 
 use roadstead_spec::{GroupId, NodeId};
@@ -106,6 +106,14 @@ pub struct GroupDraft<'d> {
     pub members: &'d [u32],
     /// The text of the file `genesis`. The service validates it.
     pub genesis: &'d str,
+}
+
+impl<'d> From<&'d GroupSpec> for GroupDraft<'d> {
+    fn from(spec: &'d GroupSpec) -> Self {
+        let GroupSpec { id, generation, ref members, ref genesis, .. } = *spec;
+        let (service, protocol) = (spec.service.as_deref(), spec.consensus_protocol.as_deref());
+        Self { id, generation, service, protocol, members, genesis }
+    }
 }
 
 impl GroupDraft<'_> {

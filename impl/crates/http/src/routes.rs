@@ -105,15 +105,7 @@ async fn add_group(
 ) -> Answer<GroupChanged> {
     let Json(spec) =
         spec.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
-    let draft = GroupDraft {
-        id: spec.id,
-        generation: spec.generation,
-        service: spec.service.as_deref(),
-        protocol: spec.consensus_protocol.as_deref(),
-        members: &spec.members,
-        genesis: &spec.genesis,
-    };
-    let config = draft
+    let config = GroupDraft::from(&spec)
         .check()
         .map_err(|invalid| ApiError::new(ErrorCode::BadRequest, invalid.to_string()))?;
     let id = config.id;

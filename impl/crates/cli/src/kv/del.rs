@@ -2,12 +2,11 @@
 
 use clap::Args as ClapArgs;
 
-use roadstead_kv::DeleteRangeRequest;
-
 use super::{
     super::{failure::Failure, output::Output},
     Target,
     print::{delete_json, delete_text},
+    txn_json::delete,
 };
 
 const AFTER_HELP: &str = "\
@@ -40,12 +39,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
-    let key = encoding.read_key(&args.key)?;
-    let mut request =
-        if args.prefix { DeleteRangeRequest::prefix(key) } else { DeleteRangeRequest::key(key) };
-    if let Some(end) = &args.end {
-        request.range_end = encoding.read_key(end)?;
-    }
+    let mut request = delete(encoding, &args.key, args.end.as_deref(), args.prefix)?;
     request.prev_kv = args.prev_kv;
     let response = args
         .target

@@ -2,12 +2,11 @@
 
 use clap::Args as ClapArgs;
 
-use roadstead_kv::RangeRequest;
-
 use super::{
     super::{failure::Failure, output::Output},
     Target,
     read::Read,
+    txn_json::get,
 };
 
 const AFTER_HELP: &str = "\
@@ -36,7 +35,6 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let key = args.target.encoding().read_key(&args.key)?;
-    let range = if args.prefix { RangeRequest::prefix(key) } else { RangeRequest::key(key) };
+    let range = get(args.target.encoding(), &args.key, None, args.prefix)?;
     args.read.run(&args.target, range, output)
 }
