@@ -5,8 +5,11 @@ use crate::{
     server::Etcd,
     support::{Alone, Cluster, ROUTED, connect, get, group, put, until, with},
 };
-use roadstead::config::Protocol;
+use roadstead::{NodeId, config::Protocol, shard::Operation};
+use roadstead_harness::embedded::DEADLINE;
+use roadstead_kv::{KvError, NodeRequest, UsersVersion, decode};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
+use roadstead_spec::wire::body::Consistency;
 use roadstead_tools::{Tool, has};
 use std::{
     fmt::Debug,
@@ -143,18 +146,27 @@ async fn leases_outlive_leaders_and_end_on_time(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
+/// Group 3 times leases itself until a node has met all members and has recorded that there.
+async fn can_borrow(cluster: &Cluster, node: NodeId) -> Option<()> {
+    let bytes = NodeRequest::UsersVersion.encode();
+    let query = Operation::Query { bytes, consistency: Consistency::Stale };
+    let answer = cluster.node(node).handle().request_as_node(None, group(3), query, DEADLINE).await;
+    let version: Result<UsersVersion, KvError> = decode(&answer.answer().ok()?).unwrap();
+    version.unwrap().provenance.map(drop)
+}
+
 /// Goal: a group that has borrowed a lease has no lease of its own, whoever names that group.
 async fn a_borrowed_lease_is_one_with_its_original(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;
     let node = cluster.follower(1).await;
     let (mut leases, mut kv) =
         (LeaseClient::new(cluster.channel(node).await), cluster.kv(node).await);
-    // After a change of users both groups know the commands that borrow.
-    crate::users::Client::at(&cluster, node).await.add_user("ann").await.unwrap();
+    until("group 3 to borrow", || can_borrow(&cluster, node)).await;
     for group in ["1", "3"] {
         leases.lease_grant(grant(7, 60)).await.unwrap();
         for key in ["one", ROUTED] {
             kv.put(with_lease(key, 7)).await.unwrap();
+            assert_eq!(kv.range(get(key)).await.unwrap().into_inner().kvs[0].lease, 7);
         }
         let look = with("roadstead-group", group, pb::LeaseTimeToLiveRequest { id: 7, keys: true });
         assert_eq!(
