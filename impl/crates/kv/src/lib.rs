@@ -64,3 +64,4 @@ pub use response::{
     TxnResponse,
 };
 pub use versions::{Conflict, history};
+pub use view::sort_range;

@@ -88,7 +88,7 @@ impl View<'_> {
         let values = !request.keys_only || request.sort_target == SortTarget::Value;
         let (mut kvs, count) = self.fetch(span, at, request.fetched_max(), values)?;
         kvs.retain(|kv| passes(request, kv));
-        sort(&mut kvs, request.sort_order, request.sort_target);
+        sort_range(&mut kvs, request.sort_order, request.sort_target);
         let more = kvs.len() > limit;
         kvs.truncate(limit);
         if request.keys_only {
@@ -203,9 +203,9 @@ fn passes(request: &RangeRequest<&[u8]>, kv: &KeyValue) -> bool {
         && within(kv.create_revision, request.min_create_revision, request.max_create_revision)
 }
 
-/// Sorts stably, so that equal keys stay in key order when ascending and members agree (etcd leaves
-/// their order open).
-fn sort(kvs: &mut [KeyValue], order: SortOrder, target: SortTarget) {
+/// Sorts `kvs`, which must be in key order. Ties keep that order, so that members agree; etcd
+/// leaves it open.
+pub fn sort_range(kvs: &mut [KeyValue], order: SortOrder, target: SortTarget) {
     let by_target = |a: &KeyValue, b: &KeyValue| match target {
         SortTarget::Key => a.key.cmp(&b.key),
         SortTarget::Version => a.version.cmp(&b.version),

@@ -12,7 +12,7 @@ use roadstead_base::{
     hex,
 };
 use roadstead_client::{Consistency, KvFailure, Rejected};
-use roadstead_kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
+use roadstead_kv::{KeyValue, RangeRequest, RangeResponse, SortTarget, sort_range};
 
 /// Reads the one range of `at`, from as many groups as it takes.
 pub(super) async fn read(
@@ -87,17 +87,8 @@ fn merged(answers: Vec<RangeResponse>, request: &RangeRequest) -> RangeResponse 
     let count = answers.iter().map(|answer| answer.count).sum();
     let mut more = answers.iter().any(|answer| answer.more);
     let mut kvs: Vec<KeyValue> = answers.into_iter().flat_map(|answer| answer.kvs).collect();
-    kvs.sort_by(|a, b| {
-        let order = match request.sort_target {
-            SortTarget::Key => a.key.cmp(&b.key),
-            SortTarget::Version => a.version.cmp(&b.version),
-            SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-            SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-            SortTarget::Value => a.value.cmp(&b.value),
-        };
-        let order = if request.sort_order == SortOrder::Descend { order.reverse() } else { order };
-        order.then_with(|| a.key.cmp(&b.key))
-    });
+    kvs.sort_by(|a, b| a.key.cmp(&b.key));
+    sort_range(&mut kvs, request.sort_order, request.sort_target);
     if let Ok(limit @ 1..) = usize::try_from(request.limit) {
         more |= kvs.len() > limit;
         kvs.truncate(limit);
