@@ -169,7 +169,7 @@ ALWAYS = [
     ),
 ]
 
-# The long tier, in parts that take at most 45 minutes each from a clean clone.
+# The long tier, in parts that run side by side. On two slow cores `seeds` takes 85 minutes from a clean clone.
 PARTS = {
     "short": ALWAYS,
     "systems": [
@@ -323,7 +323,7 @@ PARTS = {
             "new-seeds",
             "10,000 seeds of the simulation that never ran before",
             f"cargo build --profile checked --workspace; {CHECKED}/roadstead-conformance sim --vary --new-seeds 10000",
-            60,
+            120,
         ),
     ],
     "bugs": [

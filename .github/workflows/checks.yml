@@ -14,7 +14,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 75
+    timeout-minutes: 135
     # The steps install Debian's packages, and tests of faults make namespaces and small disks.
     container:
       image: rust:1.95-bookworm
