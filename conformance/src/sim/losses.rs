@@ -216,7 +216,9 @@ impl Cluster {
             let status = self.status(id, *group);
             status.filter(|it| it.members == [id.0]).is_some_and(|it| {
                 let best_learner = it.progress.iter().map(|learner| learner.matched).max();
-                self.plan.founder != Some(id) || best_learner.is_some_and(|held| held < it.commit)
+                let has_shrunk = it.configuration.is_some_and(|it| it.index > 0);
+                self.plan.founder != Some(id)
+                    || best_learner.map_or(has_shrunk, |held| held < it.commit)
             })
         };
         let is_alone = self.plan.groups.iter().any(is_alone);
@@ -362,8 +364,9 @@ impl Cluster {
     pub(super) fn may_wait(&self, group: GroupId) -> bool {
         let lacks = |id: &NodeId| self.losses.lacking.contains(&(*id, group));
         let (lacking, whole): (Vec<_>, Vec<_>) = self.plan.members().into_iter().partition(lacks);
+        // Only the most up-to-date log can be elected, so its configuration counts.
         let views = whole.iter().filter_map(|id| self.status(*id, group));
-        let newest = views.max_by_key(|it| it.configuration.as_ref().map(|it| it.index));
+        let newest = views.max_by_key(|it| (it.last_epoch, it.last));
         let is_quorum =
             |all: &[u32]| 2 * all.iter().filter(|id| !lacks(&NodeId(**id))).count() > all.len();
         // During a change the voters that stay are a quorum of their own, as are those that were.
