@@ -59,6 +59,22 @@ fn a_founder_that_forgot_is_fenced() {
     }
 }
 
+/// Runs a seed of `--vary` in which a founder starts on a copy, and leads alone in ignorance.
+fn no_member_stops(seed: u64) {
+    let report = sim::run(&Mix { vary: true, ..Mix::default() }.plan(seed), None);
+    assert!(report.violation.is_none() && report.lost > 0, "{report:#?}");
+}
+
+#[test]
+fn a_founder_on_a_copy_ignores_answers_to_its_earlier_start() {
+    no_member_stops(131_468_313_779_713);
+}
+
+#[test]
+fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
+    no_member_stops(131_468_313_783_323);
+}
+
 /// Goal: new seeds differ from run to run, and what is printed repeats them. Method: no time
 /// to run any.
 #[test]

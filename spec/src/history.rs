@@ -188,6 +188,13 @@ fn committed(state: &State) -> EntryId {
     }
 }
 
+/// Whether `message` acknowledges entries that the group's only voter does not have. Alone, it can
+/// lead a term again that it has forgotten, and answers to its earlier start may be under way.
+pub fn answers_forgotten(params: &Params, state: &State, message: &Message) -> bool {
+    matches!(message, Message::AppendEntriesResponse { result: Ok(at), .. } if *at > state.log.last())
+        && params.config(&state.log).voters().eq([state.id])
+}
+
 /// What a member tells another one of its history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Summary {

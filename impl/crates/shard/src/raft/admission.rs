@@ -101,7 +101,7 @@ fn too_new(ctx: &Context, core: &Core, intake: &Intake, request: &Request) -> Op
 /// Sends a write of one of our clients to the leader. A write is forwarded once only: two members
 /// that each take the other for the leader would send it back and forth.
 fn forward(ctx: &mut Context, core: &Core, histories: &Histories, request: &Request) {
-    let leader = core.state.leader().filter(|leader| !histories.has_restarted(ctx, core, *leader));
+    let leader = histories.trusted_leader(ctx, core);
     let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. });
     let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.reaches(core.group, *to)) else {
         return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });

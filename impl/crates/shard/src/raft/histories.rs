@@ -11,7 +11,7 @@ use bytes::Bytes;
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    history::{History, Opening, Rank, Summary, Verdict},
+    history::{History, Opening, Rank, Summary, Verdict, answers_forgotten},
     raft::Message,
     wire::{FEATURE_HISTORY, Lane},
 };
@@ -47,7 +47,7 @@ pub(super) enum Check {
     Diverged(Summary),
     /// This member lacks entries that it has acknowledged.
     LostEntries,
-    /// The sender answers as a leader, but its history has not been compared since its start.
+    /// The message is an answer, and may belong to another history. Answers carry no summary.
     Uncompared,
 }
 
@@ -88,10 +88,11 @@ impl Histories {
         message: &Message,
         summary: Option<Summary>,
     ) -> Check {
-        if let Message::ReadIndexResponse { index: Some(_), .. } = message
-            && ctx.features.has(from, FEATURE_HISTORY)
-            && !self.knows_start(ctx, from)
-        {
+        let is_doubtful = match message {
+            Message::ReadIndexResponse { index: Some(_), .. } => !self.knows_start(ctx, from),
+            _ => answers_forgotten(&core.params, &core.state, message),
+        };
+        if is_doubtful && ctx.features.has(from, FEATURE_HISTORY) {
             return Check::Uncompared;
         }
         if let Some(summary) = summary {
@@ -121,10 +122,11 @@ impl Histories {
         Check::Same
     }
 
-    /// Whether the leader has started anew since it was compared. If it leads all the same, it may
-    /// do so alone on an old copy of its data, and its answers carry no history.
-    pub(super) fn has_restarted(&self, ctx: &Context, core: &Core, leader: NodeId) -> bool {
-        self.leader == Some((leader, core.state.hard.term)) && !self.knows_start(ctx, leader)
+    /// The leader, unless it has started anew since it was compared. It may then lead alone on an
+    /// old copy of its data, and neither its answers nor its digests carry a history.
+    pub(super) fn trusted_leader(&self, ctx: &Context, core: &Core) -> Option<NodeId> {
+        let was_compared = |leader| self.leader == Some((leader, core.state.hard.term));
+        core.state.leader().filter(|it| !was_compared(*it) || self.knows_start(ctx, *it))
     }
 
     fn knows_start(&self, ctx: &Context, peer: NodeId) -> bool {

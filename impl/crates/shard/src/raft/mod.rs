@@ -158,8 +158,8 @@ impl Replica {
 
     /// What a comparison of states needs.
     pub(crate) fn participant(&mut self) -> rounds::Participant<'_> {
-        let Self { apply, broken, core, membership, log, .. } = self;
-        rounds::Participant { apply, broken, core, membership, epoch: log.epoch }
+        let Self { apply, broken, core, histories, membership, log, .. } = self;
+        rounds::Participant { apply, broken, core, histories, membership, epoch: log.epoch }
     }
 }
 

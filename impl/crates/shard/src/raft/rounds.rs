@@ -1,6 +1,6 @@
 //! Corruption detection: one Raft member's part in [comparing](crate::comparisons) states.
 
-use super::{core::Core, membership::Membership};
+use super::{core::Core, histories::Histories, membership::Membership};
 use crate::{
     comparisons::{outvoted, pause},
     context::{Context, encoded},
@@ -27,6 +27,7 @@ pub(crate) struct Participant<'a> {
     pub(super) apply: &'a mut Progress,
     pub(super) broken: &'a mut Option<String>,
     pub(super) core: &'a Core,
+    pub(super) histories: &'a Histories,
     pub(super) membership: &'a Membership,
     pub(super) epoch: StateEpoch,
 }
@@ -119,7 +120,9 @@ impl Rounds {
         message: Comparison,
     ) {
         match message {
-            Comparison::Ask(request) if own.core.state.leader() == Some(from) => {
+            Comparison::Ask(request)
+                if own.histories.trusted_leader(ctx, own.core) == Some(from) =>
+            {
                 self.end(own, ctx);
                 self.take_part(own, ctx, request);
             }
