@@ -229,7 +229,7 @@ pub struct Rank {
     pub knows_other: bool,
     /// How many voters this history has.
     pub voters: u8,
-    /// It has a leader now, so a quorum of them shares it.
+    /// It has a leader now, and more than one voter. A sole voter leads on any copy of its data.
     pub is_led: bool,
 }
 
@@ -237,11 +237,13 @@ impl Rank {
     /// Of the member with this state, against member `other`.
     pub fn of(params: &Params, state: &State, other: NodeId) -> Self {
         let config = params.config(&state.log);
+        let voters = config.voters().count().try_into().unwrap_or(u8::MAX);
+        let has_leader = matches!(state.role, Role::Leader(_) | Role::Follower { heard: true, .. });
         Self {
             is_whole: Paper::may_campaign(state.hard, &state.log),
             knows_other: config.is_voter(other),
-            voters: config.voters().count().try_into().unwrap_or(u8::MAX),
-            is_led: matches!(state.role, Role::Leader(_) | Role::Follower { heard: true, .. }),
+            voters,
+            is_led: has_leader && voters > 1,
         }
     }
 

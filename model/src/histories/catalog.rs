@@ -63,12 +63,15 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Y6",
-        mechanism: "the history that has a leader wins",
+        mechanism: "the history that has a leader wins, even if that is its sole voter",
         source: MADE_UP,
         invariants: &["I-Y3"],
         put_in: |decisions| {
             decisions.verdict = |own, theirs| {
-                let led = |rank| Rank { knows_other: true, voters: 0, ..rank };
+                let led = |rank: Rank| {
+                    let is_led = rank.is_led || rank.voters == 1;
+                    Rank { knows_other: true, voters: 0, is_led, ..rank }
+                };
                 led(own).against(led(theirs))
             }
         },
