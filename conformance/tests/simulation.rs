@@ -1,7 +1,7 @@
 //! Deterministic simulation: they hold, a seed repeats its run, and what is broken on purpose is
 //! noticed.
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use roadstead_conformance::sim::{
     self,
     bug::Bug,
@@ -59,7 +59,7 @@ fn a_founder_that_forgot_is_fenced() {
     }
 }
 
-/// Runs a seed of `--vary` in which a founder starts on a copy, and leads alone in ignorance.
+/// Runs a seed of `--vary` in which a founder starts on a copy, and leads alone, unaware of it.
 fn no_member_stops(seed: u64) {
     let report = sim::run(&Mix { vary: true, ..Mix::default() }.plan(seed), None);
     assert!(report.violation.is_none() && report.lost > 0, "{report:#?}");
@@ -73,6 +73,30 @@ fn a_founder_on_a_copy_ignores_answers_to_its_earlier_start() {
 #[test]
 fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
     no_member_stops(131_468_313_783_323);
+}
+
+/// Runs a seed in which a founder's groups change their members, and folders are lost.
+fn holds_with_changes_and_losses(seed: u64) -> sim::Report {
+    let lose = Forgetting::value_variants().to_vec();
+    let mix = Mix { founder: true, members: true, aimed: true, lose, ..Mix::default() };
+    let report = sim::run(&mix.plan(seed), None);
+    assert!(report.violation.is_none() && report.lost > 0, "seed {seed}: {report:#?}");
+    report
+}
+
+#[test]
+fn a_founder_on_a_copy_may_send_entries_of_a_term_that_it_leads_again() {
+    holds_with_changes_and_losses(432);
+}
+
+#[test]
+fn a_history_with_one_voter_does_not_yield_to_a_founder_on_a_copy() {
+    holds_with_changes_and_losses(1124);
+}
+
+#[test]
+fn a_joint_configuration_waits_if_its_old_voters_have_no_quorum() {
+    assert!(holds_with_changes_and_losses(631).waiting > 0);
 }
 
 /// Goal: new seeds differ from run to run, and what is printed repeats them. Method: no time

@@ -56,6 +56,9 @@ pub struct Checker {
     build: Build,
     /// Nodes whose records are here.
     witnesses: BTreeSet<NodeId>,
+    /// Nodes that have run unaware of a loss of data. As sole voters they may have led a term twice,
+    /// so their entries are compared only once they reach another node's log.
+    pub(crate) unaware: BTreeSet<NodeId>,
     members: HashMap<Seat, Member>,
     /// By node and the boot that begins on it: data folders that were copied, and come back later.
     copies: HashMap<(NodeId, usize), Copied>,
@@ -87,6 +90,7 @@ impl Checker {
         Self {
             build: Build::PAPER,
             witnesses,
+            unaware: BTreeSet::new(),
             members: HashMap::new(),
             copies: HashMap::new(),
             dispatchers: HashMap::new(),
@@ -280,6 +284,7 @@ impl Checker {
         let (node, group, incarnation) = seat;
         let contents = self.contents.entry((group, incarnation)).or_default();
         match &fact {
+            Fact::Received { from, .. } if self.unaware.contains(from) => {}
             Fact::Issued { content, .. } => contents.see_issued(node, content)?,
             Fact::Sent { content, .. }
             | Fact::Received { content, .. }

@@ -4,7 +4,8 @@
 //! that is new or was only down, until it meets a peer that remembers what it has forgotten. From
 //! then on it must know, and once its disk has had a round, also after a restart. Excused is:
 //!
-//! - what an unaware node answers by itself, as the only voter that it believes to be;
+//! - what an unaware node answers by itself, as the only voter that it believes to be, and the
+//!   entries that it sends, as long as no other node's log takes them;
 //! - the rest of a run in which a node has heard votes or entries from a peer, and is still
 //!   unaware. The two may be a quorum. Members that serve must still be equal in the end;
 //! - the rest of a run in which the only voter of a group loses data, after the group has shrunk
@@ -20,7 +21,13 @@ use super::{
 };
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{applier::GroupKey, config::Protocol, port::Frame, store::Met};
+use roadstead::{
+    api::types::{Configuration, GroupStatus},
+    applier::GroupKey,
+    config::Protocol,
+    port::Frame,
+    store::Met,
+};
 use roadstead_spec::{
     GroupId, NodeId,
     fence::Fence,
@@ -234,6 +241,9 @@ impl Cluster {
         let has = |life: &u64| origin.lives.contains(life) && origin.torn != Some(*life);
         node.past.is_unaware = !node.past.spoke.iter().all(has);
         (node.past.origin, node.past.told) = (origin, None);
+        if node.past.is_unaware && !node.past.origin.replaces {
+            self.evidence.checker.unaware.insert(id);
+        }
     }
 
     fn lacks_data(&mut self, id: NodeId) {
@@ -369,10 +379,15 @@ impl Cluster {
         let newest = views.max_by_key(|it| (it.last_epoch, it.last));
         let is_quorum =
             |all: &[u32]| 2 * all.iter().filter(|id| !lacks(&NodeId(**id))).count() > all.len();
-        // During a change the voters that stay are a quorum of their own, as are those that were.
-        let has_quorum = newest.is_some_and(|it| {
-            is_quorum(&it.members) && it.configuration.is_none_or(|goal| is_quorum(&goal.voters))
-        });
+        // A joint configuration needs a quorum of the old voters, and one of the new.
+        let has_quorum =
+            newest.is_some_and(|GroupStatus { mut members, configuration, .. }| {
+                let Some(Configuration { voters, text, .. }) = configuration else {
+                    return is_quorum(&members);
+                };
+                members.retain(|id| !text.split(", ").any(|it| it == format!("{id} (incoming)")));
+                is_quorum(&members) && is_quorum(&voters)
+            });
         self.evidence.is_excused
             || self.losses.is_disputed
             || lacking.len() > 1
