@@ -287,9 +287,8 @@ fn unreachable(endpoint: &HostPort, why: String) -> AdminError {
     AdminError::Unreachable { endpoint: endpoint.clone(), why }
 }
 
-/// The cause at the bottom ("Connection refused"), which hyper's own text leaves out.
-fn innermost(error: &dyn std::error::Error) -> String {
-    let mut error = error;
+/// The cause at the bottom ("Connection refused"), which the outer error's text leaves out.
+pub fn innermost(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }

@@ -18,7 +18,7 @@ use super::{
     Ask, Failed, Request, Sessions,
     leader::Leaders,
 };
-use roadstead_command::{connector::Connector, failure::Failure};
+use roadstead_command::{admin::innermost, connector::Connector, failure::Failure};
 
 /// Metadata that names the group of a request.
 pub(super) const GROUP: &str = "roadstead-group";
@@ -101,15 +101,6 @@ pub(super) async fn connect(
             "name endpoints that speak etcd's v3 API over gRPC",
         )
     })
-}
-
-/// The cause at the bottom ("Connection refused"), which the outer text leaves out.
-fn innermost(error: &dyn std::error::Error) -> String {
-    let mut error = error;
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
 }
 
 /// One client on one of the connections.
