@@ -41,6 +41,8 @@ struct Pending {
     operation: Operation,
     /// A read of whatever its node has applied: no part of a history.
     is_stale: bool,
+    /// The last write that its node had acknowledged when it was sent.
+    floor: Index,
     /// A write with a number: it is sent again until it is answered.
     numbered: Option<Bytes>,
     /// Whatever this attempt is answered counts as no answer.
@@ -74,6 +76,8 @@ pub(super) struct Clients {
     moment: u64,
     /// Who answered last, which is a good one to ask next.
     leaders: BTreeMap<GroupId, NodeId>,
+    /// The last write that each member has acknowledged since its start.
+    floors: BTreeMap<(NodeId, GroupId), Index>,
     pending: BTreeMap<u64, Pending>,
     histories: BTreeMap<Place, Vec<Operation>>,
     places: BTreeMap<GroupId, Vec<Placed>>,
@@ -101,6 +105,7 @@ impl Clients {
             bug: plan.bug,
             moment: 0,
             leaders: BTreeMap::new(),
+            floors: BTreeMap::new(),
             pending: BTreeMap::new(),
             histories: BTreeMap::new(),
             places: BTreeMap::new(),
@@ -188,6 +193,7 @@ impl Clients {
             place,
             operation,
             is_stale: false,
+            floor: self.floors.get(&(node, place.0)).copied().unwrap_or_default(),
             numbered,
             is_excused: false,
         })
@@ -302,6 +308,7 @@ impl Clients {
         match response {
             shard::Response::Committed { answer, index, term }
             | shard::Response::Answered { answer, applied: index, term } => {
+                self.check_floor(&pending, *index)?;
                 let echo = self.echo(pending.place.1, change);
                 let said = said(echo.as_ref().unwrap_or(answer), change)?;
                 let found = said.value(change)?;
@@ -344,6 +351,21 @@ impl Clients {
         Ok(())
     }
 
+    /// I-L6: a member shows what it has acknowledged, to stale reads too.
+    fn check_floor(&mut self, pending: &Pending, at: Index) -> Result<(), String> {
+        let Pending { node, place: (group, _), floor, .. } = *pending;
+        if !matches!(pending.operation.change, Change::Read | Change::Count) {
+            let known = self.floors.entry((node, group)).or_default();
+            *known = at.max(*known);
+        } else if pending.is_stale && at < floor {
+            return Err(format!(
+                "I-L6: node {node} has acknowledged entry {floor} of group {group}, and answers a \
+                 later read as of entry {at}"
+            ));
+        }
+        Ok(())
+    }
+
     /// The request in the answer's place, if that is the injected bug.
     fn echo(&self, key: u64, change: Change) -> Option<Bytes> {
         (self.bug == Some(Bug::RequestEchoed)).then(|| self.encode(key, change).payload().clone())
@@ -351,6 +373,7 @@ impl Clients {
 
     /// A node's process is gone, and with it all answers. Returns the clients that waited.
     pub(super) fn forget(&mut self, node: NodeId) -> Vec<usize> {
+        self.floors.retain(|(of, _), _| *of != node);
         let gone: Vec<u64> = self
             .pending
             .iter()

@@ -20,7 +20,7 @@ fn timers() -> Timers {
     Timers { disk_stall: Duration::from_millis(1_000), ..Timers::fast() }
 }
 
-/// A leader steps down at the first heartbeat at which its disk owes an answer for `disk_stall`.
+/// A leader that has not handed over steps down at the first heartbeat at which its disk owes an answer for `disk_stall`.
 /// The others then hear nothing, wait for at most two election timeouts, and vote.
 fn bound(timers: &Timers) -> Duration {
     timers.disk_stall + timers.heartbeat * 2 + timers.election_timeout * 2
@@ -60,8 +60,8 @@ fn a_leader_whose_disk_stalls_steps_down_and_catches_up_when_it_is_back() {
         "another node led after {took:?}, not within {:?}",
         bound(&cluster.timers)
     );
-    // Not sooner, either: a slow sync is no stall.
-    assert!(took > cluster.timers.disk_stall, "{took:?}");
+    // Not at once, either: one slow sync is no reason.
+    assert!(took > cluster.timers.election_timeout / 2, "{took:?}");
     load.acknowledged(200);
     assert_ne!(
         cluster.group(old).unwrap().leader,

@@ -16,8 +16,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Who waits, and how far each was told.
 #[derive(Debug, Default)]
 pub(super) struct Clock {
-    /// The time, and the term of what was applied then.
-    told: BTreeMap<Local, (Duration, Term)>,
+    /// The time, and the term of what was applied then; no term if there was an outage since.
+    told: BTreeMap<Local, (Duration, Option<Term>)>,
     next: Duration,
 }
 
@@ -26,13 +26,18 @@ impl Clock {
     pub(super) fn due(&self) -> Option<Duration> {
         (!self.told.is_empty()).then_some(self.next)
     }
+
+    /// A group's machine will be told the same as after a change of the leader.
+    pub(super) fn note_outage(&mut self, local: Local) {
+        self.told.entry(local).and_modify(|(_, term)| *term = None);
+    }
 }
 
 impl Applier {
     /// A group's machine was called, and may have begun or ceased to wait.
     pub(super) fn look_at_clock(&mut self, local: Local) {
         if let Some(group) = self.groups.get(&local).filter(|group| group.waits_for_time()) {
-            let told = self.clock.told.entry(local).or_insert((self.now, group.applied.term));
+            let told = self.clock.told.entry(local).or_insert((self.now, Some(group.applied.term)));
             // It was away when the others were told, and may soon be again.
             self.clock.next = self.clock.next.min(told.0 + INTERVAL);
         } else {
@@ -50,8 +55,11 @@ impl Applier {
             // A group that is lent out is told later.
             let Some(group) = self.groups.get_mut(local) else { continue };
             let term = group.applied.term;
-            let (then, term_then) = std::mem::replace(told, (self.now, term));
-            match group.time_passed(self.now.saturating_sub(then), term != term_then) {
+            let (then, term_then) = std::mem::replace(told, (self.now, Some(term)));
+            // A pause of the process is an outage, and its time must not count.
+            let most = if term_then.is_none() { INTERVAL } else { Duration::MAX };
+            let elapsed = self.now.saturating_sub(then).min(most);
+            match group.time_passed(elapsed, Some(term) != term_then) {
                 Ok(commands) if commands.is_empty() => {}
                 Ok(commands) => {
                     self.done.push(Done::Group(group.key, Outcome::Proposes { commands, term }))

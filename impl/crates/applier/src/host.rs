@@ -187,6 +187,10 @@ impl Applier {
             Work::Install { epoch } => self.install(key, epoch)?,
             Work::Digest(request) => self.digest(key, request)?,
             Work::MarkCorrupt { at } => self.mark_corrupt(key, at)?,
+            Work::Outage => {
+                self.clock.note_outage(key.local);
+                self.answer(key, Outcome::OutageNoted);
+            }
             Work::Close => {
                 self.close(key)?;
                 self.answer(key, Outcome::Closed);

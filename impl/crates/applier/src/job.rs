@@ -161,6 +161,9 @@ pub enum Work {
         /// Where it was compared.
         at: Index,
     },
+    /// Clients could not write for some time: tell the machine so before it is next told the time.
+    /// Answer: [`Outcome::OutageNoted`].
+    Outage,
     /// Drop machine, views and receptions; the data stays. Answer: [`Outcome::Closed`].
     Close,
     /// Close, then delete all the group's data in small pieces. Answer, when the last is gone:
@@ -295,6 +298,8 @@ pub enum Outcome {
         /// Where it was compared.
         at: Index,
     },
+    /// The machine makes no further proposal without knowing of the outage.
+    OutageNoted,
     /// The group is closed.
     Closed,
     /// Nothing of the group is left.
@@ -411,6 +416,7 @@ impl fmt::Debug for Work {
             Self::Install { epoch } => write!(f, "Install(epoch {epoch})"),
             Self::Digest(request) => write!(f, "Digest(at {})", request.at),
             Self::MarkCorrupt { at } => write!(f, "MarkCorrupt(at {at})"),
+            Self::Outage => f.write_str("Outage"),
             Self::Close => f.write_str("Close"),
             Self::Destroy => f.write_str("Destroy"),
         }

@@ -127,6 +127,23 @@ pub enum Rejection {
     Unnumbered,
 }
 
+/// Why a member is not ready yet. Others of its group may be, so these are no signs of load.
+#[doc(hidden)]
+impl Rejection {
+    pub const OPENING: Self = Self::Busy("the group opens its data");
+    pub const CATCHING_UP: Self =
+        Self::Busy("this member has joined or lost data, and has not caught up");
+    /// That ends when one of the two sides elects a leader.
+    pub const DISPUTED: Self = Self::Busy(
+        "members of the group have different histories; see `roadstead status`, and `roadstead \
+         group recover --help` if it lasts",
+    );
+
+    pub fn is_not_ready(&self) -> bool {
+        [Self::OPENING, Self::CATCHING_UP, Self::DISPUTED].contains(self)
+    }
+}
+
 impl Response {
     /// What can travel: an answer that no frame carries costs its request, and not the connection
     /// with all that others wait for.

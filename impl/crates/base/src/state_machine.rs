@@ -146,6 +146,14 @@ pub trait StateMachine: Send + 'static {
         |_| false
     }
 
+    /// Returns a predicate for small commands that keep something alive which
+    /// [`StateMachine::time_passed`] would end, such as a lease. They may use the disk's reserve,
+    /// and have room beyond the group's quota. If the leader refuses one all the same, the machine
+    /// is told by [`StateMachine::leader_changed`]. Default: none.
+    fn is_renewal(&self) -> Predicate {
+        |_| false
+    }
+
     /// Returns a predicate for commands and queries that only nodes may send, such as those that
     /// name a user whom a node has authenticated. Clients of the port are refused. Default: none.
     fn is_for_nodes(&self) -> Predicate {
@@ -189,8 +197,9 @@ pub trait StateMachine: Send + 'static {
         Vec::new()
     }
 
-    /// An entry of a new leader was applied, so clients may have been unable to write for some
-    /// time. Called right before [`StateMachine::time_passed`], and under the same rule.
+    /// Clients may have been unable to write for some time: an entry of a new leader was applied,
+    /// or the leader was paused, had no quorum, or refused a [renewal](StateMachine::is_renewal).
+    /// Called right before [`StateMachine::time_passed`], and under the same rule.
     fn leader_changed(&mut self) {}
 
     /// Whether a query takes longer than other groups should wait, which is a millisecond or so. It

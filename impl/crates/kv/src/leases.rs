@@ -147,8 +147,8 @@ pub(super) struct Leases {
     now: u64,
     /// When the timer of each one is due.
     due: BTreeSet<(u64, i64)>,
-    /// Whether the group has another leader than at the last reading of the clock.
-    has_new_leader: bool,
+    /// Whether renewals may have been impossible since the last reading of the clock.
+    had_outage: bool,
 }
 
 impl Leases {
@@ -294,13 +294,13 @@ impl Leases {
     }
 
     pub(super) fn leader_changed(&mut self) {
-        self.has_new_leader = true;
+        self.had_outage = true;
     }
 
     /// Time has passed on this member; the commands that end what has expired.
     pub(super) fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
         self.now = self.now.saturating_add(elapsed.as_millis() as u64);
-        if std::mem::take(&mut self.has_new_leader) {
+        if std::mem::take(&mut self.had_outage) {
             let extend = |(id, lease): (&i64, &mut Lease)| {
                 lease.timer = lease.timer.extended(self.now, lease.ttl_ms());
                 (lease.timer.due(), *id)
@@ -364,6 +364,12 @@ impl Leases {
     pub(super) fn ids(&self) -> Vec<i64> {
         self.all.keys().copied().collect()
     }
+}
+
+/// Whether a command renews leases.
+pub(super) fn is_renewal(command: &[u8]) -> bool {
+    let decoded = super::codec::decode_request(command);
+    matches!(decoded, Ok((_, Request::Lease(LeaseRequest::Renew { .. }))))
 }
 
 fn expire(leases: &mut Vec<(i64, u64)>) -> Bytes {

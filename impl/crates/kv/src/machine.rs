@@ -78,6 +78,10 @@ impl StateMachine for Kv {
         |command| codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
     }
 
+    fn is_renewal(&self) -> Predicate {
+        super::leases::is_renewal
+    }
+
     fn is_for_nodes(&self) -> Predicate {
         codec::is_for_nodes
     }

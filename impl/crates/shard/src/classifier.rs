@@ -8,6 +8,7 @@ use std::panic::catch_unwind;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Classifier {
     makes_room: Predicate,
+    is_renewal: Predicate,
     is_for_nodes: Predicate,
     required_features: fn(&[u8]) -> u64,
 }
@@ -16,14 +17,21 @@ impl Classifier {
     pub(crate) fn of(machine: &dyn StateMachine) -> Self {
         Self {
             makes_room: machine.makes_room(),
+            is_renewal: machine.is_renewal(),
             is_for_nodes: machine.is_for_nodes(),
             required_features: machine.required_features(),
         }
     }
 
-    /// Whether a command makes room on a disk that runs full.
-    pub(crate) fn makes_room(self, command: &[u8]) -> bool {
+    /// Whether a command is taken on a disk that runs full: it makes room, or is a renewal.
+    pub(crate) fn may_use_reserve(self, command: &[u8]) -> bool {
         catch_unwind(move || (self.makes_room)(command)).unwrap_or(false)
+            || self.is_renewal(command)
+    }
+
+    /// Whether a command keeps something alive that time would end.
+    pub(crate) fn is_renewal(self, command: &[u8]) -> bool {
+        catch_unwind(move || (self.is_renewal)(command)).unwrap_or(false)
     }
 
     /// Whether only nodes may ask this.

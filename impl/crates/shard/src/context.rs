@@ -4,6 +4,7 @@ use super::{
     answers,
     answers::AnswerLanes,
     certified::Certified,
+    condition::Condition,
     features::Features,
     forwards::Forwards,
     io::{Outputs, ReplyTo},
@@ -114,9 +115,13 @@ pub(crate) struct Context {
     pub(crate) targets: TransferTargets,
     /// This node is shutting down, and takes over no group.
     pub(crate) is_stopping: bool,
+    /// The request that is being admitted comes from this node itself, not from a client.
+    pub(crate) is_own_request: bool,
     pub(crate) large: LargeWrites,
     /// Whether somebody wants to know what groups have applied.
     pub(crate) tells_applied: bool,
+    /// Those that have changed, and were not taken yet.
+    pub(crate) conditions: BTreeMap<GroupId, Option<Condition>>,
     pub(crate) counters: Counters,
     pub(crate) latencies: Arc<Latencies>,
     /// Peers with a connection that speaks version 1.
@@ -171,8 +176,10 @@ impl Context {
             features: Features::default(),
             targets: TransferTargets::default(),
             is_stopping: false,
+            is_own_request: false,
             large: LargeWrites::default(),
             tells_applied: false,
+            conditions: BTreeMap::new(),
             counters: Counters::default(),
             latencies: Arc::default(),
             links: BTreeSet::new(),

@@ -3,12 +3,15 @@
 //! All groups share the connections to a peer, so each group has its own quota. As with
 //! [appends](super::inflights), many small frames are bulk data, and no group fills a queue.
 
-use super::{io::ReplyTo, timers::Millis};
+use super::{io::ReplyTo, outage::RENEWALS_ROOM, timers::Millis};
 use roadstead_base::{
     flow::{Quota, Usage},
     settings::Limits,
 };
-use roadstead_spec::{GroupId, NodeId, wire::Lane};
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::{Lane, SMALL_BYTES_MAX},
+};
 use std::collections::BTreeMap;
 
 /// A write that waits for the leader's answer.
@@ -57,6 +60,18 @@ impl Forwards {
             Lane::Bulk if room <= kept => Err("the connection to the leader is behind"),
             lane => Ok(lane),
         }
+    }
+
+    /// Whether a renewal for which [`Self::lane_for`] has no lane may take the control lane.
+    pub(crate) fn has_room_for_renewal(
+        &self,
+        limits: &Limits,
+        group: GroupId,
+        bytes: usize,
+    ) -> bool {
+        let control = self.quota.usage((group, Lane::Control));
+        let max = Usage { items: limits.group_writes, bytes: SMALL_BYTES_MAX } + RENEWALS_ROOM;
+        control.admits(bytes, max) && Lane::of_bytes(bytes) == Lane::Control
     }
 
     /// A write has left, under a number that is new.

@@ -49,7 +49,7 @@ impl Shard {
         self.ctx.counters.frames_received += 1;
         let decoded = match header.message_type {
             MessageType::Forward => self.forward(peer, &header, &frame, local),
-            MessageType::ForwardResponse => self.forward_response(&header, &frame),
+            MessageType::ForwardResponse => self.forward_response(&header, &frame, local),
             MessageType::Comparison => self.comparison_frame(peer, &header, &frame.body, local),
             _ => self.group_frame(peer, &header, &frame, local),
         };
@@ -150,13 +150,23 @@ impl Shard {
         &mut self,
         header: &ExtendedHeader,
         frame: &Frame,
+        local: Local,
     ) -> Result<(), WireError> {
         let (_, response) = ForwardResponse::decode(header, &frame.body)?;
         if response.origin_boot == self.ctx.options.boot {
             let outcome = Response::from_wire(response.outcome, &frame.body);
-            self.ctx.settle_forwarded(response.request, outcome);
+            self.leader_answered(local, response.request, outcome);
         }
         Ok(())
+    }
+
+    /// Passes the leader's answer to a forwarded write on to its client.
+    pub(super) fn leader_answered(&mut self, local: Local, number: u64, response: Response) {
+        let Some(write) = self.ctx.forwarded.remove(number) else { return };
+        if let Response::Committed { index, .. } = response {
+            self.with_raft(local, |replica, _| replica.raise_floor(index));
+        }
+        self.ctx.reply(write.group, write.reply, response);
     }
 
     pub(super) fn client_frame(&mut self, conn: ConnId, frame: Frame) {

@@ -11,6 +11,7 @@ use crate::{
     context::Context,
     io::{Operation, ReplyTo, Request},
     large::{LargeWrites, admit_due},
+    outage::{Outage, RENEWALS_ROOM},
     pending::{PendingQuery, PendingReads},
     progress::Progress,
     timers::Millis,
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use roadstead_applier::GroupKey;
 use roadstead_base::{
     api_types::Queues,
+    flow::Usage,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
@@ -44,12 +46,16 @@ pub(crate) struct Intake {
     /// Bytes of all writes without an outcome, including those that the protocol has taken.
     write_bytes: usize,
     pub(crate) reads: PendingReads,
+    /// The last entry that this member has acknowledged to a client on the leader's word, until the
+    /// applier has it. Stale reads wait for it (I-L6).
+    floor: Option<Index>,
+    pub(crate) outage: Outage,
 }
 
 impl Intake {
     pub(crate) fn new(group: GroupId, key: GroupKey, classifier: Classifier) -> Self {
-        let (arrived, large, reads) = Default::default();
-        Self { group, key, classifier, arrived, large, write_bytes: 0, reads }
+        let (arrived, large, reads, floor, outage) = Default::default();
+        Self { group, key, classifier, arrived, large, write_bytes: 0, reads, floor, outage }
     }
 
     /// Whether no request waits here.
@@ -83,20 +89,24 @@ impl Intake {
         (is_write && is_too_large).then(|| Rejection::too_large(limits))
     }
 
-    /// Rejects a write of `bytes` while the group's quota is used up, or the disk or the state
+    /// Rejects a write while the group's quota is used up, or the disk or the state
     /// machine is behind. `taken`: writes without an outcome that the protocol holds.
     pub(crate) fn write_backpressure(
         &self,
         ctx: &Context,
         apply: &Progress,
         taken: usize,
-        bytes: usize,
+        request: &Request,
         is_congested: bool,
     ) -> Option<Rejection> {
-        let limits = &ctx.options.limits;
-        let why = if self.arrived.len() + self.large.len() + taken >= limits.group_writes
-            || self.write_bytes + bytes > limits.group_write_bytes
-        {
+        let (limits, bytes) = (&ctx.options.limits, request.bytes());
+        let waiting = self.arrived.len() + self.large.len() + taken;
+        let fits = |extra: Usage| {
+            waiting < limits.group_writes + extra.items
+                && self.write_bytes + bytes <= limits.group_write_bytes + extra.bytes
+        };
+        let has_room = fits(Usage::default()) || (fits(RENEWALS_ROOM) && self.is_renewal(request));
+        let why = if !has_room {
             "too many writes of this group wait"
         } else if !ctx.backlog.takes_write(bytes, self.write_bytes) || is_congested {
             "the disk is behind"
@@ -113,7 +123,8 @@ impl Intake {
         ctx.too_many_reads(self.key.local, &self.reads, bytes)
     }
 
-    /// Queues a request, or answers it with `rejection` if there is one. A stale read runs at once.
+    /// Queues a request, or answers it with `rejection` if there is one. A stale read runs as soon
+    /// as it will see all that this member has acknowledged.
     pub(crate) fn admit(
         &mut self,
         ctx: &mut Context,
@@ -123,6 +134,7 @@ impl Intake {
         if let Some(rejection) = rejection {
             ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
             ctx.counters.no_space += u64::from(matches!(rejection, Rejection::NoSpace { .. }));
+            self.note_refusal(ctx, &request, &rejection);
             return self.reject(ctx, request.reply, rejection);
         }
         ctx.large.note_busy(ctx.now, self.key.local);
@@ -130,9 +142,10 @@ impl Intake {
             request
         {
             let query = PendingQuery { bytes, reply, since: ctx.now, deadline };
-            return match consistency {
-                Consistency::Linearizable => self.reads.arrive(query),
-                Consistency::Stale => ctx.run_query(self.key, query),
+            return match (consistency, self.floor) {
+                (Consistency::Linearizable, _) => self.reads.arrive(query),
+                (Consistency::Stale, Some(floor)) => self.reads.wait_for(floor, query),
+                (Consistency::Stale, None) => ctx.run_query(self.key, query),
             };
         }
         self.write_bytes += request.bytes();
@@ -144,6 +157,41 @@ impl Intake {
         }
     }
 
+    /// The same without the floor: a stale read sees this member as it is.
+    pub(crate) fn admit_as_is(
+        &mut self,
+        ctx: &mut Context,
+        request: Request,
+        rejection: Option<Rejection>,
+    ) {
+        let floor = self.floor.take();
+        self.admit(ctx, request, rejection);
+        self.floor = floor;
+    }
+
+    /// A client has got the leader's answer as of `index`. The applier has entries through `given`.
+    pub(crate) fn raise_floor(&mut self, index: Index, given: Index) {
+        self.floor = self.floor.max(Some(index).filter(|index| *index > given));
+    }
+
+    pub(crate) fn is_renewal(&self, request: &Request) -> bool {
+        !matches!(request.operation, Operation::Query { .. })
+            && self.classifier.is_renewal(request.operation.for_machine())
+    }
+
+    /// The group could not take renewals just now.
+    pub(crate) fn report_outage(&mut self, ctx: &mut Context) {
+        self.outage.report(ctx, self.key);
+    }
+
+    /// A renewal that is refused through no fault of its client is an outage.
+    fn note_refusal(&mut self, ctx: &mut Context, request: &Request, rejection: &Rejection) {
+        let is_invalid = matches!(rejection, Rejection::Malformed(_) | Rejection::TooLarge { .. });
+        if !is_invalid && self.is_renewal(request) {
+            self.report_outage(ctx);
+        }
+    }
+
     /// Moves large writes to [`Self::arrived`], as far as the group's share of the time reaches.
     pub(crate) fn admit_large(&mut self, ctx: &mut Context) {
         admit_due(ctx, self.key.local, &mut self.large, &mut self.arrived);
@@ -151,6 +199,7 @@ impl Intake {
 
     /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.
     pub(crate) fn run_reads(&mut self, ctx: &mut Context, given: Index) {
+        self.floor.take_if(|floor| *floor <= given);
         for query in self.reads.take_ready(given) {
             ctx.run_query(self.key, query);
         }
@@ -177,6 +226,7 @@ impl Intake {
 
     /// Answers a write that had arrived and is in no log.
     pub(crate) fn refuse(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
+        self.note_refusal(ctx, request, &rejection);
         self.finish(ctx, request.reply, request.bytes(), Response::Rejected(rejection));
     }
 

@@ -12,6 +12,7 @@ mod answers;
 mod certified;
 mod classifier;
 mod comparisons;
+mod condition;
 mod context;
 mod features;
 mod forwards;
@@ -23,6 +24,7 @@ mod large;
 mod legacy;
 mod lifecycle;
 mod member;
+mod outage;
 mod pace;
 pub mod pbft;
 mod pending;
@@ -32,6 +34,7 @@ mod raft;
 mod relay;
 mod shutdown;
 mod slot;
+mod slowness;
 mod space;
 mod status;
 mod tail;
@@ -40,6 +43,7 @@ mod tests;
 mod timers;
 pub mod trace;
 
+pub use condition::{Condition, Trouble};
 pub use context::{Counters, Latencies, ShardOptions};
 pub use io::{
     ClientAnswers, ClientAnswers as Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation,
@@ -70,7 +74,10 @@ use roadstead_store::{
 };
 use shutdown::{Clients, Shutdown};
 use slot::{Phase, Running, Slot};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// An event loop's groups.
 pub struct Shard {
@@ -206,6 +213,14 @@ impl Shard {
     pub fn turn(&mut self, now: Millis, backlog: Backlog, inbox: &mut Vec<Input>) -> Outputs {
         self.ctx.now = now;
         self.ctx.backlog = backlog;
+        if now.since(self.next_tick) >= self.ctx.election_ms() {
+            // The process was paused, and renewals may still wait in its sockets.
+            self.for_each(|member, ctx| {
+                if member.leads() {
+                    member.intake().report_outage(ctx);
+                }
+            });
+        }
         for input in inbox.drain(..) {
             self.input(input);
         }
@@ -230,6 +245,11 @@ impl Shard {
         self.legacy_flush();
         self.ctx.out.trace = self.ctx.records.take();
         std::mem::take(&mut self.ctx.out)
+    }
+
+    /// The conditions that have changed since the last call; `None` for a group that has gone.
+    pub fn take_conditions(&mut self) -> BTreeMap<GroupId, Option<Condition>> {
+        std::mem::take(&mut self.ctx.conditions)
     }
 
     /// The last records of the process, which ends in order.
@@ -324,6 +344,7 @@ impl Shard {
                 self.announce(peer);
                 let leads = self.counts().leading > 0;
                 self.ctx.targets.up(self.ctx.now, peer, leads);
+                self.for_each_raft(|replica, ctx| replica.reachable(ctx, peer));
             }
             Input::PeerDown(peer) => {
                 self.ctx.links.remove(&peer);
@@ -401,6 +422,7 @@ impl Shard {
         if let Some(reason) = broken {
             slot.fail(&mut self.ctx, reason);
         }
+        slot.report(&mut self.ctx);
     }
 
     fn for_each(&mut self, mut act: impl FnMut(&mut dyn Member, &mut Context)) {

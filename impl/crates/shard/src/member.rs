@@ -1,7 +1,9 @@
 //! The interface between a shard and a running group, which both Raft and PBFT implement.
 
 use super::{
+    condition::Condition,
     context::Context,
+    intake::Intake,
     io::{LogRead, Request},
 };
 use roadstead_applier::Outcome;
@@ -28,6 +30,8 @@ pub struct Extent {
 pub(crate) trait Member {
     /// Accepts a client's request, or answers it at once.
     fn request(&mut self, ctx: &mut Context, request: Request);
+    /// The requests that it has accepted.
+    fn intake(&mut self) -> &mut Intake;
     /// Begins with what arrived in this turn.
     fn flush_arrived(&mut self, ctx: &mut Context);
     /// The group's large writes may be admitted now.
@@ -74,6 +78,8 @@ pub(crate) trait Member {
     fn leads(&self) -> bool;
     /// Who does, as far as known.
     fn leader(&self) -> Option<NodeId>;
+    /// Whether it serves.
+    fn condition(&self) -> Condition;
     /// Whether somebody waits for an outcome.
     fn is_busy(&self) -> bool;
     /// The group stops: whoever waits is answered.

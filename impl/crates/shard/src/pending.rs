@@ -1,4 +1,4 @@
-//! Linearizable reads that wait for a read index, and then until that index is applied.
+//! Linearizable reads that wait for a read index, and reads that wait until an index is applied.
 
 use super::{io::ReplyTo, timers::Millis};
 use bytes::Bytes;
@@ -54,6 +54,15 @@ impl PendingReads {
     pub(crate) fn arrive(&mut self, query: PendingQuery) {
         self.bytes += query.bytes.len();
         self.arrived.push(query);
+    }
+
+    /// A query that needs no read index, but must see the entry at `index`.
+    pub(crate) fn wait_for(&mut self, index: Index, query: PendingQuery) {
+        self.bytes += query.bytes.len();
+        match self.confirmed.back_mut() {
+            Some((last, queries)) if *last == index => queries.push(query),
+            _ => self.confirmed.push_back((index, vec![query])),
+        }
     }
 
     /// These wait here no more.

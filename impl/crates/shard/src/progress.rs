@@ -21,6 +21,8 @@ pub(crate) struct Progress {
     pub(crate) under_way: VecDeque<(Index, usize, Millis)>,
     /// The sum of those bytes.
     bytes: usize,
+    /// When the applier last reported.
+    reported: Millis,
     /// A digest that waits for its entry.
     digest: Option<Box<DigestRequest>>,
 }
@@ -43,6 +45,11 @@ impl Progress {
         let timeout = ctx.options.timers.request_timeout.as_millis() as u64;
         self.is_full(ctx)
             || self.under_way.front().is_some_and(|(.., since)| ctx.now.since(*since) >= timeout)
+    }
+
+    /// Since when the applier has had work and has finished none.
+    pub(crate) fn silent_since(&self) -> Option<Millis> {
+        self.under_way.front().map(|(.., since)| *since.max(&self.reported))
     }
 
     /// Has the applier take a digest when it was given the entry that the request names. If it is
@@ -97,7 +104,7 @@ impl Progress {
 
     /// The applier is done through here.
     pub(crate) fn done(&mut self, ctx: &mut Context, through: EntryId) {
-        self.applied = self.applied.max(through);
+        (self.applied, self.reported) = (self.applied.max(through), ctx.now);
         while let Some((_, bytes, since)) =
             self.under_way.pop_front_if(|(last, ..)| *last <= through.index)
         {

@@ -3,7 +3,7 @@
 
 use super::{
     Shard,
-    context::encoded,
+    context::{Context, encoded},
     forwards::Forwarded,
     io::{Operation, ReplyTo, Request},
     timers::Millis,
@@ -57,6 +57,7 @@ impl Shard {
     }
 
     /// Hands a request to this node's member of a group, past its gate, or to that of a peer.
+    /// A stale read is one about the member that is asked, and never goes on to the leader.
     pub fn request_as_node(
         &mut self,
         now: Millis,
@@ -66,38 +67,16 @@ impl Shard {
     ) {
         self.ctx.now = now;
         if let Some(peer) = via {
-            if let Err(rejection) = self.relay(peer, group, &request) {
+            if let Err(rejection) = self.ctx.relay(peer, group, &request) {
                 self.ctx.reject(group, request.reply, rejection);
             }
             return;
         }
         let gate = self.gates.remove_entry(&group);
+        self.ctx.is_own_request = true;
         self.request(group, request);
+        self.ctx.is_own_request = false;
         self.gates.extend(gate);
-    }
-
-    fn relay(&mut self, to: NodeId, group: GroupId, request: &Request) -> Result<(), Rejection> {
-        let ctx = &mut self.ctx;
-        if !ctx.links.contains(&to) || ctx.features.may_lack(to, FEATURE_USERS) {
-            return Err(Rejection::NoSuchGroup);
-        }
-        let operation = match &request.operation {
-            Operation::Write(command) => body::Operation::Write(command),
-            Operation::Numbered(_) => return Err(Rejection::Unnumbered),
-            Operation::Query { bytes, consistency } => {
-                body::Operation::Query { bytes, consistency: *consistency }
-            }
-        };
-        let (number, bytes, room) = (ctx.number(), request.bytes(), ctx.bulk_room_left(to));
-        let lane = ctx.forwarded.lane_for(&ctx.options.limits, group, bytes, room);
-        let lane = lane.map_err(Rejection::Busy)?;
-        let Request { reply, deadline, .. } = *request;
-        let timeout_ms = deadline.since(ctx.now).try_into().unwrap_or(u32::MAX);
-        let relay = Relay { origin_boot: ctx.options.boot, request: number, timeout_ms, operation };
-        let route = Route { from: ctx.options.node, to, group, incarnation: Relay::INCARNATION };
-        encoded(relay.encode(&route, ctx.out.peer(to, lane)));
-        ctx.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
-        Ok(())
     }
 
     /// A frame with [`Relay::INCARNATION`]: a relayed request, or the answer to one.
@@ -150,11 +129,51 @@ impl Shard {
             // A node that was not asked must not choose the users of a group.
             _ if asked.to != peer => Response::Unknown { why: "another node has answered".into() },
             ClientResponse::QueryResult { applied, bytes } => {
-                Response::Answered { applied, term: Term(0), answer: frame.body.slice_ref(bytes) }
+                let mut term = Term(0);
+                if let Ok(&local) = self.registry.route_any(asked.group, self.ctx.now.0) {
+                    self.with_raft(local, |replica, _| term = replica.core.state.hard.term);
+                }
+                Response::Answered { applied, term, answer: frame.body.slice_ref(bytes) }
             }
             outcome => Response::from_wire(outcome, &frame.body),
         };
         self.ctx.reply(asked.group, asked.reply, response);
+        Ok(())
+    }
+}
+
+impl Context {
+    pub(crate) fn can_relay_to(&self, to: NodeId) -> bool {
+        self.links.contains(&to) && !self.features.may_lack(to, FEATURE_USERS)
+    }
+
+    /// Hands a request to a peer's member of a group.
+    pub(crate) fn relay(
+        &mut self,
+        to: NodeId,
+        group: GroupId,
+        request: &Request,
+    ) -> Result<(), Rejection> {
+        if !self.can_relay_to(to) {
+            return Err(Rejection::NoSuchGroup);
+        }
+        let operation = match &request.operation {
+            Operation::Write(command) => body::Operation::Write(command),
+            Operation::Numbered(_) => return Err(Rejection::Unnumbered),
+            Operation::Query { bytes, consistency } => {
+                body::Operation::Query { bytes, consistency: *consistency }
+            }
+        };
+        let (number, bytes, room) = (self.number(), request.bytes(), self.bulk_room_left(to));
+        let lane = self.forwarded.lane_for(&self.options.limits, group, bytes, room);
+        let lane = lane.map_err(Rejection::Busy)?;
+        let Request { reply, deadline, .. } = *request;
+        let timeout_ms = deadline.since(self.now).try_into().unwrap_or(u32::MAX);
+        let relay =
+            Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
+        let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
+        encoded(relay.encode(&route, self.out.peer(to, lane)));
+        self.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
         Ok(())
     }
 }

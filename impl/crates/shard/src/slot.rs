@@ -1,6 +1,13 @@
 //! The phases of a group on this node: opening, running, failed, being removed.
 
-use super::{classifier::Classifier, context::Context, io::Lifecycle, member::Member, pbft, raft};
+use super::{
+    classifier::Classifier,
+    condition::{Condition, Trouble, UNKNOWN_LINEAGE},
+    context::Context,
+    io::Lifecycle,
+    member::Member,
+    pbft, raft,
+};
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work};
 use roadstead_base::{response::Rejection, state_machine::StateMachine};
 use roadstead_spec::EntryId;
@@ -92,6 +99,8 @@ pub(crate) struct Slot {
     pub(crate) record: GroupRecord,
     pub(crate) key: GroupKey,
     pub(crate) phase: Phase,
+    /// The condition that was reported last.
+    reported: Option<Condition>,
 }
 
 impl Slot {
@@ -107,7 +116,30 @@ impl Slot {
             }
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };
-        Self { record, key, phase }
+        let mut slot = Self { record, key, phase, reported: None };
+        slot.report(ctx);
+        slot
+    }
+
+    /// Reports the member's condition if it has changed.
+    pub(crate) fn report(&mut self, ctx: &mut Context) {
+        let out = |trouble| {
+            Some(Condition {
+                leader: None,
+                trouble: Some(trouble),
+                forwards: false,
+                lineage: UNKNOWN_LINEAGE,
+            })
+        };
+        let condition = match &self.phase {
+            Phase::Running(running) => Some(running.member().condition()),
+            Phase::Opening(_) => out(Trouble::Recovering),
+            Phase::Failed(_) => out(Trouble::Failed),
+            Phase::Removing => None,
+        };
+        if std::mem::replace(&mut self.reported, condition) != condition {
+            ctx.conditions.insert(self.record.group, condition);
+        }
     }
 
     /// The applier did something for this group.
@@ -134,6 +166,7 @@ impl Slot {
             }
             Err(reason) => fail(ctx, &self.record, reason),
         };
+        self.report(ctx);
     }
 
     /// The data folder may hold less than this member has acknowledged, and has stored that.
@@ -153,6 +186,7 @@ impl Slot {
             running.member_mut().release(ctx);
         }
         self.phase = fail(ctx, &self.record, reason);
+        self.report(ctx);
     }
 
     /// Removes the group: whoever waits is answered.
@@ -162,6 +196,7 @@ impl Slot {
             running.member_mut().release(ctx);
         }
         self.phase = Phase::Removing;
+        self.report(ctx);
     }
 
     /// Whether this node only keeps the data of a group that it was taken out of.
@@ -179,7 +214,7 @@ impl Slot {
         match &self.phase {
             Phase::Failed(reason) => Rejection::GroupFailed(reason.clone()),
             Phase::Removing => Rejection::NoSuchGroup,
-            Phase::Opening(..) | Phase::Running(_) => Rejection::Busy("the group opens its data"),
+            Phase::Opening(..) | Phase::Running(_) => Rejection::OPENING,
         }
     }
 }

@@ -6,6 +6,7 @@ mod comparisons;
 mod disks;
 mod group;
 mod handover;
+mod health;
 mod host;
 mod lies;
 mod lifecycle;

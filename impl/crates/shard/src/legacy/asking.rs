@@ -147,7 +147,7 @@ impl Shard {
                 self.with_raft(local, |replica, ctx| replica.on_snapshot_answer(ctx, peer, answer))
             }
             Heard::Write { request, outcome } => {
-                self.ctx.settle_forwarded(request, response(&outcome, frame));
+                self.leader_answered(local, request, response(&outcome, frame));
             }
             Heard::Pong | Heard::Postponed => {}
         }

@@ -24,7 +24,7 @@ use roadstead_spec::{
         body::{Entries, Fetch, PbftBody},
     },
 };
-use roadstead_store::entry::Entry;
+use roadstead_store::{entry::Entry, space::Room};
 use std::cmp::Reverse;
 
 /// Payload bytes of a segment, unless it is a single larger batch. Part of the protocol: members
@@ -138,10 +138,13 @@ impl CatchUp {
         }
     }
 
-    /// Starts a fetch if entries are lacking, and none is in flight or that one has timed out.
+    /// Starts a fetch if entries are lacking, and none is in flight or that one has timed out. A
+    /// full disk takes fetched entries no more than proposed ones.
     pub(super) fn fetch(&mut self, ctx: &mut Context, core: &Core, peers: &Peers, stalled: bool) {
         let timeout = (timeout_ms(ctx) / 2) << self.timeouts;
-        if self.in_flight.as_ref().is_some_and(|it| ctx.now.since(it.since) < timeout) {
+        let is_waiting =
+            self.in_flight.as_ref().is_some_and(|it| ctx.now.since(it.since) < timeout);
+        if is_waiting || ctx.space.room() == Room::Full {
             return;
         }
         if self.in_flight.take().is_some() {

@@ -49,15 +49,15 @@ impl Clients {
             matches!(operation, Operation::Query { consistency: Consistency::Stale, .. });
         let is_disk_full = || match ctx.space.room() {
             Room::Enough => false,
-            Room::Tight => !intake.classifier.makes_room(operation.for_machine()),
+            Room::Tight => !intake.classifier.may_use_reserve(operation.for_machine()),
             Room::Full => true,
         };
         let rejection = intake.invalid(ctx, &request).or_else(|| match operation {
             _ if is_cut_off && !is_stale => Some(Rejection::NotLeader { leader: None }),
             Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
             _ if is_disk_full() => Some(Rejection::NoSpace { node: ctx.options.node }),
-            Operation::Write(bytes) | Operation::Numbered(bytes) => {
-                intake.write_backpressure(ctx, apply, self.bundles.len(), bytes.len(), is_congested)
+            Operation::Write(_) | Operation::Numbered(_) => {
+                intake.write_backpressure(ctx, apply, self.bundles.len(), &request, is_congested)
             }
         });
         self.intake.admit(ctx, request, rejection);

@@ -4,8 +4,9 @@ use super::{
     FORGOTTEN, Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD,
 };
 use crate::{
+    condition::Condition,
     context::Context,
-    intake::{STOPPED, machine_request},
+    intake::{Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
     member::{Extent, Member},
 };
@@ -31,6 +32,10 @@ impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, request: Request) {
         let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
         self.clients.admit(ctx, request, &self.apply, is_cut_off, is_congested);
+    }
+
+    fn intake(&mut self) -> &mut Intake {
+        &mut self.clients.intake
     }
 
     fn flush_arrived(&mut self, ctx: &mut Context) {
@@ -61,6 +66,7 @@ impl Member for Replica {
         self.core.trace(ctx, || PbftFact::Durable(ticket));
         let mut actions = Vec::new();
         self.outbox.durable(ticket, &mut actions);
+        self.slow_primary.on_durable(ctx, self.timer.disk_wait);
         self.timer.disk_wait = (self.outbox.pending() > 0).then_some(ctx.now);
         self.execute(ctx, actions, &NO_PAYLOAD);
         self.settle(ctx);
@@ -81,13 +87,16 @@ impl Member for Replica {
                 self.log.evict(ctx, self.apply.applied.index, self.is_busy());
             }
             // Of the commands that time brings about, only the primary's are proposed.
-            Outcome::Proposes { commands, .. } if core.leads() => {
+            Outcome::Proposes { commands, .. }
+                if core.leads() && self.clients.intake.outage.is_known() =>
+            {
                 for command in commands {
                     let request = machine_request(ctx, command);
                     self.request(ctx, request);
                 }
                 self.clients.flush(ctx, &self.core, &mut self.batcher);
             }
+            Outcome::OutageNoted => self.clients.intake.outage.noted(),
             Outcome::Installed { applied, .. } => {
                 core.trace(ctx, || PbftFact::Installed(applied));
                 self.apply.done(ctx, applied);
@@ -178,7 +187,15 @@ impl Member for Replica {
             self.sender.retransmit(ctx, core, &self.log);
         }
         let oldest = self.clients.bundles.oldest(core.committed());
-        if self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue) {
+        // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.
+        if core.leads() && (self.timer.is_cut_off || self.timer.is_stuck(ctx, core)) {
+            self.clients.intake.report_outage(ctx);
+        }
+        let committed = core.committed().max(self.peers.committed(core));
+        self.lag.tick(ctx, &self.apply, committed, self.timer.disk_wait.is_some());
+        let (overdue, is_slow) =
+            (self.checkpoints.overdue, self.slow_primary.is_proved(ctx, self.timer.disk_wait));
+        if self.timer.poll_expired(ctx, core, &self.peers, oldest, overdue, is_slow) {
             self.clients.multicast(ctx, core);
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);
         }
@@ -243,6 +260,15 @@ impl Member for Replica {
 
     fn leader(&self) -> Option<NodeId> {
         (self.core.state.hard.entered && !self.timer.is_cut_off).then(|| self.core.primary())
+    }
+
+    fn condition(&self) -> Condition {
+        Condition {
+            leader: self.leader(),
+            trouble: self.lag.trouble(),
+            forwards: false,
+            lineage: 0,
+        }
     }
 
     fn is_busy(&self) -> bool {

@@ -27,6 +27,7 @@ mod receive;
 mod record;
 mod send;
 pub mod signer;
+mod slow_primary;
 mod state_transfer;
 mod step;
 #[cfg(test)]
@@ -40,7 +41,7 @@ pub mod seal {
 }
 
 use self::{core::Core, log::Log, signer::Signer};
-use crate::{context::Context, intake::Intake, progress::Progress, slot::Opening};
+use crate::{condition::Lag, context::Context, intake::Intake, progress::Progress, slot::Opening};
 use roadstead_applier::{GroupKey, StateEpoch};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
@@ -74,6 +75,8 @@ pub(crate) struct Replica {
     votes: votes::Votes,
     peers: peers::Peers,
     timer: view_change_timer::ViewChangeTimer,
+    slow_primary: slow_primary::SlowPrimary,
+    lag: Lag,
     checkpoints: checkpoints::Checkpoints,
     catch_up: catch_up::CatchUp,
     fetch_server: fetch_server::FetchServer,
@@ -117,7 +120,9 @@ impl Replica {
         });
         let intake = Intake::new(group, key, classifier);
         let mut replica = Self {
-            timer: view_change_timer::ViewChangeTimer::new(ctx.now, core.view()),
+            timer: view_change_timer::ViewChangeTimer::new(ctx.now),
+            slow_primary: Default::default(),
+            lag: Lag::default(),
             core,
             outbox: Outbox::new(applied.index),
             log,

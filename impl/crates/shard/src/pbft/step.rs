@@ -73,17 +73,21 @@ impl Replica {
         let core = &self.core;
         if core.committed() > self.log.chain.committed().index {
             self.log.commit(ctx, core.state.log.committed());
-            self.timer.on_commit(ctx.now, core.view());
+            self.timer.on_commit(ctx.now);
         }
+        self.slow_primary.after_step(ctx.now, core);
         let pbft::Hard { view, entered, .. } = core.state.hard;
         if (view, entered) != (before.view, before.entered) {
             self.votes.on_view_change(view);
             self.batcher.on_view_change(core, self.outbox.issued());
-            self.timer.on_view_change(ctx.now);
+            self.timer.on_view_change(ctx.now, view != before.view);
+            self.slow_primary = Default::default();
             ctx.counters.elections += u64::from(view != before.view);
             let primary = core.primary();
             tracing::info!(group = %core.group, %view, entered, %primary, "view changed");
             if entered {
+                // Unlike a term, a view begins without an entry that would tell the machine.
+                self.clients.intake.report_outage(ctx);
                 self.clients.on_new_view(ctx, core, &mut self.batcher);
             }
         }
@@ -135,6 +139,9 @@ impl Replica {
                 Action::Write { ticket, write } => self.write(ctx, ticket, write, new),
                 Action::Send(released) => {
                     let (to, message) = released.into_parts();
+                    if let Message::PrePrepare { end, .. } = message {
+                        self.slow_primary.on_pre_prepare(ctx.now, end.index);
+                    }
                     self.send(ctx, to, message, &new.entries);
                 }
                 Action::Apply { through } => {

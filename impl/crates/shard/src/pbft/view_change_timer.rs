@@ -2,7 +2,10 @@
 //! committed in time, the primary is silent, or the next view does not begin. Paper §4.4, §4.5.2.
 //!
 //! The timeout doubles with each view that ends without a commit, so that it becomes long enough
-//! for any network. The same clocks tell when to retransmit, and whether the group is stalled.
+//! for any network. More time does not help while members are absent, so views that fail without a
+//! quorum do not count, and a primary that is not connected gets no more time than at first.
+//!
+//! The same clocks tell when to retransmit, and whether the group is stalled.
 
 use super::{
     batcher::{Batcher, BundleId},
@@ -10,10 +13,7 @@ use super::{
     peers::Peers,
 };
 use crate::{context::Context, timers::Millis};
-use roadstead_spec::{
-    NodeId,
-    pbft::{Phase, View},
-};
+use roadstead_spec::{NodeId, pbft::Phase};
 use std::collections::BTreeMap;
 
 /// How often the timeout doubles at most.
@@ -25,10 +25,11 @@ const CHECKPOINT_TIMEOUTS: u64 = 60;
 
 #[derive(Debug, Default)]
 pub(super) struct ViewChangeTimer {
-    /// When something was last committed, in which view, and the ticks since.
+    /// When something was last committed, and the ticks since.
     committed: Millis,
-    committed_in: View,
     pub(super) ticks_since_commit: u64,
+    /// Views that this member has left since then, or since it last missed a quorum.
+    failed_views: u64,
     /// The last tick at which nothing was open: the time before it does not count.
     idle: Millis,
     /// When this member moved to the current view, or entered it.
@@ -46,18 +47,20 @@ pub(super) struct ViewChangeTimer {
 
 impl ViewChangeTimer {
     /// A restart forgets how many views have failed.
-    pub(super) fn new(now: Millis, view: View) -> Self {
+    pub(super) fn new(now: Millis) -> Self {
         let mut timer = Self { complained: now, retransmitted: now, ..Self::default() };
-        timer.on_commit(now, view);
-        timer.on_view_change(now);
+        timer.on_commit(now);
+        timer.on_view_change(now, false);
         timer
     }
 
-    pub(super) fn on_commit(&mut self, now: Millis, view: View) {
-        (self.committed, self.committed_in, self.ticks_since_commit) = (now, view, 0);
+    pub(super) fn on_commit(&mut self, now: Millis) {
+        (self.committed, self.ticks_since_commit, self.failed_views) = (now, 0, 0);
     }
 
-    pub(super) fn on_view_change(&mut self, now: Millis) {
+    /// This member has entered its view, or has left one.
+    pub(super) fn on_view_change(&mut self, now: Millis, has_left: bool) {
+        self.failed_views += u64::from(has_left);
         self.view_changed = now;
         self.relayed.clear();
     }
@@ -77,6 +80,14 @@ impl ViewChangeTimer {
         let is_recent = |at: &&Millis| ctx.now.since(**at) < REQUEST_TIMEOUTS * timeout_ms(ctx);
         let heard = peers.last_heard.values().filter(is_recent).count();
         self.is_cut_off = heard + 1 < core.quorum() && !is_recent(&&self.view_changed);
+        if heard + 1 < core.quorum() {
+            self.failed_views = 0;
+        }
+    }
+
+    /// Whether batches have been open for a whole timeout, and none was committed.
+    pub(super) fn is_stuck(&self, ctx: &Context, core: &Core) -> bool {
+        core.has_uncommitted() && ctx.now.since(self.committed.max(self.idle)) >= timeout_ms(ctx)
     }
 
     /// Whether it is time to retransmit; if so, that interval starts again.
@@ -94,7 +105,8 @@ impl ViewChangeTimer {
     }
 
     /// Whether it is time to complain; if so, that interval starts again. `request`: since when
-    /// this node's oldest bundle waits. `checkpoint`: since when one is overdue.
+    /// this node's oldest bundle waits. `checkpoint`: since when one is overdue. `is_slow`: this
+    /// member leads, and its disk is much slower than the backups'.
     pub(super) fn poll_expired(
         &mut self,
         ctx: &Context,
@@ -102,9 +114,12 @@ impl ViewChangeTimer {
         peers: &Peers,
         request: Option<Millis>,
         checkpoint: Option<Millis>,
+        is_slow: bool,
     ) -> bool {
         let (timeout, view_changed) = (timeout_ms(ctx), self.view_changed);
-        let doublings = core.view().0.saturating_sub(self.committed_in.0 + 1).min(DOUBLINGS_MAX);
+        let is_there = core.primary() == core.state.id || ctx.links.contains(&core.primary());
+        let doublings =
+            if is_there { self.failed_views.saturating_sub(1).min(DOUBLINGS_MAX) } else { 0 };
         // The start of a wait, if it has lasted `ms` in this view.
         let lasted = |since: Option<Millis>, ms: u64| {
             since.map(|since| since.max(view_changed)).filter(|since| ctx.now.since(*since) >= ms)
@@ -116,12 +131,12 @@ impl ViewChangeTimer {
         let failing = if !core.state.hard.entered {
             lasted(Some(view_changed), request_timeout)
         } else if core.leads() {
-            // A primary that may have forgotten proposals, or whose disk stalls, resigns at once.
+            // A primary that may have forgotten proposals, or whose disk is slow, resigns at once.
             // If no backup follows it, they may be in a later view.
             let has_restarted = matches!(core.state.phase, Phase::Active { resumed: true });
             let stall = ctx.options.timers.disk_stall.as_millis() as u64;
             let stalled = self.disk_wait.filter(|since| ctx.now.since(*since) >= stall);
-            has_restarted.then_some(Millis(0)).or(stalled).or(waiting)
+            (has_restarted || is_slow).then_some(Millis(0)).or(stalled).or(waiting)
         } else {
             let heard = peers.last_heard.get(&core.primary()).copied().or(Some(view_changed));
             let silent = lasted(heard, timeout << doublings);

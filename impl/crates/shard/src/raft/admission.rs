@@ -1,13 +1,9 @@
 //! What a Raft member does with a client's request: reject it, queue it in the [`Intake`], or
-//! forward it to the leader.
+//! forward it to the leader. Writes are forwarded by every follower, reads by one that lags.
 
-use super::{
-    core::Core,
-    histories::{DISPUTED, Histories},
-    membership::Membership,
-    space,
-};
+use super::{core::Core, histories::Histories, membership::Membership, space};
 use crate::{
+    condition::Level,
     context::{Context, encoded},
     forwards::Forwarded,
     intake::Intake,
@@ -19,7 +15,7 @@ use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,
     wire::{
-        FEATURE_NUMBERS,
+        FEATURE_NUMBERS, Lane,
         body::{Consistency, Forward},
     },
 };
@@ -32,6 +28,7 @@ pub(super) struct Admission<'a> {
     pub(super) membership: &'a Membership,
     pub(super) histories: &'a Histories,
     pub(super) apply: &'a Progress,
+    pub(super) lag: Level,
     /// Writes in the log whose outcome is open.
     pub(super) proposed: usize,
     /// Whether the outbox waits for too many writes of the disk.
@@ -45,7 +42,7 @@ impl Admission<'_> {
         let is_stale =
             matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });
         let unavailable = (self.membership.rejection_if_removed(ctx, request.reply))
-            .or_else(|| self.histories.disputed_by(core).map(|_| DISPUTED))
+            .or_else(|| self.histories.disputed_by(core).map(|_| Rejection::DISPUTED))
             .or_else(|| if is_stale { None } else { legacy::blocks_quorum(ctx, core) });
         if let Some(rejection) = unavailable {
             return intake.reject(ctx, request.reply, rejection);
@@ -55,30 +52,62 @@ impl Admission<'_> {
         let is_old = |member| {
             ctx.legacy.speaks_legacy(member) || ctx.features.may_lack(member, FEATURE_NUMBERS)
         };
+        let is_about_itself = is_stale && ctx.is_own_request;
+        // A follower with a full disk appends nothing, so it would never reach a read index.
+        let is_full = !is_stale && ctx.space.room() == Room::Full && !core.leads();
         let rejection = match &request.operation {
             _ if invalid.is_some() => invalid,
             Operation::Numbered(_) if core.config().voters().any(is_old) => {
                 Some(Rejection::Unnumbered)
             }
-            // A follower with a full disk appends nothing, so it would never reach the read index.
-            Operation::Query { .. }
-                if !is_stale && ctx.space.room() == Room::Full && !core.leads() =>
-            {
-                Some(Rejection::NotLeader { leader: core.state.leader() })
-            }
             // A state that is empty or old has no users yet, and would let everybody watch.
             Operation::Query { .. } if is_stale && apply.applied < core.state.hard.held => {
-                Some(Rejection::Busy("this member has joined or lost data, and has not caught up"))
+                Some(Rejection::CATCHING_UP)
+            }
+            Operation::Query { .. }
+                if !is_about_itself
+                    && (is_full || self.lag != Level::KeepsUp)
+                    && let Some(leader) = reader(ctx, core, self.histories) =>
+            {
+                return read_at(ctx, core, leader, &request);
+            }
+            Operation::Query { .. } if is_full => {
+                Some(Rejection::NotLeader { leader: core.state.leader() })
             }
             Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
-            _ if !core.leads() => return forward(ctx, core, self.histories, &request),
+            _ if !core.leads() => return forward(ctx, core, self.histories, intake, &request),
             write => space::rejects_write(ctx, core, intake.classifier, write.for_machine())
                 .or_else(|| {
-                    let bytes = request.bytes();
-                    intake.write_backpressure(ctx, apply, self.proposed, bytes, self.is_congested)
+                    intake.write_backpressure(
+                        ctx,
+                        apply,
+                        self.proposed,
+                        &request,
+                        self.is_congested,
+                    )
                 }),
         };
-        intake.admit(ctx, request, rejection);
+        if is_about_itself && matches!(self.lag, Level::Behind(_)) {
+            intake.admit_as_is(ctx, request, rejection);
+        } else {
+            intake.admit(ctx, request, rejection);
+        }
+    }
+}
+
+/// The leader, if it can answer reads in this member's place.
+pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Option<NodeId> {
+    histories.trusted_leader(ctx, core).filter(|leader| !core.leads() && ctx.can_relay_to(*leader))
+}
+
+/// Relays a read of this process to the leader. Others can go there themselves.
+fn read_at(ctx: &mut Context, core: &Core, leader: NodeId, request: &Request) {
+    let relayed = match request.reply {
+        ReplyTo::Local(_) => ctx.relay(leader, core.group, request),
+        _ => Err(Rejection::NotLeader { leader: Some(leader) }),
+    };
+    if let Err(rejection) = relayed {
+        ctx.reject(core.group, request.reply, rejection);
     }
 }
 
@@ -100,13 +129,19 @@ fn too_new(ctx: &Context, core: &Core, intake: &Intake, request: &Request) -> Op
 
 /// Sends a write of one of our clients to the leader. A write is forwarded once only: two members
 /// that each take the other for the leader would send it back and forth.
-fn forward(ctx: &mut Context, core: &Core, histories: &Histories, request: &Request) {
+fn forward(
+    ctx: &mut Context,
+    core: &Core,
+    histories: &Histories,
+    intake: &Intake,
+    request: &Request,
+) {
     let leader = histories.trusted_leader(ctx, core);
     let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. });
     let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.reaches(core.group, *to)) else {
         return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });
     };
-    if let Err(why) = send_to_leader(ctx, core, to, request) {
+    if let Err(why) = send_to_leader(ctx, core, intake, to, request) {
         ctx.counters.busy += 1;
         ctx.reject(core.group, request.reply, Rejection::Busy(why));
     }
@@ -116,6 +151,7 @@ fn forward(ctx: &mut Context, core: &Core, histories: &Histories, request: &Requ
 fn send_to_leader(
     ctx: &mut Context,
     core: &Core,
+    intake: &Intake,
     to: NodeId,
     request: &Request,
 ) -> Result<(), &'static str> {
@@ -125,8 +161,11 @@ fn send_to_leader(
     let lane = if ctx.legacy.carries(group, to) {
         legacy::forward(ctx, to, number, command)?
     } else {
-        let room = ctx.bulk_room_left(to);
-        let lane = ctx.forwarded.lane_for(&ctx.options.limits, group, bytes, room)?;
+        let (limits, room) = (&ctx.options.limits, ctx.bulk_room_left(to));
+        let lane = ctx.forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
+            let has_room = ctx.forwarded.has_room_for_renewal(limits, group, bytes);
+            if has_room && intake.is_renewal(request) { Ok(Lane::Control) } else { Err(why) }
+        })?;
         let forward = Forward {
             origin_boot: ctx.options.boot,
             request: number,

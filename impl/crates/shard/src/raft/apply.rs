@@ -82,6 +82,7 @@ impl Applying<'_> {
         self.apply.released = self.apply.released.max(at);
         self.apply.given = at;
         self.apply.reading = false;
+        self.intake.run_reads(ctx, at);
         self.pump(ctx);
     }
 

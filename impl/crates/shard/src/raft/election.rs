@@ -4,7 +4,7 @@
 //! disks: if all campaign together, timeouts end before the votes are durable, and nobody leads.
 //!
 //! - After an election without a leader the group's timeout doubles, up to [`DOUBLINGS_MAX`] times,
-//!   until it hears one.
+//!   until it hears one, or a voter comes back.
 //! - The timeouts of groups without a leader are spread so that a node starts [`STARTS_PER_MS`]
 //!   campaign a millisecond on average.
 //! - At most [`CAMPAIGNS_MAX`] campaigns of a node are under way. The others wait for a permit, in
@@ -70,7 +70,7 @@ pub(super) struct ElectionTimer {
     minimum: Millis,
     /// When this member's own ends; never while it waits for a permit.
     deadline: Millis,
-    /// The last term in which it knew a leader.
+    /// The last term in which it knew a leader, or in which its backoff ended.
     led_in: Term,
 }
 
@@ -102,6 +102,16 @@ impl ElectionTimer {
         let spread = if has_leader { 0 } else { ctx.campaigns.leaderless / STARTS_PER_MS };
         let wait = ctx.random(shortest..=shortest + shortest.max(spread));
         self.deadline = ctx.now.plus(late + wait);
+    }
+
+    /// A voter is connected again. Its absence may be why elections have failed.
+    pub(super) fn end_backoff(&mut self, ctx: &mut Context, core: &Core) {
+        let has_backed_off = core.state.hard.term.0 > self.led_in.0 + 1;
+        if has_backed_off && self.deadline != Millis::NEVER {
+            self.led_in = core.state.hard.term;
+            self.draw(ctx, core);
+            self.arm(ctx, core);
+        }
     }
 
     pub(super) fn minimum_timeout(&mut self, now: Millis) -> Option<Event> {

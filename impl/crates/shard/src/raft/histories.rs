@@ -4,11 +4,11 @@
 
 use super::core::Core;
 use crate::{
+    condition::UNKNOWN_LINEAGE,
     context::{Context, encoded},
     legacy,
 };
 use bytes::Bytes;
-use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     history::{History, Opening, Rank, Summary, Verdict, answers_forgotten},
@@ -17,11 +17,6 @@ use roadstead_spec::{
 };
 use std::collections::BTreeMap;
 
-/// What clients get while neither side yields. That ends when one of them elects a leader.
-pub(super) const DISPUTED: Rejection = Rejection::Busy(
-    "members of the group have different histories; see `roadstead status`, and `roadstead group \
-     recover --help` if it lasts",
-);
 pub(super) const YIELDS: &str =
     "this member's history is not the group's; its data is being set aside";
 
@@ -55,6 +50,15 @@ impl Histories {
     pub(super) fn new(own: History) -> Self {
         let (leaders, others) = Default::default();
         Self { own, leader: None, leader_boot: None, leaders, others }
+    }
+
+    /// See [`crate::Condition::lineage`]: the nonce of the group's first entry.
+    pub(super) fn lineage(&self, core: &Core) -> u64 {
+        match self.own.openings().first() {
+            _ if core.state.commit == Index(0) => UNKNOWN_LINEAGE,
+            Some(first) if first.after.index == Index(0) => u64::from_le_bytes(first.nonce),
+            _ => 0,
+        }
     }
 
     /// A snapshot through `at` is installed in `term`; returns the history to store with it.

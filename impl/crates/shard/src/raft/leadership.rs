@@ -1,5 +1,6 @@
 //! Leadership transfer (dissertation §3.10), so that nobody waits for an election timeout. A leader
-//! transfers when its node stops, when an operator asks, and when the preferred leader is back.
+//! transfers when its node stops, when an operator asks, when the preferred leader is back, and
+//! when it is [slow](super::slow_leader).
 //!
 //! While a leader has a transfer target it rejects writes, as a group without a leader does:
 //! nothing has happened, and the client tries again.
@@ -173,6 +174,12 @@ pub(crate) fn best_target(ctx: &Context, core: &Core) -> Option<NodeId> {
         .filter(|peer| may_lead(ctx, *peer))
         .filter_map(|peer| Some((peer, lag(core, peer)?)));
     targets.min_by_key(|(_, lag)| *lag > LAG_MAX).map(|(peer, _)| peer)
+}
+
+/// The voter that has most of the log, and so a quick disk.
+pub(super) fn furthest_target(ctx: &Context, core: &Core) -> Option<NodeId> {
+    let targets = core.config().voters().filter(|peer| may_lead(ctx, *peer));
+    targets.filter_map(|peer| Some((lag(core, peer)?, peer))).min().map(|(_, peer)| peer)
 }
 
 /// The preferred leader among the connected voters, if it is a peer that can take over now.

@@ -1,10 +1,11 @@
 //! What the shard calls on a Raft group. Each call goes to the parts concerned, and the events that
 //! they return are stepped.
 
-use super::{Replica, proposals::abandon, space, step::Payloads};
+use super::{Replica, admission::reader, proposals::abandon, space, step::Payloads};
 use crate::{
+    condition::{Condition, Trouble},
     context::Context,
-    intake::{EXPIRED, STOPPED, machine_request},
+    intake::{EXPIRED, Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
     member::{Extent, Member},
 };
@@ -14,7 +15,7 @@ use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId, lease,
     outbox::Ticket,
-    raft::Event,
+    raft::{Event, Role},
     trace::Fact,
     wire::{ExtendedHeader, WireError},
 };
@@ -23,6 +24,10 @@ use roadstead_store::entry::Entry;
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, request: Request) {
         self.admission().request(ctx, request);
+    }
+
+    fn intake(&mut self) -> &mut Intake {
+        &mut self.intake
     }
 
     /// One proposal for all writes, and one read index for all reads.
@@ -78,7 +83,8 @@ impl Member for Replica {
             }
             // A follower drops its state machine's commands: the leader's makes them, too.
             Outcome::Proposes { commands, term } => {
-                if core.leads() && lease::may_propose(term, core.state.hard.term) {
+                let is_current = lease::may_propose(term, core.state.hard.term);
+                if core.leads() && is_current && self.intake.outage.is_known() {
                     for command in commands {
                         let request = machine_request(ctx, command);
                         self.request(ctx, request);
@@ -86,6 +92,7 @@ impl Member for Replica {
                     self.flush_arrived(ctx);
                 }
             }
+            Outcome::OutageNoted => self.intake.outage.noted(),
             Outcome::SnapshotOpened { transfer, at, .. } => {
                 let failed = sending.opened(ctx, core, transfer, at);
                 self.step(ctx, failed);
@@ -142,6 +149,9 @@ impl Member for Replica {
         self.replication.waiting().into_iter().for_each(|peer| self.sender().pump(ctx, peer));
         let step_down = space::step_down(ctx, &self.core);
         self.step(ctx, step_down);
+        let transfer = self.slow_leader.tick(ctx, &self.core, &self.apply);
+        self.step(ctx, transfer);
+        self.measure_lag(ctx);
 
         let expired = self.proposals.take_expired(ctx.now);
         abandon(ctx, &mut self.intake, expired, EXPIRED);
@@ -166,6 +176,8 @@ impl Member for Replica {
     }
 
     fn on_timer(&mut self, ctx: &mut Context) {
+        let notice = self.commit_notice.on_timer(ctx, &self.core);
+        self.step(ctx, notice);
         let minimum = self.election.minimum_timeout(ctx.now);
         self.step(ctx, minimum);
         if self.election.expires(ctx, &self.core, self.membership.is_removed()) {
@@ -234,6 +246,18 @@ impl Member for Replica {
         self.core.state.leader().filter(|_| self.histories.disputed_by(&self.core).is_none())
     }
 
+    fn condition(&self) -> Condition {
+        let (core, state) = (&self.core, &self.core.state);
+        let is_recovering = matches!(state.role, Role::Recovering(_))
+            || self.apply.applied < state.hard.held
+            || self.histories.disputed_by(core).is_some();
+        let trouble = (self.membership.is_removed().then_some(Trouble::Removed))
+            .or_else(|| is_recovering.then_some(Trouble::Recovering))
+            .or_else(|| self.lag.trouble());
+        let lineage = self.histories.lineage(core);
+        Condition { leader: self.leader(), trouble, forwards: true, lineage }
+    }
+
     fn is_busy(&self) -> bool {
         !self.intake.is_empty() || self.proposals.len() > 0 || self.outbox.pending() > 0
     }
@@ -275,12 +299,25 @@ impl Replica {
         self.step(ctx, Event::Read { id });
     }
 
+    /// Reads that wait here while the member falls behind are asked again, and go to the leader.
+    fn measure_lag(&mut self, ctx: &mut Context) {
+        let (core, waits_for_disk) = (&self.core, self.waits_for_disk.is_some());
+        let committed = core.state.commit.max(self.leader_commit);
+        if self.lag.tick(ctx, &self.apply, committed, waits_for_disk)
+            && let leader @ Some(_) = reader(ctx, core, &self.histories)
+        {
+            self.intake.reject_reads(ctx, &Rejection::NotLeader { leader });
+        }
+    }
+
     fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Bytes)>) {
         self.apply.done(ctx, through);
         if ctx.tells_applied {
             ctx.out.applied.push((self.core.group, through.index));
         }
-        self.proposals.answer(ctx, &self.core, &mut self.intake, answers);
+        if let Some(index) = self.proposals.answer(ctx, &self.core, &mut self.intake, answers) {
+            self.commit_notice.hurry(ctx, &self.core, index);
+        }
         self.step(ctx, Event::Applied { through: through.index });
         self.log.evict(ctx, &self.core, self.apply.applied.index);
     }

@@ -6,6 +6,7 @@
 
 mod admission;
 mod apply;
+mod commit_notice;
 pub(crate) mod core;
 pub(crate) mod election;
 mod histories;
@@ -18,6 +19,7 @@ mod receive;
 pub(crate) mod records;
 mod replication;
 pub(crate) mod rounds;
+mod slow_leader;
 mod snapshots;
 pub(crate) mod space;
 mod status;
@@ -25,11 +27,12 @@ mod step;
 
 use self::core::Core;
 use crate::{
-    context::Context, intake::Intake, member::Member, progress::Progress, slot::Opening,
-    timers::Millis,
+    condition::Lag, context::Context, intake::Intake, member::Member, progress::Progress,
+    slot::Opening, timers::Millis,
 };
 use admission::Admission;
 use apply::Applying;
+use commit_notice::CommitNotice;
 use election::ElectionTimer;
 use histories::Histories;
 use log::{Log, TRANSFER_KEEPS_TIMES};
@@ -38,13 +41,14 @@ use proposals::Proposals;
 use replication::{Replication, Sender};
 use roadstead_applier::GroupKey;
 use roadstead_spec::{
-    EntryId, NodeId,
+    EntryId, Index, NodeId,
     outbox::Outbox,
     raft::{self, Event, LogShape, Params, Unchanged},
 };
 use roadstead_store::{
     Append, Entry, EntryKind, GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write,
 };
+use slow_leader::SlowLeader;
 use snapshots::{SnapshotReceiver, SnapshotSender};
 
 /// A running Raft group.
@@ -61,6 +65,11 @@ pub(crate) struct Replica {
     pub(crate) membership: Membership,
     histories: Histories,
     election: ElectionTimer,
+    commit_notice: CommitNotice,
+    slow_leader: SlowLeader,
+    /// The commit index in the leader's last append, however far this member's log reaches.
+    leader_commit: Index,
+    lag: Lag,
     /// Since when the disk owes an answer.
     waits_for_disk: Option<Millis>,
     /// Why the group must stop. The shard looks after each call.
@@ -95,6 +104,10 @@ impl Replica {
             membership: Membership::default(),
             histories: Histories::new(history),
             election: ElectionTimer::new(state.hard.term),
+            commit_notice: CommitNotice::default(),
+            slow_leader: SlowLeader::default(),
+            leader_commit: Index(0),
+            lag: Lag::default(),
             waits_for_disk: None,
             broken: None,
             core: Core::new(ctx, record.group, key, params, state),
@@ -140,10 +153,24 @@ impl Replica {
         Ok((Write::Persist { hard: Some(hard), truncate_from: None, append }, opened))
     }
 
+    /// This member has passed the leader's answer to the entry at `index` on to a client.
+    pub(crate) fn raise_floor(&mut self, index: Index) {
+        self.intake.raise_floor(index, self.apply.given);
+        self.leader_commit = self.leader_commit.max(index);
+    }
+
+    /// The connection to a peer stands again.
+    pub(crate) fn reachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        if self.core.config().is_voter(peer) {
+            self.election.end_backoff(ctx, &self.core);
+        }
+    }
+
     fn admission(&mut self) -> Admission<'_> {
         let Self { intake, core, membership, histories, apply, .. } = self;
         let (proposed, is_congested) = (self.proposals.len(), self.outbox.is_congested());
-        Admission { intake, core, membership, histories, apply, proposed, is_congested }
+        let lag = self.lag.level();
+        Admission { intake, core, membership, histories, apply, lag, proposed, is_congested }
     }
 
     fn applying(&mut self) -> Applying<'_> {

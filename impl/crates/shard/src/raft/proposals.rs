@@ -49,21 +49,27 @@ impl Proposals {
         entries
     }
 
-    /// Passes the state machine's answers to the clients that still wait.
+    /// Passes the state machine's answers to the clients that still wait. Returns the last index
+    /// whose answer went to another member.
     pub(super) fn answer(
         &mut self,
         ctx: &mut Context,
         core: &Core,
         intake: &mut Intake,
         answers: Vec<(Index, Bytes)>,
-    ) {
+    ) -> Option<Index> {
+        let mut forwarded = None;
         for (index, answer) in answers {
             while self.0.pop_front_if(|write| write.index < index).is_some() {}
             let Some(write) = self.0.pop_front_if(|write| write.index == index) else { continue };
             let term = core.term_at(index).unwrap_or(core.state.hard.term);
             let response = Response::Committed { index, term, answer };
             intake.committed(ctx, write.reply, write.bytes, write.since, response);
+            if matches!(write.reply, ReplyTo::Peer { .. }) {
+                forwarded = Some(index);
+            }
         }
+        forwarded
     }
 
     /// Frees unused memory.

@@ -2,7 +2,7 @@
 
 use super::{
     Replica,
-    histories::{Check, DISPUTED, YIELDS},
+    histories::{Check, YIELDS},
     leadership,
     membership::SUPERSEDED,
     records, space,
@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{context::Context, io::Lifecycle, member::Member};
 use bytes::Bytes;
+use roadstead_base::response::Rejection;
 use roadstead_spec::{
     Index, NodeId,
     history::{Summary, Verdict},
@@ -109,6 +110,11 @@ impl Replica {
         spans: &[PayloadSpan],
         body: &Bytes,
     ) {
+        if let Message::AppendEntries { term, commit, .. } = message
+            && term >= self.core.state.hard.term
+        {
+            self.leader_commit = commit;
+        }
         let first = match &message {
             Message::AppendEntries { slice, .. } => slice.prev.index.next(),
             _ => Index(0),
@@ -138,7 +144,7 @@ impl Replica {
             Verdict::Stands => {}
             Verdict::Undecided => {
                 ctx.out.lifecycle.push(Lifecycle::Removed(self.core.group)); // ends its watches
-                self.intake.reject_reads(ctx, &DISPUTED);
+                self.intake.reject_reads(ctx, &Rejection::DISPUTED);
             }
             Verdict::Yields => {
                 // First of all, so that it does not lead again after a crash.

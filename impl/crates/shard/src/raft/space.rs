@@ -23,14 +23,14 @@ use roadstead_store::space::Room;
 const STEP_DOWN_AFTER_MS: u64 = 2_000;
 
 /// Why the leader rejects a write. A command that frees space may use the first half of the
-/// reserve; otherwise a disk that is full of the groups' own data would stay so.
+/// reserve; otherwise a disk that is full of the groups' own data would stay so. So may a renewal.
 pub(super) fn rejects_write(
     ctx: &Context,
     core: &Core,
     classifier: Classifier,
     command: &[u8],
 ) -> Option<Rejection> {
-    if ctx.space.room() == Room::Tight && classifier.makes_room(command) {
+    if ctx.space.room() == Room::Tight && classifier.may_use_reserve(command) {
         lacks_quorum(ctx, core)
     } else {
         rejects_writes(ctx, core)

@@ -1,7 +1,7 @@
 //! Steps the core and hands each effect to the part that carries it out. This is the only
 //! interpreter of Raft's effects.
 
-use super::{Replica, log::submit, proposals::abandon};
+use super::{Replica, log::submit, proposals::abandon, slow_leader::SlowLeader};
 use crate::{context::Context, io::Request, legacy};
 use bytes::Bytes;
 use roadstead_base::response::Rejection;
@@ -57,12 +57,16 @@ impl Replica {
             Event::Receive { from, message: Message::AppendEntriesResponse { .. } } => Some(from),
             _ => None,
         };
+        let (last, beats) = (core.state.log.last(), matches!(event, Event::HeartbeatTimeout));
         let mut effects = core.step(ctx, event);
+        let has_appended = core.state.log.last() > last;
         let mut actions = std::mem::take(&mut ctx.actions);
         self.outbox.accept(effects.drain(..), &mut actions);
         ctx.effects = effects;
         self.follow_role(ctx, term, led);
         self.election.after_step(ctx, &self.core, discriminant(&self.core.state.role) != role);
+        self.commit_notice.after_step(ctx, &self.core, beats || has_appended);
+        self.slow_leader.after_step(ctx, &self.core, has_appended);
         self.execute(ctx, actions, payloads);
         if let Some(peer) = answered {
             ctx.counted.insert(peer);
@@ -73,7 +77,10 @@ impl Replica {
     fn follow_role(&mut self, ctx: &mut Context, term_before: Term, led_before: bool) {
         let Self { core, replication, sending, .. } = self;
         match (led_before, core.leads()) {
-            (false, true) => replication.begin_term(),
+            (false, true) => {
+                replication.begin_term();
+                self.slow_leader = SlowLeader::new(ctx.now);
+            }
             (true, false) => {
                 sending.end_all(ctx, core);
                 replication.waiting().into_iter().for_each(|to| replication.forget(ctx, core, to));

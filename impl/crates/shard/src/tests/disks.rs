@@ -41,15 +41,22 @@ fn a_leader_whose_disk_stalls_does_not_hold_up_the_group(kind: Kind) {
     group.write(leader, "a");
     group.pass(100);
     assert!(group.status(leader).queues.persist > 0);
-    if kind == Kind::Raft {
-        between(4_800, group.within(5_100, |group| group.leads().is_none()), 5_100);
-        group.within(4_000, |group| group.leads().is_some());
-        group.pass(50);
-    }
+    let is_replaced = |group: &Group| group.leads().is_some_and(|next| next != leader);
+    between(800, group.within(1_300, is_replaced), 1_300);
+    group.pass(50);
     let write = group.write(group.third, "b");
-    group.count(write, 6_000);
+    group.count(write, 100);
     group.host(leader).disk_stalls = false;
     group.rests_with(3);
+}
+
+#[test]
+fn a_leader_that_cannot_hand_over_steps_down_when_its_disk_stalls() {
+    let mut group = Group::new(Kind::Legacy);
+    group.host(group.leader).disk_stalls = true;
+    group.write(group.leader, "a");
+    between(4_900, group.within(5_200, |group| group.leads().is_none()), 5_200);
+    group.within(4_000, |group| group.leads().is_some());
 }
 
 fn a_disk_that_runs_full_takes_only_what_makes_room(kind: Kind) {

@@ -31,7 +31,12 @@ pub(super) struct Host {
     pub(super) state: MemoryEngine,
     pub(super) log: BTreeMap<Index, Entry>,
     pub(super) disk_stalls: bool,
+    /// How long a sync takes, and what the one under way holds until when.
+    pub(super) sync_ms: u64,
+    syncing: (Vec<Submission>, Millis),
     pub(super) applier_stalls: bool,
+    /// The process does nothing at all.
+    pub(super) is_paused: bool,
     pub(super) backlog: Backlog,
     pub(super) lifecycle: Vec<Lifecycle>,
     /// What was asked of the applier and of the log reader, as `Debug` prints it.
@@ -67,7 +72,10 @@ impl Host {
             state,
             log: BTreeMap::new(),
             disk_stalls: false,
+            sync_ms: 0,
+            syncing: Default::default(),
             applier_stalls: false,
+            is_paused: false,
             backlog: Backlog::Light,
             lifecycle: Vec::new(),
             asked: Vec::new(),
@@ -108,6 +116,9 @@ impl Host {
     /// A turn of each part that has a reason for one. Returns what leaves the node.
     pub(super) fn turn(&mut self, now: Millis) -> Outputs {
         let mut out = Outputs::default();
+        if self.is_paused {
+            return out;
+        }
         if !self.inbox.is_empty() || self.shard.next_deadline() <= now {
             out = self.shard.turn(now, self.backlog, &mut self.inbox);
         }
@@ -117,7 +128,12 @@ impl Host {
         self.submissions.append(&mut out.submissions);
         self.jobs.append(&mut out.jobs);
         if !self.disk_stalls {
-            take(&mut self.submissions).into_iter().for_each(|submission| self.write(submission));
+            if self.syncing.0.is_empty() {
+                self.syncing = (take(&mut self.submissions), now.plus(self.sync_ms));
+            }
+            if self.syncing.1 <= now {
+                take(&mut self.syncing.0).into_iter().for_each(|submission| self.write(submission));
+            }
         }
         out.log_reads.drain(..).for_each(|read| self.read(read));
         if !self.applier_stalls {

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
 /// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may
-/// not. `differ` is not deterministic. `echo` and what follows it is its own answer.
+/// not, and counts as a renewal. `differ` is not deterministic. `echo` and what follows it is its
+/// own answer.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,
@@ -51,6 +52,10 @@ impl StateMachine for Diary {
 
     fn makes_room(&self) -> Predicate {
         |command| command == b"free"
+    }
+
+    fn is_renewal(&self) -> Predicate {
+        |command| command == b"wind"
     }
 
     fn is_for_nodes(&self) -> Predicate {

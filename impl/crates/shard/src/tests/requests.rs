@@ -242,13 +242,15 @@ fn a_small_command_that_takes_long_refuses_writes(kind: Kind) {
     let mut group = Group::new(kind);
     let leader = group.leader;
     let timeout = group.host(leader).shard.ctx.options.timers.request_timeout.as_millis() as u64;
-    group.host(leader).applier_stalls = true;
+    group.hosts.values_mut().for_each(|host| host.applier_stalls = true);
     for refused in [false, false, true] {
         let write = group.write(leader, "a");
         group.pass(timeout / 2 + 100);
         assert_eq!(group.answers[write].clone().is_some_and(is_busy), refused);
     }
-    group.host(leader).applier_stalls = false;
+    group.pass(4 * timeout);
+    assert!(group.status(leader).epoch <= 2, "it is not handed round");
+    group.hosts.values_mut().for_each(|host| host.applier_stalls = false);
     group.pass(20);
     group.fill(1, 1);
     group.rests_with(3);

@@ -1,0 +1,153 @@
+//! The condition of a member: whether it serves, and if not, why. Probes, alarms and the streams of
+//! clients act on it.
+
+use crate::{context::Context, progress::Progress};
+use roadstead_spec::{Index, NodeId};
+use roadstead_store::space::Room;
+
+/// What a node knows of its member of one group. The shard reports each change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// Who leads, as far as this member knows.
+    pub leader: Option<NodeId>,
+    /// Why clients are better served by another member.
+    pub trouble: Option<Trouble>,
+    /// Whether it passes requests on to the leader. A PBFT member believes only its own state.
+    pub forwards: bool,
+    /// Differs between two foundings of a group, whose terms and revisions each begin anew. It is 0
+    /// if the log does not tell.
+    pub lineage: u64,
+}
+
+/// The lineage of a member that does not know its group's first entry yet.
+pub(crate) const UNKNOWN_LINEAGE: u64 = 1;
+
+/// Why a member does not apply what its group commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Trouble {
+    /// It has the entries, and they are not durable.
+    #[error("its disk is slow or stalled; check the disk")]
+    DiskStalled,
+    /// It drops the entries.
+    #[error("its disk is full; free room there")]
+    DiskFull,
+    /// The entries are durable, and wait for the applier.
+    #[error("its state machine is behind; check the load of the node, and its disk")]
+    StateMachine,
+    /// It has not received the entries.
+    #[error("it lags behind the others; wait, and check the network if that lasts")]
+    Lag,
+    /// It opens its data, has just joined, has lost data, or has a disputed history.
+    #[error("it is joining or recovering; wait, and see `roadstead status` if that lasts")]
+    Recovering,
+    /// It is no member any more.
+    #[error("it was removed; stop the node, or add it again")]
+    Removed,
+    /// It has stopped permanently.
+    #[error("it has stopped; `roadstead status` says why")]
+    Failed,
+}
+
+impl Trouble {
+    /// All of them.
+    pub const ALL: [Self; 7] = [
+        Self::DiskStalled,
+        Self::DiskFull,
+        Self::StateMachine,
+        Self::Lag,
+        Self::Recovering,
+        Self::Removed,
+        Self::Failed,
+    ];
+
+    /// Its label in metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::DiskStalled => "disk_stalled",
+            Self::DiskFull => "disk_full",
+            Self::StateMachine => "state_machine",
+            Self::Lag => "lag",
+            Self::Recovering => "recovering",
+            Self::Removed => "removed",
+            Self::Failed => "failed",
+        }
+    }
+
+    /// Whether the member takes part in its group, and is only behind.
+    pub const fn is_lag(self) -> bool {
+        !matches!(self, Self::Recovering | Self::Removed | Self::Failed)
+    }
+}
+
+/// How far a member is behind, in time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Level {
+    #[default]
+    KeepsUp,
+    /// The leader answers reads sooner.
+    Slow,
+    Behind(Trouble),
+}
+
+/// Measures how long a committed entry waits until this member has applied it, one entry at a time.
+///
+/// A quorum has that entry on its disks, so a member that lacks it is slower than others, and they
+/// can take its clients. State machines may be slow on all members alike, so they get more time.
+/// Time is counted in ticks: a process that was paused has had no chance to catch up yet.
+#[derive(Debug, Default)]
+pub(crate) struct Lag {
+    /// The entry that is waited for, and for how many ticks.
+    awaited: Index,
+    ticks: u64,
+    level: Level,
+}
+
+impl Lag {
+    pub(crate) const fn level(&self) -> Level {
+        self.level
+    }
+
+    pub(crate) const fn trouble(&self) -> Option<Trouble> {
+        if let Level::Behind(trouble) = self.level { Some(trouble) } else { None }
+    }
+
+    /// `committed`: how far the group is, as others report it. Whether the level has risen.
+    pub(crate) fn tick(
+        &mut self,
+        ctx: &Context,
+        apply: &Progress,
+        committed: Index,
+        waits_for_disk: bool,
+    ) -> bool {
+        let timeout = ctx.options.timers.request_timeout.as_millis() as u64;
+        let (slow, behind) = (timeout / 10, timeout / 2);
+        self.ticks += 1;
+        let waited = (self.ticks - 1) * ctx.heartbeat_ms();
+        self.awaited = self.awaited.min(committed);
+        if apply.applied.index >= self.awaited {
+            // One entry that came late at last does not show that the member keeps up again.
+            if waited < slow {
+                self.level = Level::KeepsUp;
+            } else if waited < behind / 2 && self.level != Level::KeepsUp {
+                self.level = Level::Slow;
+            }
+            (self.awaited, self.ticks) = (committed, 0);
+            return false;
+        }
+        let before = self.level;
+        if apply.released >= self.awaited {
+            if waited >= timeout {
+                self.level = Level::Behind(Trouble::StateMachine);
+            }
+        } else if waited >= behind {
+            self.level = Level::Behind(match ctx.space.room() {
+                Room::Full => Trouble::DiskFull,
+                _ if waits_for_disk => Trouble::DiskStalled,
+                _ => Trouble::Lag,
+            });
+        } else if waited >= slow && before == Level::KeepsUp {
+            self.level = Level::Slow;
+        }
+        self.level != before
+    }
+}

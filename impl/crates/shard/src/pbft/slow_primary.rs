@@ -1,0 +1,60 @@
+//! Tells when a primary's disk is much slower than those of a quorum of backups.
+//!
+//! A PRE-PREPARE leaves only when it is durable, so the backups' disks work after the primary's and
+//! not beside it. A write of the primary is therefore compared with the time that the backups took
+//! for the batch before. A new primary has no such time, so views do not change while all are slow.
+
+use super::core::Core;
+use crate::{
+    context::Context,
+    slowness::{Slowness, Times},
+    timers::Millis,
+};
+use roadstead_spec::{Index, pbft::Stage};
+
+/// What a primary has seen in its view.
+#[derive(Debug, Default)]
+pub(super) struct SlowPrimary {
+    /// The end of the batch that is timed, and when its PRE-PREPARE left.
+    sent: Option<(Index, Millis)>,
+    /// How long the last timed batch took from then until enough backups had prepared it.
+    backups_ms: Option<u64>,
+    /// When the last sync ended. All writes in it are reported one by one.
+    synced: Millis,
+    slowness: Slowness,
+}
+
+impl SlowPrimary {
+    pub(super) fn on_pre_prepare(&mut self, now: Millis, end: Index) {
+        self.sent.get_or_insert((end, now));
+    }
+
+    pub(super) fn after_step(&mut self, now: Millis, core: &Core) {
+        let Some((end, sent)) = self.sent else { return };
+        // The primary's own vote waits for its own disk, and so may its lock.
+        let has_prepared = |by: &_| {
+            let mut votes = core.state.votes.iter();
+            votes.any(|it| it.by == *by && it.stage == Stage::Prepare && it.at.index >= end)
+        };
+        let prepared = core.others().filter(has_prepared).count();
+        if prepared + 1 >= core.quorum() || core.state.hard.lock.at.index >= end {
+            (self.sent, self.backups_ms) = (None, Some(now.since(sent)));
+        }
+    }
+
+    /// The disk has finished a write that it had since `disk_wait`.
+    pub(super) fn on_durable(&mut self, ctx: &Context, disk_wait: Option<Millis>) {
+        if std::mem::replace(&mut self.synced, ctx.now) != ctx.now {
+            self.slowness.record(ctx, self.times(ctx, disk_wait));
+        }
+    }
+
+    pub(super) fn is_proved(&self, ctx: &Context, disk_wait: Option<Millis>) -> bool {
+        self.slowness.is_proved(ctx, self.times(ctx, disk_wait))
+    }
+
+    fn times(&self, ctx: &Context, disk_wait: Option<Millis>) -> Option<Times> {
+        let so_far = self.sent.map_or(0, |(_, sent)| ctx.now.since(sent));
+        Some(Times { own_ms: ctx.now.since(disk_wait?), others_ms: self.backups_ms?.max(so_far) })
+    }
+}

@@ -1,0 +1,285 @@
+//! Members that are slow, lag or were away: what their clients see, and how soon others take over.
+
+use super::group::{GROUP, Group, Kind, between, on};
+use crate::{Input, Operation, ReplyTo, Request, Trouble};
+use bytes::Bytes;
+use roadstead_base::{
+    response::{Rejection, Response},
+    settings::Limits,
+};
+use roadstead_spec::{
+    NodeId,
+    wire::{
+        FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER,
+        body::{
+            Consistency::{Linearizable, Stale},
+            FEATURE_USERS,
+        },
+    },
+};
+use roadstead_store::space::Room;
+
+on! {
+    a_member_shows_what_it_has_acknowledged: Raft Legacy Pbft;
+    a_slow_leader_hands_over: Raft Pbft;
+    no_leader_hands_over_while_all_disks_are_slow: Raft Pbft;
+    a_member_that_does_not_apply_says_why: Raft Pbft;
+    a_refused_renewal_stops_the_clock: Raft Pbft;
+    renewals_pass_a_tight_disk_and_a_full_queue: Raft Pbft;
+}
+
+impl Group {
+    fn trouble(&self, node: NodeId) -> Option<Trouble> {
+        let slot = self.hosts[&node].shard.slots.iter().flatten().next().unwrap();
+        let crate::slot::Phase::Running(running) = &slot.phase else { panic!("it has stopped") };
+        running.member().condition().trouble
+    }
+
+    /// All nodes know that the others take relayed requests.
+    fn with_relays(kind: Kind) -> Self {
+        let mut group = Self::new(kind);
+        let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS | FEATURE_USERS;
+        for node in group.nodes() {
+            let peers = group.nodes().into_iter().filter(|peer| *peer != node);
+            group.host(node).inbox.extend(peers.map(|peer| Input::Introduced { peer, features }));
+        }
+        group
+    }
+
+    /// A write through a node every 100 ms, whatever becomes of them.
+    fn load(&mut self, node: NodeId, for_ms: u64) {
+        for _ in 0..for_ms / 100 {
+            self.write(node, "a");
+            self.pass(100);
+        }
+    }
+
+    fn commands(&mut self, node: NodeId) -> u64 {
+        let read = self.read(node, Stale);
+        self.count(read, 20)
+    }
+
+    fn epochs(&self) -> u64 {
+        self.nodes().into_iter().map(|node| self.status(node).epoch).max().unwrap()
+    }
+}
+
+/// Goal: I-L6. Method: the follower's disk is slower than the leader's answer.
+fn a_member_shows_what_it_has_acknowledged(kind: Kind) {
+    let mut group = Group::new(kind);
+    let follower = group.follower;
+    group.host(follower).sync_ms = 60;
+    for count in 1..=5 {
+        let write = group.write(follower, "a");
+        assert_eq!(group.count(write, 300), count);
+        let read = group.read(follower, Stale);
+        assert_eq!(group.count(read, 300), count);
+    }
+    group.rests_with(5);
+}
+
+#[test]
+fn a_follower_shows_its_write_although_the_leader_dies_with_the_answer() {
+    let mut group = Group::new(Kind::Raft);
+    let write = group.write(group.follower, "a");
+    group.count(write, 100);
+    group.lose(|_| true);
+    assert_eq!(group.commands(group.follower), 1);
+}
+
+#[test]
+fn followers_do_not_wait_for_a_heartbeat_to_apply() {
+    let mut group = Group::new(Kind::Raft);
+    for _ in 0..10 {
+        group.fill(1, 10);
+        group.level(20);
+    }
+}
+
+fn a_slow_leader_hands_over(kind: Kind) {
+    for sync_ms in [200, 3_000] {
+        let mut group = Group::new(kind);
+        let (slow, third) = (group.leader, group.third);
+        group.fill(1, 10);
+        group.host(slow).sync_ms = sync_ms;
+        group.load(third, 2_000);
+        assert!(group.leads().is_some_and(|next| next != slow), "syncs of {sync_ms} ms");
+        let epoch = group.epochs();
+        group.load(third, 10_000);
+        let write = group.write(third, "a");
+        group.count(write, 80);
+        assert_eq!(group.epochs(), epoch);
+    }
+}
+
+fn no_leader_hands_over_while_all_disks_are_slow(kind: Kind) {
+    let mut group = Group::new(kind);
+    let epoch = group.epochs();
+    for (node, sync_ms) in group.nodes().into_iter().zip([300, 330, 370, 310]) {
+        group.host(node).sync_ms = if node == group.leader { 400 } else { sync_ms };
+    }
+    group.load(group.third, 30_000);
+    assert_eq!(group.epochs(), epoch);
+}
+
+#[test]
+fn a_leader_whose_state_machine_is_stuck_hands_over() {
+    let mut group = Group::new(Kind::Raft);
+    let stuck = group.leader;
+    group.host(stuck).applier_stalls = true;
+    group.write(stuck, "a");
+    let is_replaced = |group: &Group| group.leads().is_some_and(|next| next != stuck);
+    between(5_000, group.within(5_300, is_replaced), 5_300);
+}
+
+fn a_member_that_does_not_apply_says_why(kind: Kind) {
+    for (trouble, after_ms) in
+        [(Trouble::DiskStalled, 2_500), (Trouble::DiskFull, 2_500), (Trouble::StateMachine, 5_000)]
+    {
+        let mut group = Group::new(kind);
+        let sick = group.third;
+        let set = |group: &mut Group, is_on: bool| {
+            let (now, host) = (group.now, group.host(sick));
+            match trouble {
+                Trouble::DiskStalled => host.disk_stalls = is_on,
+                Trouble::StateMachine => host.applier_stalls = is_on,
+                _ => host.shard.set_room(now, if is_on { Room::Full } else { Room::Enough }),
+            }
+        };
+        set(&mut group, true);
+        group.pass(6_000);
+        assert_eq!(group.trouble(sick), None, "it lacks nothing");
+        group.fill(1, 10);
+        let took = group.within(6_000, |group| group.trouble(sick).is_some());
+        assert_eq!(group.trouble(sick), Some(trouble));
+        between(after_ms, took, after_ms + 400);
+        assert_eq!(group.trouble(group.follower), None);
+        set(&mut group, false);
+        group.within(10_000, |group| group.trouble(sick).is_none());
+    }
+}
+
+#[test]
+fn reads_of_a_follower_that_lags_go_to_the_leader() {
+    let mut group = Group::with_relays(Kind::Raft);
+    let (leader, sick) = (group.leader, group.third);
+    group.host(sick).disk_stalls = true;
+    let write = group.write(sick, "a");
+    group.count(write, 100);
+    let waiting = group.read(sick, Stale);
+    let again = Response::Rejected(Rejection::NotLeader { leader: Some(leader) });
+    assert_eq!(group.answer(waiting, 800), again);
+    for consistency in [Stale, Linearizable] {
+        let read = group.read(sick, consistency);
+        assert_eq!(group.count(read, 50), 1);
+    }
+    // The node itself still learns how its member stands.
+    group.pass(2_500);
+    let (own, now) = (group.answers.len(), group.now);
+    group.answers.push(None);
+    let operation = Operation::Query { bytes: Bytes::new(), consistency: Stale };
+    let request =
+        Request { operation, deadline: now.plus(1_000), reply: ReplyTo::Local(own as u64) };
+    group.host(sick).shard.request_as_node(now, None, GROUP, request);
+    assert_eq!(group.count(own, 200), 0);
+}
+
+/// Goal: I-K5. Method: `wind` is a renewal for two seconds; it is refused for five.
+fn a_refused_renewal_stops_the_clock(kind: Kind) {
+    let mut group = Group::new(kind);
+    let leader = group.leader;
+    let set_room = |group: &mut Group, room| {
+        let now = group.now;
+        group.hosts.values_mut().for_each(|host| host.shard.set_room(now, room));
+    };
+    group.write(leader, "wind");
+    group.pass(500);
+    set_room(&mut group, Room::Full);
+    for _ in 0..10 {
+        let renewal = group.write(leader, "wind");
+        assert!(matches!(group.answer(renewal, 20), Response::Rejected(Rejection::NoSpace { .. })));
+        group.pass(500);
+    }
+    set_room(&mut group, Room::Enough);
+    group.pass(900);
+    assert_eq!(group.commands(leader), 1, "its client has had no time to renew it");
+    group.pass(2_500);
+    assert_eq!(group.commands(leader), 2, "without a renewal it ends");
+}
+
+#[test]
+fn a_pause_of_the_leader_stops_the_clock() {
+    let mut group = Group::new(Kind::Raft);
+    let leader = group.leader;
+    group.write(leader, "wind");
+    group.pass(500);
+    let epoch = group.epochs();
+    // The others get no leader of their own, so no new term tells the machine.
+    group.lose(|sent| sent.name.starts_with("PreVote"));
+    for (is_paused, ms) in [(true, 5_000), (false, 900)] {
+        group.host(leader).is_paused = is_paused;
+        group.pass(ms);
+    }
+    assert_eq!((group.commands(leader), group.epochs()), (1, epoch));
+}
+
+#[test]
+fn a_primary_without_a_quorum_stops_the_clock() {
+    let mut group = Group::new(Kind::Pbft);
+    let (primary, away) = (group.leader, [group.follower, group.third]);
+    let first = group.write(primary, "wind");
+    group.count(first, 100);
+    away.into_iter().for_each(|node| group.disconnect(node));
+    group.write(primary, "a");
+    group.pass(6_000);
+    away.into_iter().for_each(|node| group.connect(node));
+    group.within(5_000, |group| group.status(primary).applied == group.status(primary).last);
+    group.pass(500);
+    assert_eq!(group.commands(primary), 2);
+}
+
+fn renewals_pass_a_tight_disk_and_a_full_queue(kind: Kind) {
+    let mut group = Group::with(kind, Limits { group_writes: 2, ..Limits::default() });
+    for node in [group.leader, group.follower] {
+        let writes = ["a", "b", "c", "wind"].map(|command| group.write(node, command));
+        assert!(matches!(group.answer(writes[2], 100), Response::Rejected(Rejection::Busy(_))));
+        group.count(writes[3], 100);
+        group.pass(100);
+    }
+    let (leader, now) = (group.leader, group.now);
+    group.host(leader).shard.set_room(now, Room::Tight);
+    let renewal = group.write(leader, "wind");
+    group.count(renewal, 100);
+}
+
+/// Goal: a group writes within five seconds after its quorum is back. Method: two members change
+/// views for minutes; one of the others returns, whoever is to lead then.
+#[test]
+fn the_backoff_of_views_ends_with_the_outage() {
+    for outage_ms in [130_000, 132_000, 134_000, 136_000] {
+        let mut group = Group::new(Kind::Pbft);
+        group.fill(1, 10);
+        [3, 4].into_iter().for_each(|node| group.disconnect(NodeId(node)));
+        [1, 2].into_iter().for_each(|node| _ = group.write(NodeId(node), "a"));
+        group.pass(outage_ms);
+        assert!(group.epochs() > 7, "views have failed");
+        group.connect(NodeId(3));
+        let applied = group.status(NodeId(1)).applied;
+        group.within(5_000, |group| group.status(NodeId(1)).applied > applied);
+    }
+}
+
+/// Method: votes are lost for a minute, and the member that will be back has the shorter log.
+#[test]
+fn the_backoff_of_elections_ends_when_a_voter_is_back() {
+    let mut group = Group::new(Kind::Raft);
+    let away = group.third;
+    group.disconnect(away);
+    group.fill(1, 10);
+    group.lose(|sent| !sent.name.starts_with("PreVote"));
+    group.pass(60_000);
+    assert!(group.epochs() > 4 && group.leads().is_none());
+    group.lose(|_| false);
+    group.connect(away);
+    group.within(2_200, |group| group.leads().is_some());
+}
