@@ -5,7 +5,10 @@ mod auth;
 mod backup;
 mod cluster;
 mod compare;
+#[path = "../../../conformance/src/nemesis/faulty_disk.rs"]
+mod fault_file;
 mod gateway;
+mod health;
 mod language;
 mod leases;
 mod locks;

@@ -97,7 +97,8 @@ impl Drop for Node {
     }
 }
 
-/// What must be the same in two runs: not times and sizes, nor how wide that makes a table.
+/// What must be the same in two runs: not times, sizes and the cluster's id, nor how wide they make
+/// a table.
 fn comparable(text: &str) -> String {
     let mut kept = String::new();
     let mut after = "";
@@ -105,9 +106,9 @@ fn comparable(text: &str) -> String {
         let bare = word.trim_end_matches([' ', '\n', ',', ':', '|', '+']);
         let is_number = bare.starts_with(|first: char| first.is_ascii_digit());
         let ends = &word[bare.len()..];
-        if is_number
-            && (after.ends_with("took = ") || after == "\"dbSize\":" || after == "\"dbSizeInUse\":")
-        {
+        let is_size = after == "\"dbSize\":" || after == "\"dbSizeInUse\":";
+        let is_id = after.ends_with("\"cluster_id\":") || kept.ends_with("\"ClusterID\" :");
+        if is_id && !bare.is_empty() || is_number && (after.ends_with("took = ") || is_size) {
             kept += "N";
         } else if bare == "kB" || bare == "MB" {
             kept.truncate(

@@ -40,7 +40,7 @@ impl Etcd {
         let (revision, from) = match self.0.revision(asked, first, true).await {
             // The group may have stopped for one of them.
             Err(status) if status.code() == Code::Unavailable && !alarms.is_empty() => {
-                (0, self.0.answerer(0))
+                (0, self.0.answerer(first, 0))
             }
             answered => answered?,
         };

@@ -3,7 +3,7 @@
 //! A group borrows a lease when one of its keys first uses it, and keeps it as long as the granting
 //! group (the lender) has it. So grants and renewals wait only for the first routed group.
 
-use super::{Etcd, asked::Asked, reach::SHORT_WAIT, shared::Answered};
+use super::{Etcd, asked::Asked, error, reach::SHORT_WAIT, shared::Answered};
 use futures_util::future::join_all;
 use roadstead_kv::{HeldLease, KvError, LeaseRequest, NodeRequest, Request, RequestOp, TxnRequest};
 use roadstead_spec::GroupId;
@@ -115,7 +115,7 @@ impl Etcd {
         let (is_named, asked) = (asked.group.is_some(), &Asked::by_this_node().within(SHORT_WAIT));
         let held = async |group| {
             let held = match self.held(asked, group, ids, serializable).await {
-                Err(why) if !serializable && why.code() != Code::NotFound => {
+                Err(why) if !serializable && !error::is_absent(&why) => {
                     self.held(asked, group, ids, true).await
                 }
                 held => held,

@@ -7,7 +7,7 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
-use roadstead_spec::{Index, NodeId};
+use roadstead_spec::{GroupId, Index, NodeId};
 use std::collections::BTreeMap;
 use tonic::{Request, Response, Status, async_trait};
 
@@ -128,7 +128,9 @@ impl Etcd {
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
         let scheme = if self.0.has_tls { "https://" } else { "http://" };
         let is_go = agent.is_some_and(|it| it.contains("grpc-go/"));
-        let header = self.0.answerer(group.as_ref().map_or(0, |group| group.epoch)).header(0);
+        let of_group = |it: &GroupStatus| Some(self.0.answerer(GroupId::new(it.id)?, it.epoch));
+        let from = group.as_ref().and_then(of_group);
+        let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
         let node = self.0.handle.status().await.ok_or_else(error::stopped)?;
         Ok(Seen { node, group, scheme, is_go, header })
     }

@@ -70,7 +70,7 @@ impl Etcd {
                 Ok(false) => {}
                 // Waiting does not help a group that is absent, or has other users.
                 Err(status)
-                    if matches!(status.code(), Code::NotFound | Code::FailedPrecondition) =>
+                    if error::is_absent(&status) || status.code() == Code::FailedPrecondition =>
                 {
                     return Err(status);
                 }

@@ -74,9 +74,10 @@ impl election::election_server::Election for Etcd {
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (out, responses) = mpsc::channel(1);
         tokio::spawn(async move {
+            let observed = queue.guard(async { Err::<(), _>(observe(&queue, &out).await) });
             tokio::select! {
                 () = out.closed() => {}
-                why = observe(&queue, &out) => drop(out.send(Err(why)).await),
+                Err(why) = observed => drop(out.send(Err(why)).await),
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(responses))))

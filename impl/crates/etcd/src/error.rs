@@ -5,12 +5,14 @@
 //! *Unavailable* `etcdserver: request timed out`: a write may have happened or may still happen.
 //! etcd's own clients retry a write after neither; a caller that retries must know that the write
 //! is idempotent.
+//!
+//! Whatever means "ask another member" is *Unavailable*. Clients take any other code as final.
 
 use super::keyspace::NoGroup;
 use roadstead_base::response::{Rejection, Response};
 use roadstead_kv::{AuthError, KvError};
 use roadstead_node::GroupError;
-use roadstead_shard::{NotChanged, NotPassedOn};
+use roadstead_shard::{NotChanged, NotPassedOn, Trouble};
 use roadstead_spec::GroupId;
 use tonic::{Code, Status};
 
@@ -28,6 +30,8 @@ const STOPPED: &str = "etcdserver: server stopped";
 const NOT_LEADER: &str = "etcdserver: not leader";
 const BAD_TRANSFEREE: &str = "etcdserver: bad leader transferee";
 const TRANSFER_TIMEOUT: &str = "etcdserver: request timed out, leader transfer took too long";
+/// Ends each message about a group that is not on this node.
+const ABSENT: &str = "`roadstead group list` shows what is where";
 const KEY_NOT_FOUND: &str = "etcdserver: key not found";
 
 /// What the service refused.
@@ -93,15 +97,17 @@ pub(super) fn of_group(group: GroupId, response: &Response) -> Status {
 
 fn rejected(group: GroupId, rejection: &Rejection) -> Status {
     match rejection {
-        Rejection::NotLeader { .. } => Status::unavailable(NO_LEADER),
+        Rejection::NotLeader { .. } => no_leader(),
         Rejection::DeadlineExceeded => Status::unavailable(TIMEOUT),
         Rejection::ShuttingDown => stopped(),
+        Rejection::Busy(why) if rejection.is_not_ready() => {
+            Status::unavailable(format!("roadstead: group {group}: {why}; ask another member"))
+        }
         Rejection::Busy(_) => too_many_requests(),
         Rejection::NoSpace { .. } => Status::resource_exhausted(NO_SPACE),
         Rejection::TooLarge { .. } => Status::invalid_argument(REQUEST_TOO_LARGE),
-        Rejection::NoSuchGroup => Status::not_found(format!(
-            "roadstead: group {group} is not on this node; ask one of its members (`roadstead \
-             group list` shows what is where)"
+        Rejection::NoSuchGroup => Status::unavailable(format!(
+            "roadstead: group {group} is not on this node; ask one of its members; {ABSENT}"
         )),
         Rejection::GroupFailed(reason) => Status::unavailable(format!(
             "roadstead: group {group} has stopped on this node ({reason}); ask another member"
@@ -118,6 +124,38 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
             Status::failed_precondition(format!("roadstead: group {group}: {rejection}"))
         }
     }
+}
+
+/// A routed group that was looked for on the peers, too.
+pub(super) fn nowhere(group: GroupId) -> Status {
+    Status::unavailable(format!(
+        "roadstead: group {group} is neither on this node nor on a peer that it can ask; {ABSENT}"
+    ))
+}
+
+/// Whether a request has failed because its group is not there.
+pub(super) fn is_absent(status: &Status) -> bool {
+    status.message().ends_with(ABSENT)
+}
+
+/// Whether a request has failed because the node ends.
+pub(super) fn has_stopped(status: &Status) -> bool {
+    status.message() == STOPPED
+}
+
+/// Whether the same request may succeed here in a moment.
+pub(super) fn is_transient(status: &Status) -> bool {
+    [NO_LEADER, TIMEOUT, TOO_MANY_REQUESTS].contains(&status.message())
+}
+
+/// Nothing has happened.
+pub(super) fn no_leader() -> Status {
+    Status::unavailable(NO_LEADER)
+}
+
+/// This member does not keep up with its group.
+pub(super) fn of_trouble(group: GroupId, trouble: Trouble) -> Status {
+    Status::unavailable(format!("roadstead: {}", roadstead_node::explain_trouble(group, trouble)))
 }
 
 /// Why another member does not lead. Source: etcd's `MoveLeader` in `v3rpc/maintenance.go` and
@@ -144,7 +182,10 @@ pub(super) fn of_transfer(group: GroupId, error: &GroupError) -> Status {
 pub(super) fn of_change(error: &GroupError) -> Status {
     match error {
         GroupError::NotChanged { why: NotChanged::Unknown, .. } => unknown(),
-        GroupError::NotChanged { why: NotChanged::NoLeader, .. } => Status::unavailable(NO_LEADER),
+        GroupError::NotChanged { why: NotChanged::NoLeader, .. } => no_leader(),
+        GroupError::NotChanged { why: NotChanged::NotHere, .. }
+        | GroupError::NoSuchGroup(_)
+        | GroupError::ShuttingDown => Status::unavailable(format!("roadstead: {error}")),
         _ => Status::failed_precondition(format!("roadstead: {error}")),
     }
 }
@@ -311,6 +352,22 @@ mod tests {
         ];
         for (status, code, text) in cases {
             assert_eq!((status.code(), status.message()), (code, text));
+        }
+    }
+
+    #[test]
+    fn what_another_member_may_serve_is_unavailable() {
+        for rejection in [
+            Rejection::NoSuchGroup,
+            Rejection::OPENING,
+            Rejection::CATCHING_UP,
+            Rejection::DISPUTED,
+            Rejection::ShuttingDown,
+            Rejection::GroupFailed("why".into()),
+        ] {
+            let status = rejected(GroupId::DEFAULT, &rejection);
+            assert_eq!(status.code(), Code::Unavailable, "{rejection}");
+            assert_eq!(is_absent(&status), rejection == Rejection::NoSuchGroup);
         }
     }
 }

@@ -3,15 +3,25 @@
 //! etcd's single keyspace may be split across groups here. The first routed group grants, renews
 //! and expires a lease. The others [borrow](super::borrowed) it when one of their keys uses it.
 
-use super::{Etcd, asked::Asked, error, shared::Answered};
+use super::{
+    Etcd,
+    asked::Asked,
+    error,
+    monitor::Monitor,
+    reach::{PAUSE, left},
+    shared::Answered,
+};
 use futures_util::future::{join, join_all};
 use rand::{TryRng, rngs::SysRng};
 use roadstead_kv as kv;
 use roadstead_kv::{HeldLease, LeaseRequest, LeaseResponse, NodeRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
 use roadstead_spec::GroupId;
-use std::collections::BTreeSet;
-use tokio::sync::mpsc;
+use std::{collections::BTreeSet, time::Duration};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 use tonic::{
     Code, Response, Status, Streaming, async_trait,
     codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
@@ -26,6 +36,8 @@ pub(super) const DEFAULT_TTL: i64 = 60;
 
 /// Renewals of one stream that share an entry of the log.
 const RENEWALS_MAX: usize = 512;
+/// How often a renewal that waits looks whether its group has another leader.
+const LEADER_INTERVAL: Duration = Duration::from_millis(50);
 
 #[async_trait]
 impl lease_server::Lease for Etcd {
@@ -57,7 +69,9 @@ impl lease_server::Lease for Etcd {
         let others = holders.iter().map(|(it, _)| self.change_leases(asked, *it, revoke.clone()));
         for here in join_all(others).await {
             match here {
-                Err(status) if status.code() != Code::NotFound => return Err(status),
+                Err(why) if why.code() != Code::NotFound && !error::is_absent(&why) => {
+                    return Err(why);
+                }
                 here => outcome = outcome.or(here),
             }
         }
@@ -72,19 +86,24 @@ impl lease_server::Lease for Etcd {
         request: tonic::Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Answer<BoxStream<pb::LeaseKeepAliveResponse>> {
         let asked = Asked::of(&request, &self.0.policy)?;
+        let home = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
+        self.0.admit(&asked, home)?;
+        let monitor = Monitor::of_forwarded(&self.0, &asked, home);
         let (out, responses) = mpsc::channel(32);
         let (etcd, mut requests) = (self.clone(), request.into_inner());
         tokio::spawn(async move {
-            while let Some(ids) = arrived(&mut requests).await {
-                let renewed = match etcd.renew(&asked, ids).await {
-                    Ok(renewed) => renewed,
-                    Err(status) => return drop(out.send(Err(status)).await),
-                };
-                for response in renewed {
-                    if out.send(Ok(response)).await.is_err() {
-                        return;
+            let renewals = async {
+                while let Some(ids) = arrived(&mut requests).await {
+                    for response in etcd.renew(&asked, ids).await? {
+                        if out.send(Ok(response)).await.is_err() {
+                            return Ok(());
+                        }
                     }
                 }
+                Ok(())
+            };
+            if let Err(status) = monitor.guard(&etcd.0, home, renewals).await {
+                let _ = out.send(Err(status)).await;
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
@@ -194,11 +213,36 @@ impl Etcd {
         // are asked at once: one without a leader must not keep the renewal from the others.
         let counts = |held: &HeldLease| held.lender.is_none();
         let others = holders.iter().filter(|(_, held)| held.iter().any(counts));
-        let others = others.map(|(group, _)| self.change_leases(asked, *group, renew.clone()));
-        let (renewed, others) =
-            join(self.change_leases(asked, home, renew.clone()), join_all(others)).await;
+        let others = others.map(|(group, _)| self.renew_in(asked, *group, &renew));
+        let (renewed, others) = join(self.renew_in(asked, home, &renew), join_all(others)).await;
         others.into_iter().try_for_each(|here| here.map(drop))?;
         renewed
+    }
+
+    /// A renewal may happen twice, so it is repeated until the deadline: when its outcome is
+    /// unknown, and when a new leader is elected while the old one keeps it waiting.
+    async fn renew_in(&self, asked: &Asked, group: GroupId, renew: &LeaseRequest) -> Leased {
+        let deadline = Instant::now() + asked.timeout;
+        let leader = || self.0.handle.condition(group).and_then(|condition| condition.leader);
+        loop {
+            let (before, asked) = (leader(), &Asked { timeout: left(deadline), ..asked.clone() });
+            let new_leader = async {
+                sleep(LEADER_INTERVAL).await;
+                while leader().is_none_or(|now| Some(now) == before) {
+                    sleep(LEADER_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                renewed = self.change_leases(asked, group, renew.clone()) => match renewed {
+                    Err(why) if error::is_transient(&why) && left(deadline) > PAUSE => {
+                        sleep(PAUSE).await;
+                    }
+                    renewed => return renewed,
+                },
+                () = new_leader => {}
+            }
+        }
     }
 
     async fn home_of(&self, asked: &Asked, id: i64) -> Result<GroupId, Status> {

@@ -12,6 +12,7 @@ mod auth;
 mod borrowed;
 mod cluster;
 mod copies;
+mod counters;
 mod election;
 mod error;
 mod front;
@@ -24,6 +25,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod memory;
+mod monitor;
 mod passwords;
 mod permission;
 mod queue;
@@ -135,6 +137,7 @@ impl Etcd {
             keyspace,
             reach: reach::Reach::default(),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
+            terms: counters::Terms::default(),
             member_id: options.node.0.into(),
             has_tls: options.tls.is_some(),
             progress_interval: options.etcd.progress_interval(),

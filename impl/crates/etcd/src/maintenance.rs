@@ -1,7 +1,7 @@
 //! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
 //! `snapshot save` call.
 
-use super::{ETCD_VERSION, Etcd, asked::Asked, error};
+use super::{ETCD_VERSION, Etcd, asked::Asked, error, monitor::Monitor};
 use bytes::Bytes;
 use roadstead_base::api_types::GroupStatus;
 use roadstead_kv as kv;
@@ -34,7 +34,7 @@ impl maintenance_server::Maintenance for Etcd {
             })?;
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         Ok(Response::new(pb::StatusResponse {
-            header: self.0.answerer(status.epoch).header(revision),
+            header: self.0.answerer(group, status.epoch).header(revision),
             version: ETCD_VERSION.to_owned(),
             db_size: bytes,
             db_size_in_use: bytes,
@@ -102,10 +102,12 @@ impl maintenance_server::Maintenance for Etcd {
         let groups = self.0.groups_of(&asked)?;
         let (out, responses) = mpsc::channel(1);
         let etcd = self.clone();
+        let first = *groups.first().ok_or_else(error::stopped)?;
         tokio::spawn(async move {
+            let copy = etcd.copy_groups(&asked, groups, &out);
             tokio::select! {
                 () = out.closed() => {}
-                result = etcd.copy_groups(&asked, groups, &out) => {
+                result = Monitor::new(&asked).guard(&etcd.0, first, copy) => {
                     if let Err(why) = result {
                         let _ = out.send(Err(why)).await;
                     }
@@ -124,7 +126,7 @@ impl maintenance_server::Maintenance for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let group = self.0.group_without_keys(asked)?;
         let request = Request::HashKv(HashKvRequest { revision: request.into_inner().revision });
-        let answered = self.0.query(asked, group, &request, true).await?;
+        let answered = self.0.query_here(asked, group, &request).await?;
         match answered.response()? {
             kv::Response::HashKv(hashed) => Ok(Response::new(pb::HashKvResponse {
                 header: answered.from.header(hashed.revision),
@@ -182,6 +184,11 @@ impl Etcd {
             .await
             .into_iter()
             .map(|it| format!("memberID:{} alarm:{} ", it.member_id, it.alarm().as_str_name()));
-        no_leader.into_iter().chain(alarms).collect()
+        let trouble = GroupId::new(status.id).and_then(|group| self.0.applies(group).err());
+        no_leader
+            .into_iter()
+            .chain(trouble.map(|it| it.message().to_owned()))
+            .chain(alarms)
+            .collect()
     }
 }

@@ -2,7 +2,9 @@
 //! uses etcd's key layout, so callers of these services and client-side implementations share one
 //! queue. Source: etcd's `client/v3/concurrency`.
 
-use super::{Etcd, asked::Asked, error, lease::DEFAULT_TTL, shared::Answered, watch};
+use super::{
+    Etcd, asked::Asked, error, lease::DEFAULT_TTL, monitor::Monitor, shared::Answered, watch,
+};
 use bytes::Bytes;
 use roadstead_kv as kv;
 use roadstead_kv::{
@@ -123,6 +125,14 @@ impl Queue {
         watch::changed(&self.etcd, self.group, watch::Wanted { key, range_end }, revision).await
     }
 
+    /// Waits for something in the queue, for as long as this member serves.
+    pub(super) async fn guard<T>(
+        &self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        Monitor::new(&self.asked).guard(&self.etcd.0, self.group, work).await
+    }
+
     /// Carries a transaction out.
     pub(super) async fn txn(&self, txn: TxnRequest) -> Result<(Header, kv::TxnResponse), Status> {
         let answered = self.etcd.write_keys(&self.asked, self.group, &Request::Txn(txn)).await?;
@@ -149,7 +159,7 @@ impl Waiter {
             };
             let (etcd, group) = (&self.queue.etcd, self.queue.group);
             let wanted = watch::Wanted { key: before.key, range_end: Bytes::new() };
-            watch::changed(etcd, group, wanted, revision).await?;
+            self.queue.guard(watch::changed(etcd, group, wanted, revision)).await?;
         }
     }
 }

@@ -3,7 +3,8 @@
 
 use super::{
     asked::Asked,
-    shared::{Answered, Shared, encode, query},
+    error,
+    shared::{Answered, Shared, encode, goes_to_leader, query},
 };
 use roadstead_base::response::{Rejection, Response};
 use roadstead_kv::{NodeRequest, Request};
@@ -118,15 +119,12 @@ impl Shared {
     ) -> Result<Answered, Status> {
         let here = self.ask(asked, group, operation.clone()).await;
         // Clients may name any group. Only routed ones are looked for elsewhere.
-        let is_absent = here.as_ref().is_err_and(|status| status.code() == tonic::Code::NotFound);
+        let is_absent = here.as_ref().is_err_and(error::is_absent);
         if !is_absent || !self.keyspace.groups().any(|routed| routed == group) {
             return here;
         }
         match self.ask_members(asked, group, operation, true).await {
-            Response::Rejected(Rejection::NoSuchGroup) => Err(Status::not_found(format!(
-                "roadstead: group {group} is neither on this node nor on a peer that it can ask; \
-                 `roadstead group list` shows what is where"
-            ))),
+            Response::Rejected(Rejection::NoSuchGroup) => Err(error::nowhere(group)),
             response => self.answered(asked, group, response),
         }
     }
@@ -148,7 +146,10 @@ impl Shared {
                 self.handle.request_as_node(None, group, operation.clone(), left(deadline)).await
             };
             let has_no_leader = matches!(response, Response::Rejected(Rejection::NotLeader { .. }));
-            if !has_no_leader || asked.require_leader || left(deadline) <= PAUSE {
+            let waits = has_no_leader && !asked.require_leader;
+            if !(waits || (!of_peers && goes_to_leader(&operation, &response)))
+                || left(deadline) <= PAUSE
+            {
                 return response;
             }
             sleep(PAUSE).await;

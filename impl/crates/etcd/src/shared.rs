@@ -3,11 +3,12 @@
 use super::{
     answer::Answerer,
     asked::{Asked, Policy},
+    counters::Terms,
     error,
     keyspace::Keyspace,
     memory::{self, Share},
     passwords::Passwords,
-    reach::Reach,
+    reach::{PAUSE, Reach, left},
     watch::Feeds,
 };
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// What the services share.
@@ -37,7 +39,9 @@ pub(super) struct Shared {
     pub(super) watches: AtomicQuota,
     pub(super) keyspace: Keyspace,
     pub(super) reach: Reach,
+    /// What the cluster ids of all groups are made from.
     pub(super) cluster_id: u64,
+    pub(super) terms: Terms,
     pub(super) member_id: u64,
     pub(super) has_tls: bool,
     /// Time between progress notifications of a watch.
@@ -136,16 +140,15 @@ impl Shared {
         asked.group.map_or_else(|| self.all_groups(), |group| Ok(vec![group]))
     }
 
-    /// The group of a request with keys.
+    /// The group of a request with keys, if this member [admits](Self::admit) it.
     pub(super) fn group_of<'a>(
         &self,
         asked: &Asked,
         ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
     ) -> Result<GroupId, Status> {
-        asked
-            .group
-            .map_or_else(|| self.keyspace.group_of(ranges), Ok)
-            .map_err(|why| error::no_group(&why))
+        let group = asked.group.map_or_else(|| self.keyspace.group_of(ranges), Ok);
+        let group = group.map_err(|why| error::no_group(&why))?;
+        self.admit(asked, group).map(|()| group)
     }
 
     /// Replicates a request.
@@ -174,6 +177,20 @@ impl Shared {
         self.ask(asked, group, query(encode(asked, request), serializable)).await
     }
 
+    /// A stale read about this member itself, which the leader must not answer in its place.
+    pub(super) async fn query_here(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+    ) -> Result<Answered, Status> {
+        if self.reach.is_closed(group) {
+            return self.query(asked, group, request, true).await;
+        }
+        let response = self.ask_members(asked, group, query(encode(asked, request), true), false);
+        self.answered(asked, group, response.await)
+    }
+
     /// Waits for a leader while there is none, unless the client does not want to.
     pub(super) async fn ask(
         &self,
@@ -185,7 +202,7 @@ impl Shared {
         let response = if is_own {
             self.ask_members(asked, group, operation, false).await
         } else if asked.require_leader {
-            self.handle.request(group, operation, asked.timeout).await
+            self.ask_with_leader(asked, group, operation).await
         } else {
             Group::of(self.handle.clone(), group, asked.timeout).request(operation).await
         };
@@ -196,6 +213,18 @@ impl Shared {
             return Err(error::waits_for_users(group));
         }
         self.answered(asked, group, response)
+    }
+
+    /// Waits for no leader, but repeats a read that is to go to one.
+    async fn ask_with_leader(&self, asked: &Asked, group: GroupId, what: Operation) -> Response {
+        let deadline = Instant::now() + asked.timeout;
+        loop {
+            let response = self.handle.request(group, what.clone(), left(deadline)).await;
+            if !goes_to_leader(&what, &response) || left(deadline) <= PAUSE {
+                return response;
+            }
+            sleep(PAUSE).await;
+        }
     }
 
     /// Whether a closed gate, and not the lack of a leader, keeps clients out of a group.
@@ -219,12 +248,7 @@ impl Shared {
         let alone = || self.calls.account();
         let account = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
         let held = memory::admit_answer(&account, bytes.len()).map_err(|_| refused)?;
-        Ok(Answered { group, from: self.answerer(term.0), bytes, held })
-    }
-
-    /// Who answers, in a term.
-    pub(super) fn answerer(&self, raft_term: u64) -> Answerer {
-        Answerer { cluster_id: self.cluster_id, member_id: self.member_id, raft_term }
+        Ok(Answered { group, from: self.answerer(group, term.0), bytes, held })
     }
 
     /// The newest revision of the group's data on this node, and its term.
@@ -255,6 +279,12 @@ impl Shared {
         let status = self.handle.group(group).await;
         status.ok_or_else(|| error::of_group(group, &Response::Rejected(Rejection::NoSuchGroup)))
     }
+}
+
+/// Whether a read was handed back because its member has begun to lag. It is to be asked again.
+pub(super) const fn goes_to_leader(operation: &Operation, response: &Response) -> bool {
+    matches!(operation, Operation::Query { .. })
+        && matches!(response, Response::Rejected(Rejection::NotLeader { leader: Some(_) }))
 }
 
 /// A query.

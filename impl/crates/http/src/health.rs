@@ -1,6 +1,6 @@
 //! The probes `/livez` and `/readyz` for orchestrators and load balancers, in the format of etcd
-//! and Kubernetes: `ok` or 503; `?verbose` adds a line per check, and `?exclude=NAME` skips a
-//! check.
+//! and Kubernetes: `ok` or 503; `?verbose` adds a line per check, `?exclude=NAME` skips a check,
+//! and `/readyz/NAME` makes only that one.
 //!
 //! They check this node, not the cluster: a live node must not be restarted because its peers are
 //! down.
@@ -11,41 +11,76 @@ use axum::{
     http::StatusCode,
     routing::get,
 };
-use roadstead_base::api_types::{GroupCounts, NodeStatus};
-use roadstead_node::Handle;
-use std::fmt::Write;
+use roadstead_base::api_types::{GroupCounts, NamedAlarm};
+use roadstead_node::{Conditions, Handle};
+use std::{fmt::Write, slice};
+
+/// What the checks look at.
+#[derive(Default)]
+struct Node {
+    groups: GroupCounts,
+    conditions: Conditions,
+    /// The reason of an alarm `corrupt` about this node.
+    corrupt: Option<String>,
+}
 
 /// A question about a node, and why the answer is no.
-type Check = (&'static str, fn(&NodeStatus) -> Result<(), String>);
+type Check = (&'static str, fn(&Node) -> Option<String>);
 
 /// A process that does not pass them is to be restarted. That it answers at all says that its event
 /// loop runs.
-const LIVE: &[Check] = &[("ping", |_| Ok(()))];
+const LIVE: &[Check] = &[("ping", |_| None)];
 /// A node that does not pass them is to get no requests.
-const READY: &[Check] = &[("ping", |_| Ok(())), ("leader", |status| leader(status.groups))];
+const READY: &[Check] = &[("ping", |_| None), ("leader", leader), ("apply", apply)];
+
+/// The names that etcd has, for probes that were written for it. Source: etcd's
+/// `server/etcdserver/api/etcdhttp/health.go`.
+const LIVE_OF_ETCD: &[Check] = &[("serializable_read", |_| None)];
+const READY_OF_ETCD: &[Check] = &[
+    ("data_corruption", |node| node.corrupt.clone()),
+    ("serializable_read", apply),
+    ("linearizable_read", |node| default_leader(node).or_else(|| apply(node))),
+    // A learner serves all requests here.
+    ("non_learner", |_| None),
+];
 
 pub(super) fn router(handle: Handle) -> Router {
     let asked = |checks: &'static [Check]| {
         get(move |State(handle): State<Handle>, RawQuery(query): RawQuery| async move {
-            let status = handle.status().await;
-            status.map_or(
+            look(&handle).await.map_or(
                 (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned()),
-                |status| answer(checks, &status, query.as_deref().unwrap_or_default()),
+                |node| answer(checks, &node, query.as_deref().unwrap_or_default()),
             )
         })
     };
-    Router::new().route("/livez", asked(LIVE)).route("/readyz", asked(READY)).with_state(handle)
+    let mut router = Router::new();
+    for (path, checks, of_etcd) in
+        [("/livez", LIVE, LIVE_OF_ETCD), ("/readyz", READY, READY_OF_ETCD)]
+    {
+        router = router.route(path, asked(checks));
+        for check in checks.iter().chain(of_etcd) {
+            router = router.route(&format!("{path}/{}", check.0), asked(slice::from_ref(check)));
+        }
+    }
+    router.with_state(handle)
 }
 
-fn answer(checks: &[Check], status: &NodeStatus, query: &str) -> (StatusCode, String) {
+async fn look(handle: &Handle) -> Option<Node> {
+    let status = handle.status().await?;
+    let is_own = |it: &NamedAlarm| it.kind == NamedAlarm::CORRUPT && it.node == status.node;
+    let corrupt = handle.named_alarms().await.into_iter().find(is_own).map(|alarm| alarm.reason);
+    Some(Node { groups: status.groups, conditions: handle.conditions(), corrupt })
+}
+
+fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
     let excluded =
         |name: &str| query.split('&').any(|part| part.strip_prefix("exclude=") == Some(name));
     let verbose = query.split('&').any(|part| part.split('=').next() == Some("verbose"));
     let (mut lines, mut passed) = (String::new(), true);
     for (name, check) in checks.iter().filter(|(name, _)| !excluded(name)) {
-        let _ = match check(status) {
-            Ok(()) => writeln!(lines, "[+]{name} ok"),
-            Err(why) => {
+        let _ = match check(node) {
+            None => writeln!(lines, "[+]{name} ok"),
+            Some(why) => {
                 passed = false;
                 writeln!(lines, "[-]{name} failed: {why}")
             }
@@ -60,34 +95,29 @@ fn answer(checks: &[Check], status: &NodeStatus, query: &str) -> (StatusCode, St
 
 /// One group that has lost its quorum does not make the others worse; a node without any leader is
 /// cut off, or has just started.
-fn leader(groups: GroupCounts) -> Result<(), String> {
-    let GroupCounts { total, leaderless, failed, .. } = groups;
-    if total > 0 && leaderless + failed == total {
-        return Err(format!(
-            "none of the node's {total} groups knows a leader; `roadstead status` says why"
-        ));
-    }
-    Ok(())
+fn leader(node: &Node) -> Option<String> {
+    let GroupCounts { total, leaderless, failed, .. } = node.groups;
+    (total > 0 && leaderless + failed == total).then(|| {
+        format!("none of the node's {total} groups knows a leader; `roadstead status` says why")
+    })
+}
+
+fn default_leader(node: &Node) -> Option<String> {
+    let Some(default) = node.conditions.of_default_group() else { return leader(node) };
+    let why = "the default group knows no leader; `roadstead status` says why";
+    default.leader.is_none().then(|| why.to_owned())
+}
+
+fn apply(node: &Node) -> Option<String> {
+    node.conditions.unready()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_base::api_types::StorageStatus;
 
-    fn node(groups: GroupCounts) -> NodeStatus {
-        NodeStatus {
-            node: 1,
-            cluster: String::new(),
-            version: String::new(),
-            pid: 1,
-            uptime_seconds: 1.0,
-            listen: String::new(),
-            peers: Vec::new(),
-            storage: StorageStatus::default(),
-            groups,
-            alarms: Vec::new(),
-        }
+    fn node(groups: GroupCounts) -> Node {
+        Node { groups, ..Node::default() }
     }
 
     #[test]
@@ -99,15 +129,16 @@ mod tests {
         assert_eq!(ready(&served, ""), (StatusCode::OK, text("ok\n")));
         assert_eq!(
             ready(&served, "verbose"),
-            (StatusCode::OK, text("[+]ping ok\n[+]leader ok\nok\n"))
+            (StatusCode::OK, text("[+]ping ok\n[+]leader ok\n[+]apply ok\nok\n"))
         );
         assert_eq!(
             ready(&cut_off, "exclude=leader&verbose=true"),
-            (StatusCode::OK, text("[+]ping ok\nok\n"))
+            (StatusCode::OK, text("[+]ping ok\n[+]apply ok\nok\n"))
         );
         let refused = "[+]ping ok\n\
                        [-]leader failed: none of the node's 3 groups knows a leader; `roadstead \
-                       status` says why\n";
+                       status` says why\n\
+                       [+]apply ok\n";
         assert_eq!(ready(&cut_off, ""), (StatusCode::SERVICE_UNAVAILABLE, text(refused)));
         assert_eq!(
             answer(LIVE, &cut_off, ""),

@@ -10,7 +10,8 @@ use prometheus_client::{
     registry::Registry,
 };
 use roadstead_base::api_types::{AlarmKind, GroupState, GroupStatus, NamedAlarm, PeerState, Role};
-use roadstead_node::Observation;
+use roadstead_node::{Conditions, Observation};
+use roadstead_shard::Trouble;
 use roadstead_store::stats::{BOUNDS_US, Histogram, StorageStats};
 use std::{
     fmt,
@@ -21,6 +22,7 @@ use std::{
 pub(super) fn encode(
     observation: &Observation,
     named_alarms: &[NamedAlarm],
+    conditions: &Conditions,
     process: Option<Process>,
 ) -> Result<String, fmt::Error> {
     let mut all = Registry::default();
@@ -28,6 +30,7 @@ pub(super) fn encode(
     let registry = all.sub_registry_with_prefix("roadstead");
     node(registry, observation);
     alarms(registry, observation, named_alarms);
+    troubles(registry, conditions);
     peers(registry, observation);
     storage(registry, &observation.storage);
     groups(registry, &observation.groups);
@@ -270,7 +273,8 @@ fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlar
     let raised = observation.status.alarms.iter().map(|alarm| alarm.kind.name());
     let raised: Vec<&str> = raised.chain(named.iter().map(|alarm| alarm.kind.as_str())).collect();
     let kinds = AlarmKind::ALL.map(AlarmKind::name).into_iter();
-    let kinds: Vec<&str> = kinds.chain([NamedAlarm::CORRUPT, NamedAlarm::FLUSH_STALLED]).collect();
+    let named_kinds = [NamedAlarm::CORRUPT, NamedAlarm::FLUSH_STALLED, NamedAlarm::NOT_APPLYING];
+    let kinds: Vec<&str> = kinds.chain(named_kinds).collect();
     many(registry, Kind::Gauge, ("alarm", "1 while the alarm lasts"), &kinds, |kind| {
         (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(raised.contains(kind))))
     });
@@ -279,6 +283,14 @@ fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlar
     many(registry, Kind::Gauge, about, corrupt, |alarm| {
         let group = alarm.group.unwrap_or_default();
         (vec![("group", group.to_string()), ("member", alarm.node.to_string())], 1.0)
+    });
+}
+
+fn troubles(registry: &mut Registry, conditions: &Conditions) {
+    let about = ("groups_not_applying", "Members on this node that apply nothing new, by cause");
+    many(registry, Kind::Gauge, about, &Trouble::ALL, |cause| {
+        let count = conditions.troubles().filter(|(_, trouble)| trouble == cause).count();
+        (vec![("cause", cause.name().to_owned())], count as f64)
     });
 }
 

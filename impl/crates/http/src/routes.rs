@@ -175,7 +175,8 @@ async fn lead(
 async fn exposition(State(admin): State<Admin>) -> Result<impl IntoResponse, ApiError> {
     let observation = admin.handle.observe().await.ok_or_else(ApiError::ending)?;
     let process = Process::read(); // what /proc says comes from memory
-    let text = metrics::encode(&observation, &admin.handle.named_alarms().await, process)
+    let (alarms, conditions) = (admin.handle.named_alarms().await, admin.handle.conditions());
+    let text = metrics::encode(&observation, &alarms, &conditions, process)
         .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
     Ok((
         [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")],

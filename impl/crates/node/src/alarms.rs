@@ -32,7 +32,8 @@ impl Handle {
 impl EventLoop {
     pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
         let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
-        flushes.into_iter().chain(self.parts.shard.corruptions()).collect()
+        let not_applying = self.not_applying.alarm(self.parts.options.node);
+        flushes.into_iter().chain(not_applying).chain(self.parts.shard.corruptions()).collect()
     }
 }
 

@@ -2,6 +2,7 @@
 //! out the [outputs](super::outputs).
 
 use super::{
+    conditions::{NotApplying, Published},
     control::Waiting,
     fence::Told,
     handle::Command,
@@ -82,6 +83,7 @@ pub(crate) struct Parts {
     pub(crate) reclaimer: Option<Reclaimer>,
     /// `None` in memory.
     pub(crate) flushes: Option<super::alarms::FlushWatch>,
+    pub(crate) conditions: Published,
     /// Where the run is recorded.
     pub(crate) trace: Option<TraceFile>,
     /// Where the last records go when something is wrong; `None`: nowhere.
@@ -132,6 +134,7 @@ pub struct EventLoop {
     pub(super) has_cause: bool,
     /// Since when the disk runs full.
     pub(super) short_since: Option<Instant>,
+    pub(super) not_applying: NotApplying,
     /// What other nodes have said of this node's folder.
     pub(super) told: Told,
 }
@@ -162,6 +165,7 @@ impl EventLoop {
             fatal: None,
             has_cause: false,
             short_since: None,
+            not_applying: NotApplying::default(),
             told: Told::default(),
         }
     }
@@ -348,6 +352,7 @@ impl EventLoop {
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
             let outputs = shard.turn(now, backlog, &mut self.inbox);
             port.set_busy(shard.busy_groups());
+            self.publish_conditions();
             self.carry_out(outputs);
             if self.at_once.is_empty() || self.fatal.is_some() {
                 return;

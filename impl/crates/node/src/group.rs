@@ -37,7 +37,8 @@ impl Group {
         self
     }
 
-    /// Replicates a command. [`Response::Committed`] means: durable on a quorum, applied here.
+    /// Replicates a command. [`Response::Committed`] means: durable on a quorum, and seen by all
+    /// later queries here.
     /// While the group has no leader it waits for one.
     pub async fn write(&self, command: impl Into<Bytes>) -> Response {
         self.request(Operation::Write(command.into())).await
@@ -48,7 +49,8 @@ impl Group {
         self.ask(query.into(), Consistency::Linearizable).await
     }
 
-    /// Asks the state machine of this node as it is.
+    /// Asks the state machine of this node, with or without a leader. It sees every write that was
+    /// acknowledged through this node since its start. A Raft member that lags asks the leader.
     pub async fn query_stale(&self, query: impl Into<Bytes>) -> Response {
         self.ask(query.into(), Consistency::Stale).await
     }

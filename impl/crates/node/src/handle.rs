@@ -1,6 +1,9 @@
 //! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
-use super::options::{GroupError, GroupOptions};
+use super::{
+    conditions::Published,
+    options::{GroupError, GroupOptions},
+};
 use roadstead_base::{
     api_types::{GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
     response::{Rejection, Response},
@@ -137,11 +140,12 @@ pub struct Observation {
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(super) commands: mpsc::Sender<Command>,
+    pub(super) conditions: Published,
 }
 
 impl Handle {
     pub(crate) fn new(commands: mpsc::Sender<Command>) -> Self {
-        Self { commands }
+        Self { commands, conditions: Published::default() }
     }
 
     pub(super) async fn ask<T>(
@@ -154,7 +158,7 @@ impl Handle {
     }
 
     /// Hands a request to a group of this node. A write on a node that does not lead the group is
-    /// passed on to the leader.
+    /// passed on to the leader, and so is a read on a Raft member that lags.
     pub async fn request(
         &self,
         group: GroupId,

@@ -6,6 +6,7 @@
 
 mod alarms;
 mod changes;
+mod conditions;
 mod control;
 mod dumps;
 mod event_loop;
@@ -27,6 +28,8 @@ mod stored_users;
 mod threads;
 mod workers;
 
+#[doc(hidden)]
+pub use conditions::{Conditions, explain as explain_trouble};
 pub use fatal::Fatal;
 pub use files::TooFewFiles;
 pub use group::Group;

@@ -145,6 +145,7 @@ pub async fn open(
         space,
         reclaimer,
         flushes,
+        conditions: handle.conditions.clone(),
         trace,
         dumps,
     });

@@ -60,6 +60,7 @@ impl Handle {
     /// commands has room, and no request is ahead of this one.
     #[doc(hidden)]
     pub fn route(&self, groups: Vec<GroupId>) {
+        self.conditions.route(groups.clone());
         let _ = self.commands.try_send(Command::Relay(RelayCommand::Route(groups)));
     }
 

@@ -64,6 +64,7 @@ fn opens_whole(release: &str) {
         fixture.start();
         fixture.members_agree();
         list(&fixture.recorded["questions"]).iter().for_each(|question| fixture.answers(question));
+        fixture.keeps_its_cluster_id();
         fixture.cluster.kill_all();
     }
     fixture.start();
@@ -151,13 +152,29 @@ impl Fixture {
         }
     }
 
+    fn login(&self, question: &Value) -> Value {
+        let endpoint = self.cluster.endpoint(3);
+        until("a login", || {
+            admin::send(endpoint, "POST", "/v3/auth/authenticate", &question["user"]).ok()
+        })
+    }
+
+    /// The default group, which answers logins, has the id that the release gave to all groups.
+    fn keeps_its_cluster_id(&self) {
+        let id = |answer: &Value| answer["header"]["cluster_id"].clone();
+        let questions = list(&self.recorded["questions"]).iter();
+        for question in
+            questions.filter(|it| it["post"].is_string() && !id(&it["answer"]).is_null())
+        {
+            assert_eq!(id(&self.login(question)), id(&question["answer"]));
+        }
+    }
+
     fn answers(&self, question: &Value) {
         let answer = if let Some(path) = question["post"].as_str() {
-            let endpoint = self.cluster.endpoint(3);
-            let login = until("a login", || {
-                admin::send(endpoint, "POST", "/v3/auth/authenticate", &question["user"]).ok()
-            });
-            let token = format!("Authorization: {}\r\n", login["token"].as_str().unwrap());
+            let token = self.login(question)["token"].as_str().unwrap().to_owned();
+            let (endpoint, token) =
+                (self.cluster.endpoint(3), format!("Authorization: {token}\r\n"));
             admin::send_with(endpoint, "POST", path, &token, &question["body"]).unwrap()
         } else {
             let ended = self.command(&words(&question["run"]));
@@ -173,7 +190,11 @@ impl Fixture {
             let lines = serde_json::Deserializer::from_slice(&ended.stdout).into_iter::<Value>();
             lines.map(Result::unwrap).collect()
         };
-        assert!(holds(&answer, &question["answer"]), "{question}\nis answered with\n{answer}");
+        let mut recorded = question["answer"].clone();
+        // A routed or restored group counts for itself, and so has a cluster id of its own.
+        let header = recorded.get_mut("header").and_then(Value::as_object_mut);
+        header.and_then(|header| header.remove("cluster_id"));
+        assert!(holds(&answer, &recorded), "{question}\nis answered with\n{answer}");
     }
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NamedAlarm {
-    /// What it is: [`Self::CORRUPT`], [`Self::FLUSH_STALLED`], or a kind of a later release.
+    /// What it is: one of the constants below, or a kind of a later release.
     pub kind: String,
     /// The node that it is about; not always the one that reports it.
     pub node: u32,
@@ -28,6 +28,8 @@ impl NamedAlarm {
     pub const CORRUPT: &'static str = "corrupt";
     /// A database of the node does not get its data from memory into its tables.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
+    /// A member on the node does not apply what its group has committed.
+    pub const NOT_APPLYING: &'static str = "not_applying";
 
     #[doc(hidden)]
     pub fn new(kind: &str, node: u32) -> Self {

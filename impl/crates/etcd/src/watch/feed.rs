@@ -13,6 +13,7 @@ use super::{
 };
 use roadstead_base::memory::WATCH_CACHE_BYTES_MAX;
 use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
+use roadstead_shard::Trouble;
 use roadstead_spec::{
     GroupId,
     watch::{Source, Window},
@@ -59,6 +60,8 @@ struct State {
     users: u64,
     /// How many watches want to know what was there before.
     want_previous: usize,
+    /// There will be no more, and the reason is being looked for.
+    is_ending: bool,
     /// Why there will be no more.
     ended: Option<Status>,
 }
@@ -110,6 +113,7 @@ impl Feeds {
             from,
             users: users.stamp(),
             want_previous: 0,
+            is_ending: false,
             ended: None,
         };
         let feed = Arc::new(Feed { group, state: Mutex::new(state), moved: Notify::new() });
@@ -166,12 +170,17 @@ async fn run(
         _ = stopped.wait_for(|_| false) => {}
         () = follow => return,
     }
-    // The group has stopped or was removed, and a read says which. If it is back already, its
-    // revisions may be those of another history.
+    // If only this member has gone, clients resume at another. If the group is deleted or begins
+    // again, its revisions may be those of another history.
     let Some(feed) = feed.upgrade() else { return };
+    feed.lock().is_ending = true;
     tokio::time::sleep(PAUSE).await;
     let refused = etcd.0.revision(asked, feed.group, true).await.err();
-    feed.end(refused.filter(|it| !is_busy(it)).unwrap_or_else(|| {
+    let trouble = etcd.0.handle.condition(feed.group).and_then(|condition| condition.trouble);
+    let goes_on_elsewhere = |why: &Status| {
+        matches!(trouble, Some(Trouble::Removed | Trouble::Failed)) || error::has_stopped(why)
+    };
+    feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(|| {
         Status::aborted(format!(
             "roadstead: group {} may have another history on this node now; read its keys again, \
              and watch from there",
@@ -209,6 +218,11 @@ impl Feed {
     pub(super) fn now(&self) -> (Answerer, i64) {
         let state = self.lock();
         (state.from, state.window.through)
+    }
+
+    /// Whether the feed ends its watches itself, with a reason of its own.
+    pub(super) fn is_ending(&self) -> bool {
+        self.lock().is_ending
     }
 
     /// A number that changes with the users. All watches are woken then.
@@ -417,6 +431,7 @@ mod tests {
             from: Answerer { cluster_id: 1, member_id: 1, raft_term: 1 },
             users: 0,
             want_previous: 0,
+            is_ending: false,
             ended: None,
         };
         let batch = |through| Batch { through, events: Events::new([].into_iter(), false) };

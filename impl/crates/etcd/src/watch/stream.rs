@@ -1,7 +1,13 @@
 //! Serves one `Watch` stream: creates and cancels its watches, and sends their events.
 
 use super::{
-    super::{Etcd, answer::Answerer, asked::Asked, error},
+    super::{
+        Etcd,
+        answer::Answerer,
+        asked::Asked,
+        error,
+        monitor::{self, Monitor},
+    },
     cursors::{CursorId, Waker, Wanted},
     feed::{Feed, Step, changes, retry},
     message::Mark,
@@ -15,15 +21,12 @@ use roadstead_proto::etcdserverpb::{
     self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
 };
 use roadstead_spec::GroupId;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
 /// Bytes that a watch counts beside its keys.
 const WATCH_BYTES: usize = 1 << 10;
-/// How often a stream that requires a leader looks for one, and how often it may find none.
-const LEADER_INTERVAL: Duration = Duration::from_millis(500);
-const LEADERLESS_MAX: u32 = 3;
 /// Steps of watches between two looks at what the client asks.
 const STEPS_MAX: usize = 64;
 /// The id of responses that belong to no watch, or to all.
@@ -43,7 +46,7 @@ pub(super) struct Stream {
     next_id: i64,
     /// The watch that sent last.
     last: i64,
-    leaderless: u32,
+    monitor: Monitor,
     /// A progress request waits until the watches have caught up.
     progress_asked: bool,
     /// The next progress notifications, from when a watch has asked for them.
@@ -77,6 +80,7 @@ impl Drop for Watch {
 impl Stream {
     pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, permit: Permit) -> Self {
         Self {
+            monitor: Monitor::new(&asked),
             etcd,
             asked,
             out,
@@ -86,7 +90,6 @@ impl Stream {
             permit,
             next_id: 0,
             last: i64::MIN,
-            leaderless: 0,
             progress_asked: false,
             notify_at: None,
         }
@@ -97,7 +100,7 @@ impl Stream {
         mut self,
         mut requests: Streaming<pb::WatchRequest>,
     ) -> Result<(), Over> {
-        let (waker, mut look_at) = (Arc::clone(&self.waker), Instant::now() + LEADER_INTERVAL);
+        let (waker, mut look_at) = (Arc::clone(&self.waker), Instant::now() + monitor::INTERVAL);
         let mut asks_on = true;
         loop {
             tokio::select! {
@@ -109,9 +112,9 @@ impl Stream {
                     Err(status) => return Err(self.out.end(&status).await),
                 },
                 () = waker.woken() => self.send_woken().await?,
-                () = sleep_until(look_at), if self.asked.require_leader => {
-                    look_at = Instant::now() + LEADER_INTERVAL;
-                    self.look_for_leaders().await?;
+                () = sleep_until(look_at) => {
+                    look_at = Instant::now() + monitor::INTERVAL;
+                    self.look().await?;
                 }
                 () = sleep_until(self.notify_at.unwrap_or(look_at)),
                     if self.notify_at.is_some() =>
@@ -137,7 +140,7 @@ impl Stream {
     }
 
     async fn create(&mut self, request: pb::WatchCreateRequest) -> Result<(), Over> {
-        let mut now = (self.etcd.0.answerer(0), 0);
+        let mut now = (self.etcd.0.answerer_without_group(), 0);
         let response = match self.try_create(request, &mut now).await {
             Ok(id) => header(now, id),
             // Clients try again when a stream ends so. A watch that is canceled they give up.
@@ -164,14 +167,12 @@ impl Stream {
         let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
         let wanted = Wanted { key, range_end: Bytes::copy_from_slice(&request.range_end) };
         let group = self.etcd.0.group_of(&self.asked, [(&wanted.key, &wanted.range_end)])?;
-        if self.asked.require_leader && self.etcd.0.status(group).await?.leader.is_none() {
-            return Err(Status::unavailable(error::NO_LEADER));
-        }
         let permitted = self.etcd.0.feeds.users(group);
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
         // Not the feed's revision, which may be behind: a client has seen its own writes.
         let (revision, from) = retry(|| self.etcd.0.revision(&self.asked, group, true)).await?;
+        self.etcd.0.applies(group)?;
         *now = (from, revision);
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
@@ -372,17 +373,16 @@ impl Stream {
         }
     }
 
-    /// Ends the stream if one of its groups has had no leader for some time.
-    async fn look_for_leaders(&mut self) -> Result<(), Over> {
-        let mut are_led = true;
-        for group in self.feeds.keys() {
-            are_led &= self.etcd.0.status(*group).await.is_ok_and(|status| status.leader.is_some());
+    /// Ends the stream if this node cannot serve it any more. One without watches depends on the
+    /// default group.
+    async fn look(&mut self) -> Result<(), Over> {
+        let idle = self.feeds.is_empty().then(|| self.etcd.0.group_without_keys(&self.asked).ok());
+        let fed = self.feeds.iter().filter(|(_, (feed, _))| !feed.is_ending());
+        let groups = fed.map(|(group, _)| *group).chain(idle.flatten());
+        match self.monitor.look(&self.etcd.0, groups) {
+            Ok(()) => Ok(()),
+            Err(why) => Err(self.out.end(&why).await),
         }
-        self.leaderless = if are_led { 0 } else { self.leaderless + 1 };
-        if self.leaderless >= LEADERLESS_MAX {
-            return Err(self.out.end(&Status::unavailable(error::NO_LEADER)).await);
-        }
-        Ok(())
     }
 }
 

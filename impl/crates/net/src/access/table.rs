@@ -18,10 +18,12 @@ pub enum Rule {
     Root,
 }
 
-/// Method, path and rule. `{id}` stands for a group.
+/// Method, path and rule. `{id}` stands for a group, or for a probe's check.
 pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/livez", Rule::Probe),
+    ("GET", "/livez/{id}", Rule::Probe),
     ("GET", "/readyz", Rule::Probe),
+    ("GET", "/readyz/{id}", Rule::Probe),
     ("GET", "/health", Rule::Probe),
     ("GET", "/metrics", Rule::Status),
     ("GET", "/v1/status", Rule::Status),

@@ -1,0 +1,92 @@
+//! Ends streams and waiting calls that this member cannot serve any more. They end with
+//! *Unavailable*, on which etcd's clients go on with another member.
+
+use super::{asked::Asked, error, shared::Shared};
+use roadstead_shard::Trouble;
+use roadstead_spec::GroupId;
+use std::time::Duration;
+use tonic::Status;
+
+/// Time between two looks at the members.
+pub(super) const INTERVAL: Duration = Duration::from_millis(500);
+/// How often in a row a stream that requires a leader may find none. An election takes less.
+const LEADERLESS_MAX: u32 = 3;
+
+/// Watches over one stream.
+#[derive(Debug)]
+pub(super) struct Monitor {
+    require_leader: bool,
+    leaderless: u32,
+    /// Whether the stream goes on while its member has trouble.
+    bears_trouble: bool,
+}
+
+impl Monitor {
+    pub(super) fn new(asked: &Asked) -> Self {
+        Self { require_leader: asked.require_leader, leaderless: 0, bears_trouble: false }
+    }
+
+    /// For a stream whose requests the leader serves. Trouble ends it, so that its client moves on,
+    /// but not trouble that was there before: then the client may know no other member.
+    pub(super) fn of_forwarded(shared: &Shared, asked: &Asked, group: GroupId) -> Self {
+        let condition = shared.handle.condition(group);
+        let bears_trouble =
+            condition.is_some_and(|it| it.forwards && it.trouble.is_some_and(Trouble::is_lag));
+        Self { bears_trouble, ..Self::new(asked) }
+    }
+
+    /// One look at the groups that the stream depends on. One that is not here tells nothing.
+    pub(super) fn look(
+        &mut self,
+        shared: &Shared,
+        groups: impl IntoIterator<Item = GroupId>,
+    ) -> Result<(), Status> {
+        let mut are_led = true;
+        for group in groups {
+            let Some(condition) = shared.handle.condition(group) else { continue };
+            self.bears_trouble &= condition.trouble.is_some_and(Trouble::is_lag);
+            if let Some(trouble) = condition.trouble.filter(|_| !self.bears_trouble) {
+                return Err(error::of_trouble(group, trouble));
+            }
+            are_led &= condition.leader.is_some();
+        }
+        self.leaderless = if are_led || !self.require_leader { 0 } else { self.leaderless + 1 };
+        if self.leaderless >= LEADERLESS_MAX { Err(error::no_leader()) } else { Ok(()) }
+    }
+
+    /// Does the work of a stream, unless that must end first.
+    pub(super) async fn guard<T>(
+        mut self,
+        shared: &Shared,
+        group: GroupId,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match tokio::time::timeout(INTERVAL, &mut work).await {
+                Ok(done) => return done,
+                Err(_) => self.look(shared, [group])?,
+            }
+        }
+    }
+}
+
+impl Shared {
+    /// Refuses a client's request at once that would only wait here.
+    pub(super) fn admit(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
+        let Some(condition) = self.handle.condition(group) else { return Ok(()) };
+        match condition.trouble {
+            Some(trouble) if trouble.is_lag() && !condition.forwards => {
+                Err(error::of_trouble(group, trouble))
+            }
+            None if asked.require_leader && condition.leader.is_none() => Err(error::no_leader()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses what only this member's own state can answer, if that is not up to date.
+    pub(super) fn applies(&self, group: GroupId) -> Result<(), Status> {
+        let trouble = self.handle.condition(group).and_then(|condition| condition.trouble);
+        trouble.map_or(Ok(()), |trouble| Err(error::of_trouble(group, trouble)))
+    }
+}

@@ -1,0 +1,205 @@
+//! Publishes the [`Condition`] of each member, so that handlers read it without asking the event
+//! loop, and raises the alarm `not_applying`.
+
+use super::{event_loop::EventLoop, handle::Handle, open};
+use roadstead_base::api_types::NamedAlarm;
+use roadstead_shard::{Condition, Trouble};
+use roadstead_spec::{GroupId, NodeId};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+/// The conditions of a node's members.
+#[derive(Clone, Debug, Default)]
+pub struct Conditions {
+    groups: BTreeMap<GroupId, Condition>,
+    /// The groups that keys are routed to, the default group first.
+    routed: Vec<GroupId>,
+}
+
+impl Conditions {
+    /// That of the default group; `None` if there is no such group on this node.
+    pub fn of_default_group(&self) -> Option<Condition> {
+        self.groups.get(self.routed.first()?).copied()
+    }
+
+    /// The members that have trouble.
+    pub fn troubles(&self) -> impl Iterator<Item = (GroupId, Trouble)> {
+        self.groups.iter().filter_map(|(group, condition)| Some((*group, condition.trouble?)))
+    }
+
+    /// Why clients should go to another node, if they should. etcd's clients ask any node for any
+    /// key, so each routed group counts. Other groups count only if none of them serves: one that is
+    /// flooded on all its members must not take all nodes out.
+    pub fn unready(&self) -> Option<String> {
+        let routed = self.routed.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
+        let (removed, members): (Vec<_>, Vec<_>) =
+            routed.partition(|(_, trouble)| *trouble == Some(Trouble::Removed));
+        let deciding = if members.is_empty() { removed } else { members };
+        let is_none_served = self.troubles().count() == self.groups.len();
+        (deciding.into_iter().find_map(|(group, trouble)| Some((group, trouble?))))
+            .or_else(|| self.troubles().next().filter(|_| is_none_served))
+            .map(|(group, trouble)| explain(group, trouble))
+            .or_else(|| {
+                let group = self.routed.first().filter(|_| self.groups.is_empty())?;
+                Some(format!("this node is no member of group {group} yet; add it"))
+            })
+    }
+
+    fn set(&mut self, group: GroupId, condition: Option<Condition>) {
+        // A node does not become ready by deleting the data of a group that it was removed from.
+        let stays = self.routed.contains(&group)
+            && self.groups.get(&group).is_some_and(|it| it.trouble == Some(Trouble::Removed));
+        match condition {
+            Some(condition) => drop(self.groups.insert(group, condition)),
+            None if stays => {}
+            None => drop(self.groups.remove(&group)),
+        }
+    }
+}
+
+/// What is wrong with a member, in a sentence.
+#[doc(hidden)]
+pub fn explain(group: GroupId, trouble: Trouble) -> String {
+    format!("this node's member of group {group} applies nothing new: {trouble}")
+}
+
+/// Written by the event loop, and read through each [`Handle`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Published(Arc<Mutex<Conditions>>);
+
+impl Published {
+    fn lock(&self) -> MutexGuard<'_, Conditions> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn route(&self, groups: Vec<GroupId>) {
+        self.lock().routed = groups;
+    }
+}
+
+impl Handle {
+    /// The condition of this node's member of a group, at least as new as any answer of it.
+    #[doc(hidden)]
+    pub fn condition(&self, group: GroupId) -> Option<Condition> {
+        self.conditions.lock().groups.get(&group).copied()
+    }
+
+    /// Those of all members.
+    #[doc(hidden)]
+    pub fn conditions(&self) -> Conditions {
+        self.conditions.lock().clone()
+    }
+}
+
+/// The members that raise the alarm `not_applying`. It is one alarm for all of them, since a disk
+/// holds up thousands of groups at once.
+#[derive(Debug, Default)]
+pub(crate) struct NotApplying {
+    groups: BTreeMap<GroupId, Trouble>,
+    since: Option<Instant>,
+}
+
+impl NotApplying {
+    pub(crate) fn alarm(&self, node: NodeId) -> Option<NamedAlarm> {
+        let (group, trouble) = self.groups.first_key_value()?;
+        let mut alarm = NamedAlarm::new(NamedAlarm::NOT_APPLYING, node.0);
+        alarm.group = Some(group.get());
+        alarm.seconds = self.since?.elapsed().as_secs_f64();
+        alarm.reason = explain(*group, *trouble);
+        if self.groups.len() > 1 {
+            alarm.reason += &format!(" ({} groups in all)", self.groups.len());
+        }
+        Some(alarm)
+    }
+
+    /// Logs when the alarm begins and when it ends.
+    fn log(&mut self, node: NodeId) {
+        match (self.since, self.groups.first_key_value()) {
+            (None, Some((group, trouble))) => {
+                self.since = Some(Instant::now());
+                let (kind, reason) = (NamedAlarm::NOT_APPLYING, explain(*group, *trouble));
+                tracing::error!(%node, "alarm {kind}: {reason}");
+            }
+            (Some(_), None) => {
+                self.since = None;
+                tracing::info!(%node, "all members on this node apply again");
+            }
+            _ => {}
+        }
+    }
+}
+
+impl EventLoop {
+    /// After each turn, and before its answers leave.
+    pub(super) fn publish_conditions(&mut self) {
+        let changed = self.parts.shard.take_conditions();
+        if changed.is_empty() {
+            return;
+        }
+        let mut published = self.parts.conditions.lock();
+        for (group, condition) in changed {
+            let condition = condition
+                .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });
+            published.set(group, condition);
+            match condition.and_then(|it| it.trouble).filter(|trouble| trouble.is_lag()) {
+                Some(trouble) => self.not_applying.groups.insert(group, trouble),
+                None => self.not_applying.groups.remove(&group),
+            };
+        }
+        drop(published);
+        self.not_applying.log(self.parts.options.node);
+    }
+
+    /// 0 for the first generation of a group as it was founded. A later generation, and a group that
+    /// was recovered from one member, may have lower terms and revisions than clients have seen.
+    fn refounding(&self, group: GroupId) -> u64 {
+        let Some(record) = self.parts.registry.group(group) else { return 0 };
+        let first = open::first_incarnation(&self.parts.options, record);
+        if record.generation == 1 && record.incarnation == first { 0 } else { record.incarnation.0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Groups 1 and 2 are routed.
+    fn node(members: &[(i32, Option<Trouble>)]) -> Conditions {
+        let id = |id| GroupId::new(id).unwrap();
+        let mut node = Conditions { routed: vec![id(1), id(2)], ..Conditions::default() };
+        for &(group, trouble) in members {
+            node.set(
+                id(group),
+                Some(Condition { leader: None, trouble, forwards: true, lineage: 0 }),
+            );
+        }
+        node
+    }
+
+    #[test]
+    fn a_node_is_ready_while_its_routed_groups_serve() {
+        let (lag, removed) = (Some(Trouble::Lag), Some(Trouble::Removed));
+        for (members, is_ready) in [
+            (&[(1, None), (2, None), (3, lag)][..], true),
+            (&[(1, None), (2, lag)], false),
+            (&[(1, None), (2, removed)], true),
+            (&[(1, removed), (3, None)], false),
+            (&[(3, None), (4, lag)], true),
+            (&[(3, lag)], false),
+            (&[], false),
+        ] {
+            assert_eq!(node(members).unready().is_none(), is_ready, "{members:?}");
+        }
+        assert_eq!(Conditions::default().unready(), None, "groups may be added");
+    }
+
+    #[test]
+    fn a_removal_counts_after_the_data_is_gone() {
+        let mut node = node(&[(1, Some(Trouble::Removed)), (3, None)]);
+        node.set(GroupId::new(1).unwrap(), None);
+        assert!(node.unready().is_some_and(|why| why.contains("removed")));
+    }
+}
