@@ -226,7 +226,7 @@ async fn a_node_does_not_start_with_wrong_files() {
         (0, "missing.pem: No such file"),
         (1, "it does not fit the certificate of `cert`"),
         (2, "lacks the DNS name node-1.roadstead.internal and has node-2.roadstead.internal"),
-        (3, "other nodes will refuse it: invalid peer certificate: UnknownIssuer; an authority"),
+        (3, "other nodes will refuse it: UnknownIssuer; see that an authority"),
     ] {
         let mut options = good.clone();
         match change {

@@ -3,6 +3,7 @@
 
 #[cfg(all(feature = "etcd", feature = "evm", feature = "graphql"))]
 mod access;
+mod certificates;
 mod cluster;
 mod handshakes;
 mod http;

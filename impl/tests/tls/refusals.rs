@@ -156,35 +156,43 @@ fn where_clients_must_show_a_certificate_others_are_refused() {
     });
 }
 
-/// Goal: nobody gets a session of an older version. Method: a ClientHello of TLS 1.2, written by
-/// hand, that names no newer one.
+/// Goal: nobody gets a session of TLS 1.1, or one of TLS 1.2 with an old cipher. Method: a
+/// ClientHello written by hand, which names no newer version.
 #[test]
-fn an_older_version_is_refused() {
+fn older_versions_and_ciphers_are_refused() {
+    const PROTOCOL_VERSION: u8 = 70;
+    const HANDSHAKE_FAILURE: u8 = 40;
     run(async {
         let certificates = Certificates::new();
         let node = Node::start(secured(1, certificates.node(1, Demands::STRICT)));
-        let mut hello = vec![3, 3]; // TLS 1.2
-        hello.extend([7; 32]); // random
-        hello.push(0); // no session
-        hello.extend([0, 2, 0xc0, 0x2b]); // ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
-        hello.extend([1, 0]); // no compression
-        let extensions = [
-            &[0, 10, 0, 4, 0, 2, 0, 29][..], // groups: x25519
-            &[0, 13, 0, 4, 0, 2, 4, 3],      // signatures: ecdsa_secp256r1_sha256
-        ]
-        .concat();
-        hello.extend((extensions.len() as u16).to_be_bytes());
-        hello.extend(extensions);
-        let mut message = vec![1, 0];
-        message.extend((hello.len() as u16).to_be_bytes());
-        message.extend(hello);
-        let mut record = vec![0x16, 3, 1];
-        record.extend((message.len() as u16).to_be_bytes());
-        record.extend(message);
-        let mut hand = Hand::connect(node.address()).await;
-        hand.send(&record).await;
-        assert_eq!(hand.end().await, [0x15, 3, 3, 0, 2, 2, 70], "alert protocol_version");
-        node.closed("tls_failed", 1).await;
+        for (minor, cipher, alert) in [
+            (2, [0xc0, 0x2b], PROTOCOL_VERSION), // ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+            (3, [0xc0, 0x09], HANDSHAKE_FAILURE), // ECDHE_ECDSA_WITH_AES_128_CBC_SHA
+            (3, [0x00, 0x9c], HANDSHAKE_FAILURE), // RSA_WITH_AES_128_GCM_SHA256
+        ] {
+            let mut hello = vec![3, minor];
+            hello.extend([7; 32]); // random
+            hello.extend([0, 0, 2]); // no session, one cipher
+            hello.extend(cipher);
+            hello.extend([1, 0]); // no compression
+            let extensions = [
+                &[0, 10, 0, 4, 0, 2, 0, 29][..], // groups: x25519
+                &[0, 13, 0, 4, 0, 2, 4, 3],      // signatures: ecdsa_secp256r1_sha256
+            ]
+            .concat();
+            hello.extend((extensions.len() as u16).to_be_bytes());
+            hello.extend(extensions);
+            let mut message = vec![1, 0];
+            message.extend((hello.len() as u16).to_be_bytes());
+            message.extend(hello);
+            let mut record = vec![0x16, 3, 1];
+            record.extend((message.len() as u16).to_be_bytes());
+            record.extend(message);
+            let mut hand = Hand::connect(node.address()).await;
+            hand.send(&record).await;
+            assert_eq!(hand.end().await, [0x15, 3, 3, 0, 2, 2, alert], "{minor} {cipher:?}");
+        }
+        node.closed("tls_failed", 3).await;
     });
 }
 

@@ -187,7 +187,7 @@ pub enum CloseReason {
         found: String,
     },
     /// The certificate cannot be trusted for another reason.
-    #[error("the other end's certificate is refused: {0}; see that an authority of `ca` signed it")]
+    #[error("the other end's certificate is refused: {0}")]
     InvalidCertificate(String),
     /// The other end refuses our certificate.
     #[error(

@@ -2,9 +2,11 @@
 
 use super::{
     certificate::{Named, malformed, read_authorities, read_chain, read_key},
+    ecdsa::{self, P521Key},
     error::TlsError,
     options::TlsOptions,
-    session::names,
+    session::{KEYS, cause, names},
+    verifier::{ClientVerifier, readable},
 };
 use roadstead_spec::NodeId;
 use rustls::{
@@ -19,7 +21,8 @@ use rustls::{
         NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier,
         danger::ClientCertVerifier,
     },
-    version::TLS13,
+    sign::{CertifiedKey, SigningKey, SingleCertAndKey},
+    version::{TLS12, TLS13},
 };
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -88,18 +91,19 @@ fn verify(
     at: Duration,
 ) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     let refused = |why: String| {
-        let advice = "an authority of `ca` must sign it, for server and client authentication";
-        malformed("cert", &options.cert, format!("other nodes will refuse it: {why}; {advice}"))
+        malformed("cert", &options.cert, format!("other nodes will refuse it: {why}"))
     };
     let unfit = |error: VerifierBuilderError| malformed("ca", &options.ca, error.to_string());
     let authorities = Arc::new(authorities.clone());
     // A certificate is asked for and not demanded: what a connection needs depends on what it
     // carries, which is known later.
+    let usual = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider())
+        .allow_unauthenticated()
+        .build()
+        .map_err(unfit)?;
+    let algorithms = provider().signature_verification_algorithms;
     let verifier =
-        WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider())
-            .allow_unauthenticated()
-            .build()
-            .map_err(unfit)?;
+        Arc::new(ClientVerifier { usual, authorities: Arc::clone(&authorities), algorithms });
     let of_servers = WebPkiServerVerifier::builder_with_provider(authorities, provider())
         .build()
         .map_err(unfit)?;
@@ -113,6 +117,7 @@ fn verify(
         | Err(Error::InvalidCertificate(
             CertificateError::Expired | CertificateError::ExpiredContext { .. },
         )) => Ok(verifier),
+        Err(Error::InvalidCertificate(why)) => Err(refused(cause(&why))),
         Err(error) => Err(refused(error.to_string())),
     }
 }
@@ -126,20 +131,39 @@ type Shown = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 fn provider() -> Arc<CryptoProvider> {
     // The quickest first: whoever dials begins with it.
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
-    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
+    let ring = ring::default_provider();
+    let signature_verification_algorithms = ecdsa::added_to(ring.signature_verification_algorithms);
+    Arc::new(CryptoProvider { kx_groups, signature_verification_algorithms, ..ring })
+}
+
+/// What shows the certificates and signs with the key, if that is the first one's.
+fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndKey>, TlsError> {
+    let key: Arc<dyn SigningKey> = match P521Key::read(key) {
+        Some(key) => Arc::new(key),
+        None => provider().key_provider.load_private_key(key.clone_key()).map_err(|_| {
+            let why = "it is damaged, or of a kind that is not supported";
+            malformed("key", key_file, format!("{why}; use {KEYS}, and RSA of at most 4,096 bits"))
+        })?,
+    };
+    let first = chain.iter().take(1).map(readable).collect();
+    CertifiedKey::new(first, Arc::clone(&key)).keys_match().map_err(|error| {
+        malformed("key", key_file, format!("it does not fit the certificate of `cert`: {error}"))
+    })?;
+    Ok(Arc::new(CertifiedKey::new(chain.clone(), key).into()))
 }
 
 fn server(
     options: &TlsOptions,
     verifier: Arc<dyn ClientCertVerifier>,
-    (chain, key): &Shown,
+    shown: &Shown,
 ) -> Result<ServerConfig, TlsError> {
+    // Of TLS 1.2 rustls has only ciphers with forward secrecy and authenticated encryption. Nodes
+    // dial with TLS 1.3 alone, so no link between them can be downgraded.
     let mut config = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
+        .with_protocol_versions(&[&TLS13, &TLS12])
         .map_err(|error| malformed("key", &options.key, error.to_string()))?
         .with_client_cert_verifier(verifier)
-        .with_single_cert(chain.clone(), key.clone_key())
-        .map_err(|error| unfit(&options.key, &error))?;
+        .with_cert_resolver(certified(shown, &options.key)?);
     config.alpn_protocols = HTTP.map(<[u8]>::to_vec).to_vec();
     // Each connection proves its certificate anew: a resumed one would outlive its expiry.
     config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -159,14 +183,8 @@ pub(super) fn client(
         .with_root_certificates(authorities);
     let mut config = match shown {
         None => builder.with_no_client_auth(),
-        Some((chain, key)) => {
-            builder.with_client_auth_cert(chain, key).map_err(|error| unfit(key_file, &error))?
-        }
+        Some(shown) => builder.with_client_cert_resolver(certified(&shown, key_file)?),
     };
     config.resumption = Resumption::disabled();
     Ok(config)
-}
-
-fn unfit(key_file: &Path, error: &Error) -> TlsError {
-    malformed("key", key_file, format!("it does not fit the certificate of `cert`: {error}"))
 }

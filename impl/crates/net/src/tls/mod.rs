@@ -23,6 +23,8 @@ mod client;
 #[cfg(feature = "tls")]
 mod credentials;
 #[cfg(feature = "tls")]
+mod ecdsa;
+#[cfg(feature = "tls")]
 mod handshake;
 #[cfg(feature = "tls")]
 mod node;
@@ -30,6 +32,8 @@ mod node;
 mod reload;
 #[cfg(feature = "tls")]
 mod session;
+#[cfg(feature = "tls")]
+mod verifier;
 
 #[cfg(not(feature = "tls"))]
 pub use absent::{ClientTls, NodeTls};

@@ -57,7 +57,11 @@ pub(super) fn reason_of(error: &Error) -> CloseReason {
             expected: expected.to_str().into_owned(),
             found: names(presented),
         },
-        Error::InvalidCertificate(why) => CloseReason::InvalidCertificate(why.to_string()),
+        Error::InvalidCertificate(why) => CloseReason::InvalidCertificate(cause(why)),
+        Error::PeerIncompatible(why) => CloseReason::TlsFailed(format!(
+            "the other end offers nothing that this one takes ({why:?}); nodes take TLS 1.3, and \
+             from clients TLS 1.2 with ECDHE and AES-GCM or ChaCha20 (docs/operate/tls.md)"
+        )),
         // What a port without TLS answers, or one that takes no version or cipher of ours.
         Error::AlertReceived(
             AlertDescription::HandshakeFailure | AlertDescription::ProtocolVersion,
@@ -66,6 +70,48 @@ pub(super) fn reason_of(error: &Error) -> CloseReason {
             CloseReason::OwnCertificate(format!("{alert:?}"))
         }
         other => CloseReason::TlsFailed(other.to_string()),
+    }
+}
+
+/// The keys that certificates may have.
+pub(super) const KEYS: &str =
+    "RSA of at least 2,048 bits, Ed25519, or ECDSA on P-256, P-384 or P-521";
+
+/// What is wrong with a certificate, and what to do.
+pub(super) fn cause(error: &CertificateError) -> String {
+    use CertificateError as Why;
+    match error {
+        Why::UnknownIssuer => format!("{error}; see that an authority of `ca` signed it"),
+        Why::BadSignature => format!(
+            "{error}; it was changed, or signed by another authority of the same name or with an \
+             RSA key of fewer than 2,048 bits, or is shown without its private key"
+        ),
+        Why::UnsupportedSignatureAlgorithmContext { .. } => format!(
+            "it or an intermediate one is signed in a way that is not supported, such as with \
+             SHA-1; sign with SHA-256, SHA-384 or SHA-512, and {KEYS}"
+        ),
+        Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            format!("it or an authority has a kind of key that is not supported; use {KEYS}")
+        }
+        Why::NotValidYet | Why::NotValidYetContext { .. } => {
+            format!("{error}; compare the clocks of the machines")
+        }
+        Why::InvalidPurpose | Why::InvalidPurposeContext { .. } => format!(
+            "{error}; the extended key usage must allow client authentication, and for a node \
+             also server authentication"
+        ),
+        Why::Other(other) => match other.0.downcast_ref::<webpki::Error>() {
+            Some(webpki::Error::CaUsedAsEndEntity) => {
+                "it is marked `CA:true`, which only a client's may be".to_owned()
+            }
+            Some(webpki::Error::UnsupportedCertVersion) => {
+                "it or an intermediate one is not of X.509 version 3; only a client's may be of \
+                 version 1"
+                    .to_owned()
+            }
+            _ => other.to_string(),
+        },
+        _ => error.to_string(),
     }
 }
 
