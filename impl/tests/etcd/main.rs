@@ -15,6 +15,7 @@ mod locks;
 #[path = "../../crates/kv/tests/kv/member.rs"]
 #[allow(dead_code, reason = "the language's tests use it; here only requests are parsed")]
 mod member;
+mod members;
 mod memory;
 mod odd;
 mod permissions;

@@ -6,13 +6,13 @@ use clap::Args as ClapArgs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
-use roadstead_config::{Browsers, LogConfig, LogFormat, LogLevel, NodeConfig};
+use roadstead_config::{Extras, LogConfig, LogFormat, LogLevel, NodeConfig};
 use roadstead_store::{Expected, Store};
 
 use crate::{failure::Failure, logging, members, output::Output};
 
 /// Runs a node to its end. The last two arguments are `--trace` and `--exit-with-stdin`.
-pub(crate) type Serve = fn(NodeConfig, Browsers, Option<PathBuf>, bool) -> Result<(), Failure>;
+pub(crate) type Serve = fn(NodeConfig, Extras, Option<PathBuf>, bool) -> Result<(), Failure>;
 
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \
@@ -66,7 +66,7 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
         format: args.log.unwrap_or(log.format),
         level: args.log_level.unwrap_or(log.level),
     });
-    let (config, browsers) = config.map_err(|error| Failure::logged(2, &error))?;
+    let (config, extras) = config.map_err(|error| Failure::logged(2, &error))?;
     // What the node writes is for its own user alone, whatever creates the file.
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     if let Some(store) = args.replaces {
@@ -75,7 +75,7 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
             .map_err(|error| Failure::logged(error.exit_code(), &error))?;
     }
     raise_open_files();
-    serve(config, browsers, args.trace.clone(), args.exit_with_stdin)
+    serve(config, extras, args.trace.clone(), args.exit_with_stdin)
 }
 
 /// A store id as the `identity` file, the log and the status write it.

@@ -14,7 +14,7 @@ mod service;
 mod tls;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -78,6 +78,17 @@ pub struct NodeConfig {
     pub admin_token: Option<Token>,
     /// What to write about all this, and how.
     pub log: LogConfig,
+}
+
+/// The settings of a file that [`NodeConfig`] has no field for.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct Extras {
+    /// Which web pages are served.
+    pub browsers: Browsers,
+    /// Where others reach this node: the address of its own `[[peer]]`.
+    pub advertised: Option<HostPort>,
 }
 
 /// Which frame header a node speaks with its peers; clients always get the extended one.
@@ -224,7 +235,7 @@ impl NodeConfig {
 
     /// The same, with the settings that this struct has no field for.
     #[doc(hidden)]
-    pub fn load_all(file: &Path) -> Result<(Self, Browsers), ConfigError> {
+    pub fn load_all(file: &Path) -> Result<(Self, Extras), ConfigError> {
         let text = fs::read_to_string(file)
             .map_err(|source| ConfigError::Unreadable { file: file.to_owned(), source })?;
         Self::parse_all(file, &text)
@@ -236,7 +247,7 @@ impl NodeConfig {
         Ok(Self::parse_all(file, text)?.0)
     }
 
-    fn parse_all(file: &Path, text: &str) -> Result<(Self, Browsers), ConfigError> {
+    fn parse_all(file: &Path, text: &str) -> Result<(Self, Extras), ConfigError> {
         let source = Source { file, text };
         let table = DeTable::parse(text).map_err(|error| source.syntax(&error))?;
         let top = Section::new(source, String::new(), table.get_ref(), 0, &keys_of(""))?;
@@ -251,7 +262,8 @@ impl NodeConfig {
             top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
         let listen = read_listen(&top)?;
         let folder = file.parent().unwrap_or(Path::new(""));
-        let (peers, keys) = read_peers(&top, node)?;
+        let (mut peers, keys) = read_peers(&top)?;
+        let advertised = peers.remove(&node);
         let keys = keys::read(&top, folder, (cluster, node), keys)?;
         let groups = read_groups(&top, folder, node, &peers, keys.as_deref())?;
         let etcd = EtcdConfig::read(&top, folder)?;
@@ -294,7 +306,7 @@ impl NodeConfig {
             admin_token,
             log,
         };
-        Ok((config, browsers::read(&top)?))
+        Ok((config, Extras { browsers: browsers::read(&top)?, advertised }))
     }
 }
 
@@ -320,15 +332,10 @@ fn read_listen(top: &Section<'_>) -> Result<SocketAddr, ConfigError> {
 
 type Keys = BTreeMap<NodeId, PublicKey>;
 
-/// The own id may be listed, so that all nodes can share one list; among the addresses it is left
-/// out.
-fn read_peers(
-    top: &Section<'_>,
-    node: NodeId,
-) -> Result<(BTreeMap<NodeId, HostPort>, Keys), ConfigError> {
+/// The own id may be listed, so that all nodes can share one list.
+fn read_peers(top: &Section<'_>) -> Result<(BTreeMap<NodeId, HostPort>, Keys), ConfigError> {
     let mut peers = BTreeMap::new();
     let mut keys = BTreeMap::new();
-    let mut seen = BTreeSet::new();
     for mut peer in top.tables("peer", &keys_of("peer"))? {
         let id = peer.integer("id", 1, NODE_MAX)?;
         let id = node_id(peer.required("id", 2, id)?);
@@ -341,14 +348,11 @@ fn read_peers(
                 Problem::OutOfRange { value: format!("{addr:?}"), allowed: error.to_string() },
             )
         })?;
-        if !seen.insert(id) {
+        if peers.insert(id, addr).is_some() {
             return Err(peer.refuse("id", Problem::Duplicate { value: format!("peer {id}") }));
         }
         if let Some(key) = keys::of_peer(&peer)? {
             keys.insert(id, key);
-        }
-        if id != node {
-            peers.insert(id, addr);
         }
     }
     Ok((peers, keys))

@@ -1,14 +1,18 @@
 //! etcd's gRPC service `Cluster`. It lists the members of the default group; a change applies to
 //! all groups that keys are routed to, or to the one that the metadata names.
 
-use super::{Etcd, asked::Asked, error};
+use super::{Etcd, asked::Asked, error, reach::SHORT_WAIT};
+use futures_util::future::join_all;
 use roadstead_base::{
     api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
     settings::HostPort,
 };
+use roadstead_node::{GroupError, Remembered};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
-use roadstead_spec::{GroupId, Index, NodeId};
-use std::collections::BTreeMap;
+use roadstead_shard::NotChanged;
+use roadstead_spec::{GroupId, Index, NodeId, raft::Unchanged};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status, async_trait};
 
 // Source: etcd's `rpctypes/error.go`.
@@ -20,6 +24,14 @@ const NO_LEARNER: &str = "etcdserver: can only promote a learner member";
 const NOT_IN_SYNC: &str =
     "etcdserver: can only promote a learner member which is in sync with leader";
 
+/// How long the answer to a removal waits for the steps that follow its commit.
+const LEAVING_TIME: Duration = Duration::from_millis(500);
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
+
+/// The first minor version of gRPC for Go that etcd's client uses without putting a whole URL into
+/// the authority of a request. Source: `go.mod` and `Dial` of etcd 3.4.23, 3.4.28 and 3.5.1.
+const GO_TAKES_URLS: u32 = 38;
+
 type Answer<T> = Result<Response<T>, Status>;
 
 #[async_trait]
@@ -28,12 +40,17 @@ impl cluster_server::Cluster for Etcd {
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Answer<pb::MemberListResponse> {
-        self.is_user(&Asked::of(&request, &self.0.policy)?).await?;
+        let asked = Asked::of(&request, &self.0.policy)?;
+        self.is_user(&asked).await?;
+        if request.get_ref().linearizable {
+            self.catch_up(&asked).await;
+        }
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberListResponse { members: seen.members(), header: seen.header }))
     }
 
-    /// The member is the node with this address. If there is none, it gets the next free id.
+    /// The member is the node with this address. If there is none, or that is gone, it gets an id
+    /// that no node has had.
     async fn member_add(
         &self,
         request: Request<pb::MemberAddRequest>,
@@ -44,12 +61,18 @@ impl cluster_server::Cluster for Etcd {
         if known.is_some_and(|id| seen.ids().contains(&id)) {
             return Err(Status::failed_precondition(URLS_EXIST));
         }
-        let remembered = self.0.handle.highest_node().await.map(|id| id.0);
-        let highest = seen.addresses().into_keys().chain(seen.ids()).chain(remembered).max();
-        let id = known.unwrap_or(highest.unwrap_or(0) + 1);
-        if known.is_none() {
-            self.set_address(id, address).await?;
-        }
+        let id = match known {
+            Some(id) if !self.is_gone(&seen, id).await => id,
+            gone => {
+                // Otherwise all nodes would dial it for ever, and find its successor.
+                if let Some(id) = gone {
+                    self.set_address(id, None).await?;
+                }
+                let id = seen.unused_id();
+                self.set_address(id, Some(address)).await?;
+                id
+            }
+        };
         let is_learner = request.get_ref().is_learner;
         self.change_members(&asked, |it| {
             if is_learner { it.with_learner(id) } else { it.with_voter(id) }
@@ -75,6 +98,8 @@ impl cluster_server::Cluster for Etcd {
             return Err(Status::failed_precondition(NOT_STARTED));
         }
         self.change_members(&asked, |it| it.without(id)).await?;
+        // The removal is committed, however long its last step takes.
+        let _ = timeout(LEAVING_TIME, self.has_left(&asked, id)).await;
         // This node may be the one that was removed, so it does not look again.
         let members = seen.members().into_iter().filter(|it| it.id != u64::from(id)).collect();
         Ok(Response::new(pb::MemberRemoveResponse { header: seen.header, members }))
@@ -90,7 +115,7 @@ impl cluster_server::Cluster for Etcd {
         if seen.node_at(&address).is_some_and(|other| other != id) {
             return Err(Status::failed_precondition(URLS_EXIST));
         }
-        self.set_address(id, address).await?;
+        self.set_address(id, Some(address)).await?;
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberUpdateResponse { members: seen.members(), header: seen.header }))
     }
@@ -123,16 +148,45 @@ impl Etcd {
             Ok(group) => Some(self.0.status(group).await?),
             Err(_) => None,
         };
-        // gRPC for Go, as in etcdctl, puts a member's address into the request's authority as it
-        // got it, and HTTP/2 servers other than Go's refuse a scheme there.
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
         let scheme = if self.0.has_tls { "https://" } else { "http://" };
-        let is_go = agent.is_some_and(|it| it.contains("grpc-go/"));
+        let client_scheme = if agent.is_some_and(is_old_go) { "" } else { scheme };
         let of_group = |it: &GroupStatus| Some(self.0.answerer(GroupId::new(it.id)?, it.epoch));
         let from = group.as_ref().and_then(of_group);
         let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
         let node = self.0.handle.status().await.ok_or_else(error::stopped)?;
-        Ok(Seen { node, group, scheme, is_go, header })
+        let remembered = self.0.handle.remembered().await.ok_or_else(error::stopped)?;
+        let named = remembered.own_address.as_ref().or(self.0.advertised.as_ref());
+        let own_address = named.unwrap_or(&node.listen).clone();
+        Ok(Seen { node, group, remembered, own_address, scheme, client_scheme, header })
+    }
+
+    /// Lets this node learn of the changes that other members have acknowledged. Members must be
+    /// listed without a quorum, too, so a failure changes nothing.
+    async fn catch_up(&self, asked: &Asked) {
+        let (groups, asked) = (self.0.groups_of(asked), &asked.within(SHORT_WAIT));
+        let reads = groups.into_iter().flatten().map(|group| self.0.revision(asked, group, false));
+        join_all(reads).await;
+    }
+
+    /// Whether a node has had a data folder, does not run, and is in no group. Whoever is added at
+    /// its address begins with an empty folder, which would be refused under its id.
+    async fn is_gone(&self, seen: &Seen, id: u32) -> bool {
+        seen.remembered.taken.contains(&NodeId(id))
+            && !seen.runs(id)
+            && !self.0.handle.groups().await.iter().any(|group| group.everybody().contains(&id))
+    }
+
+    /// Waits until no group lists a node any more, so that its address can be added again.
+    async fn has_left(&self, asked: &Asked, id: u32) {
+        let lists = |it: GroupStatus| {
+            it.everybody().contains(&id) || it.configuration.is_some_and(|c| c.index > it.commit)
+        };
+        for group in self.0.groups_of(asked).unwrap_or_default() {
+            while self.0.handle.group(group).await.is_some_and(lists) {
+                sleep(LOOK_AGAIN).await;
+            }
+        }
     }
 
     /// A new node becomes a peer for all groups. So besides etcd's rule the admin API's holds.
@@ -145,6 +199,7 @@ impl Etcd {
             ));
         }
         self.is_root(&asked).await?;
+        self.catch_up(&asked).await;
         Ok((asked, self.look(request).await?))
     }
 
@@ -155,17 +210,38 @@ impl Etcd {
         edit: impl Fn(MembersChange) -> MembersChange,
     ) -> Result<(), Status> {
         for group in self.0.groups_of(asked)?.into_iter().rev() {
-            let now = self.0.status(group).await?.configuration.unwrap_or_default();
-            let change = edit(now.unchanged());
-            let changed =
-                self.0.handle.change_members(group, Index(change.on), &change.goal()).await;
-            changed.map_err(|why| error::of_change(&why))?;
+            self.change_group(group, &edit).await?;
         }
         Ok(())
     }
 
-    async fn set_address(&self, id: u32, address: HostPort) -> Result<(), Status> {
-        let is_set = self.0.handle.set_address(NodeId(id), Some(address)).await;
+    /// The change before this one may take further steps by itself, each with a new configuration
+    /// and the same goal. The caller has named none of them, so they outdate nothing.
+    async fn change_group(
+        &self,
+        group: GroupId,
+        edit: impl Fn(MembersChange) -> MembersChange,
+    ) -> Result<(), Status> {
+        let mut seen = self.0.status(group).await?.configuration.unwrap_or_default();
+        loop {
+            let goal = edit(seen.unchanged()).goal();
+            let Err(why) = self.0.handle.change_members(group, Index(seen.index), &goal).await
+            else {
+                return Ok(());
+            };
+            let is_outdated = matches!(
+                why,
+                GroupError::NotChanged { why: NotChanged::Core(Unchanged::Outdated(_)), .. }
+            );
+            let now = self.0.handle.group(group).await.and_then(|it| it.configuration);
+            seen = now
+                .filter(|now| is_outdated && now.index > seen.index && now.goal() == seen.goal())
+                .ok_or_else(|| error::of_change(&why))?;
+        }
+    }
+
+    async fn set_address(&self, id: u32, address: Option<HostPort>) -> Result<(), Status> {
+        let is_set = self.0.handle.set_address(NodeId(id), address).await;
         is_set.then_some(()).ok_or_else(error::too_many_requests)
     }
 }
@@ -177,25 +253,45 @@ fn address_of(urls: &[String]) -> Result<HostPort, Status> {
     address.and_then(|it| it.parse().ok()).ok_or_else(|| Status::invalid_argument(BAD_URLS))
 }
 
+/// Whether this is the user agent of a client that sends a member's URL, as it got it, as the
+/// authority of its requests. HTTP/2 servers other than Go's refuse a scheme there.
+fn is_old_go(agent: &str) -> bool {
+    let version = agent.split_once("grpc-go/1.").map(|(_, rest)| rest);
+    let minor = version.and_then(|it| it.split('.').next()?.parse::<u32>().ok());
+    minor.is_some_and(|minor| minor < GO_TAKES_URLS)
+}
+
 /// The cluster as this node sees it.
 struct Seen {
     node: NodeStatus,
     /// Without a default group every node counts as a member.
     group: Option<GroupStatus>,
+    remembered: Remembered,
+    own_address: String,
     scheme: &'static str,
-    /// Whether the client's own URLs must come without the scheme.
-    is_go: bool,
+    /// How the URLs begin that this client would dial.
+    client_scheme: &'static str,
     header: Option<pb::ResponseHeader>,
 }
 
 impl Seen {
     fn addresses(&self) -> BTreeMap<u32, &str> {
         let peers = self.node.peers.iter().map(|peer| (peer.id, peer.addr.as_str()));
-        peers.chain([(self.node.node, self.node.listen.as_str())]).collect()
+        peers.chain([(self.node.node, self.own_address.as_str())]).collect()
     }
 
     fn node_at(&self, address: &HostPort) -> Option<u32> {
-        self.addresses().into_iter().find(|(_, it)| *it == address.to_string()).map(|(id, _)| id)
+        let address = address.to_string();
+        let own = (self.node.node, self.node.listen.as_str());
+        // Of two the newer one counts: a node that replaces another may have its address.
+        let all = self.addresses().into_iter().chain([own]);
+        all.filter(|(_, it)| *it == address).map(|(id, _)| id).max()
+    }
+
+    fn unused_id(&self) -> u32 {
+        let Remembered { highest, taken, .. } = &self.remembered;
+        let remembered = highest.iter().chain(taken).map(|id| id.0);
+        self.addresses().into_keys().chain(self.ids()).chain(remembered).max().unwrap_or(0) + 1
     }
 
     fn ids(&self) -> Vec<u32> {
@@ -211,32 +307,32 @@ impl Seen {
             .ok_or_else(|| Status::not_found(NOT_FOUND))
     }
 
+    fn runs(&self, id: u32) -> bool {
+        id == self.node.node
+            || self.node.peers.iter().any(|it| it.id == id && it.state == PeerState::Connected)
+    }
+
     fn has_started(&self, id: u32) -> bool {
-        let is_connected =
-            self.node.peers.iter().any(|it| it.id == id && it.state == PeerState::Connected);
-        is_connected
-            || id == self.node.node
-            || self.group.as_ref().is_none_or(|it| it.members.contains(&id))
+        self.runs(id) || self.group.as_ref().is_none_or(|it| it.members.contains(&id))
     }
 
     fn members(&self) -> Vec<pb::Member> {
         self.ids().into_iter().map(|id| self.member(id)).collect()
     }
 
-    /// Peers and clients share a port, so both lists name the same one. A node that listens on all
-    /// addresses of its machine knows none that others could use, so it names none.
+    /// Peers and clients share a port, so both lists name the same one. "All addresses of the
+    /// machine" is none that others could use.
     fn member(&self, id: u32) -> pb::Member {
         let is_any =
             |it: &str| it.parse::<std::net::SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
         let address = self.addresses().remove(&id).filter(|address| !is_any(address));
         let urls = |scheme| address.iter().map(|address| format!("{scheme}{address}")).collect();
-        let (has_started, for_clients) =
-            (self.has_started(id), if self.is_go { "" } else { self.scheme });
+        let has_started = self.has_started(id);
         pb::Member {
             id: id.into(),
             name: if has_started { format!("node-{id}") } else { String::new() },
             peer_ur_ls: urls(self.scheme),
-            client_ur_ls: if has_started { urls(for_clients) } else { Vec::new() },
+            client_ur_ls: if has_started { urls(self.client_scheme) } else { Vec::new() },
             is_learner: self.group.as_ref().is_some_and(|group| group.is_learner(id)),
         }
     }

@@ -42,6 +42,7 @@ use self::{keyspace::Keyspace, shared::Shared};
 use roadstead_base::{
     flow::AtomicQuota,
     memory::{ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX},
+    settings::HostPort,
 };
 use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
@@ -108,8 +109,8 @@ const SERVED: [(&str, &[&str]); 9] = [
 pub struct Etcd(Arc<Shared>);
 
 impl Etcd {
-    /// For a node with these options.
-    pub fn new(handle: Handle, options: &NodeOptions) -> Self {
+    /// For a node with these options, which others reach at `advertised`.
+    pub fn new(handle: Handle, options: &NodeOptions, advertised: Option<HostPort>) -> Self {
         let mut kv = options
             .groups
             .iter()
@@ -139,6 +140,7 @@ impl Etcd {
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             terms: counters::Terms::default(),
             member_id: options.node.0.into(),
+            advertised: advertised.as_ref().map(HostPort::to_string),
             has_tls: options.tls.is_some(),
             progress_interval: options.etcd.progress_interval(),
             policy: asked::Policy {

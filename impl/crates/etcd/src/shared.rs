@@ -43,6 +43,8 @@ pub(super) struct Shared {
     pub(super) cluster_id: u64,
     pub(super) terms: Terms,
     pub(super) member_id: u64,
+    /// Where others reach this node, if its configuration says so.
+    pub(super) advertised: Option<String>,
     pub(super) has_tls: bool,
     /// Time between progress notifications of a watch.
     pub(super) progress_interval: Duration,

@@ -2,6 +2,7 @@
 
 use super::{
     handle::{Command, Handle},
+    members::Remembered,
     options::GroupError,
 };
 use roadstead_base::settings::HostPort;
@@ -39,18 +40,21 @@ impl Handle {
                     is_asked && !goal.voters.contains(own) && !goal.learners.contains(own);
                 return if is_done { Ok(()) } else { Err(GroupError::NoSuchGroup(group)) };
             };
-            match status.configuration.filter(|it| it.index >= on.0 && it.goal() == *goal) {
-                Some(wanted) if wanted.index <= status.commit => return Ok(()),
-                Some(_) => last = NotChanged::Unknown,
-                None => match self.ask_for_members(group, on, goal.clone()).await {
-                    Ok(()) => (is_asked, last) = (true, NotChanged::Unknown),
-                    Err(why) if may_pass(why, on) => last = why,
-                    // Perhaps by this very request, since the last look.
-                    Err(why @ NotChanged::Core(Unchanged::Outdated(_)))
-                        if is_asked && last != why =>
-                    {
-                        last = why;
+            match status.configuration.filter(|it| it.index >= on.0) {
+                Some(wanted) if wanted.goal() == *goal => {
+                    if wanted.index <= status.commit {
+                        return Ok(());
                     }
+                    last = NotChanged::Unknown;
+                }
+                Some(other) if other.index > on.0 => {
+                    return refused(Unchanged::Outdated(Index(other.index)).into());
+                }
+                _ => match self.ask_for_members(group, on, goal.clone()).await {
+                    Ok(()) => is_asked = true,
+                    // A repetition may be refused for what the request itself has done since the
+                    // last look, or while that is still on its way. Only the log can tell.
+                    Err(why) if is_asked || may_pass(why, on) => last = why,
                     Err(why) => return refused(why),
                 },
             }
@@ -81,7 +85,13 @@ impl Handle {
 
     /// The highest id of a node that this one remembers. A new node should get a higher one.
     pub async fn highest_node(&self) -> Option<NodeId> {
-        self.ask(|reply| Command::HighestNode { reply }).await.flatten()
+        self.remembered().await?.highest
+    }
+
+    /// What the data folder holds about nodes; `None` once the node has ended.
+    #[doc(hidden)]
+    pub async fn remembered(&self) -> Option<Remembered> {
+        self.ask(|reply| Command::Remembered { reply }).await
     }
 
     /// Says where a node is dialled, or that it is no peer any more. That is durable here when this

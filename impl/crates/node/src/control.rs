@@ -104,7 +104,7 @@ impl EventLoop {
             }
             Command::Recover { group, reply } => self.recover(group, reply),
             Command::Address { node, address, reply } => self.set_address(node, address, reply),
-            Command::HighestNode { reply } => drop(reply.send(self.parts.registry.highest_node())),
+            Command::Remembered { reply } => drop(reply.send(self.remembered())),
             Command::Follow { group, reply } => self.follow(group, reply),
             Command::Relay(command) => self.relay(command),
             Command::Observe { reply } => drop(reply.send(self.observe())),

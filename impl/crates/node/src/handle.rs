@@ -103,8 +103,8 @@ pub(crate) enum Command {
         address: Option<String>,
         reply: oneshot::Sender<bool>,
     },
-    HighestNode {
-        reply: oneshot::Sender<Option<NodeId>>,
+    Remembered {
+        reply: oneshot::Sender<super::members::Remembered>,
     },
     Follow {
         group: GroupId,

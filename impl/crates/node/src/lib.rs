@@ -35,5 +35,7 @@ pub use files::TooFewFiles;
 pub use group::Group;
 pub use handle::{Handle, Observation};
 #[doc(hidden)]
+pub use members::Remembered;
+#[doc(hidden)]
 pub use open::open;
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};

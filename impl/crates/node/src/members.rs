@@ -17,9 +17,34 @@ use roadstead_spec::{
     },
 };
 use roadstead_store::{NewGroup, Protocol};
+use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
+/// What the data folder holds about nodes.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Remembered {
+    /// The highest id of a node that was ever met, named by an invitation, or given an address.
+    pub highest: Option<NodeId>,
+    /// Founders, and peers whose data folder is known: under these ids an empty folder is refused.
+    pub taken: BTreeSet<NodeId>,
+    /// This node's address, if that was set at run time.
+    pub own_address: Option<String>,
+}
+
 impl EventLoop {
+    pub(super) fn remembered(&self) -> Remembered {
+        let (registry, options) = (&self.parts.registry, &self.parts.options);
+        let met = options.peers.keys().filter(|peer| registry.peer(**peer).is_some());
+        let founders = registry.groups().flat_map(|group| &group.members);
+        let own = registry.addresses().get(&options.node);
+        Remembered {
+            highest: registry.highest_node(),
+            taken: met.chain(founders).copied().collect(),
+            own_address: own.and_then(|address| address.host_port.clone()),
+        }
+    }
+
     /// A leader says that this node is a member. It says so again until the group is here.
     pub(super) fn invited(
         &mut self,

@@ -14,7 +14,7 @@ use hyper_util::{
     service::TowerToHyperService,
 };
 use roadstead_base::{flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
-use roadstead_config::Browsers;
+use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
 use roadstead_http::{refusal::Refusal, routes, routes::Admin, services, services::Visitor};
@@ -49,9 +49,9 @@ const CONNECTION_WINDOW: u32 = 80 * STREAM_WINDOW;
 pub(crate) fn serve(
     handle: &Handle,
     options: &mut NodeOptions,
-    browsers: Browsers,
+    extras: Extras,
 ) -> (HttpHandler, LoginHandler) {
-    let front = Front::new(handle, options, browsers);
+    let front = Front::new(handle, options, extras);
     let Access { users, token, demands, .. } = &*front.access;
     if demands.peers < Protection::Certificate {
         tokio::task::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
@@ -157,9 +157,9 @@ type Body = axum::body::Body;
 type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>>>;
 
 impl Front {
-    fn new(handle: &Handle, options: &mut NodeOptions, browsers: Browsers) -> Self {
+    fn new(handle: &Handle, options: &mut NodeOptions, extras: Extras) -> Self {
         #[cfg(feature = "etcd")]
-        let etcd = etcd::Etcd::new(handle.clone(), options);
+        let etcd = etcd::Etcd::new(handle.clone(), options, extras.advertised);
         let users = Arc::new(Users::new(
             handle,
             options,
@@ -177,6 +177,7 @@ impl Front {
         #[cfg(feature = "etcd")]
         let routes = routes.merge(etcd::router(etcd.clone()));
         let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
+        let browsers = extras.browsers;
         Self {
             access: Rc::new(Access { token: options.admin_token.take(), demands, browsers, users }),
             routes: TowerToHyperService::new(routes),

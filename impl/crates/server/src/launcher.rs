@@ -8,7 +8,7 @@ use roadstead_base::{
     api_types::{GroupStatus, NodeStatus},
     state_machine::StateMachine,
 };
-use roadstead_config::{Browsers, HostName, Origin};
+use roadstead_config::{Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError};
 use roadstead_spec::{GroupId, Incarnation};
@@ -43,7 +43,7 @@ impl Launcher {
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder { options, browsers: Browsers::default() }
+        LauncherBuilder { options, extras: Extras::default() }
     }
 
     /// Where the node listens.
@@ -178,14 +178,14 @@ impl Drop for Launcher {
 #[must_use = "no node runs until `bind` is awaited"]
 pub struct LauncherBuilder {
     options: NodeOptions,
-    browsers: Browsers,
+    extras: Extras,
 }
 
 impl LauncherBuilder {
     /// Serves web pages of these origins, and lets them read the answers. Requests of other pages
     /// are refused on every path, unless the page is the node's own.
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
-        self.browsers.origins.extend(origins);
+        self.extras.browsers.origins.extend(origins);
         self
     }
 
@@ -193,7 +193,14 @@ impl LauncherBuilder {
     /// `localhost`. Without TLS, a request for another name gets no rights from coming over loopback,
     /// and a page under that name is not served.
     pub fn allow_hosts(mut self, hosts: impl IntoIterator<Item = HostName>) -> Self {
-        self.browsers.hosts.extend(hosts);
+        self.extras.browsers.hosts.extend(hosts);
+        self
+    }
+
+    /// Names this address as the node's own in etcd's member list, and not the one that it listens
+    /// on. An address that is set at run time counts before both.
+    pub fn advertise(mut self, address: HostPort) -> Self {
+        self.extras.advertised = Some(address);
         self
     }
 
@@ -208,7 +215,7 @@ impl LauncherBuilder {
         let (opened, opening) = oneshot::channel();
         let (ended_sender, ended) = oneshot::channel();
         let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
-            let result = run(options, self.browsers, opened);
+            let result = run(options, self.extras, opened);
             let _ = ended_sender.send(result);
         });
         let thread =
@@ -223,11 +230,7 @@ impl LauncherBuilder {
 type Opened = Result<(Handle, SocketAddr), StartError>;
 
 /// The node's thread.
-fn run(
-    options: NodeOptions,
-    browsers: Browsers,
-    opened: oneshot::Sender<Opened>,
-) -> Result<(), Fatal> {
+fn run(options: NodeOptions, extras: Extras, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
     let span = tracing::info_span!("node", node = options.node.0);
     let _entered = span.enter();
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
@@ -240,10 +243,10 @@ fn run(
     LocalSet::new().block_on(&runtime, async {
         #[cfg(feature = "http")]
         let serve =
-            |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, browsers));
+            |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras));
         #[cfg(not(feature = "http"))]
         let serve = |_: &_, _: &mut _| {
-            drop(browsers);
+            drop(extras);
             None
         };
         match node::open(options, serve).await {

@@ -2,7 +2,7 @@
 
 use crate::launcher::Launcher;
 use roadstead_command::{block_on, failure::Failure, signals::Stop};
-use roadstead_config::{Browsers, NodeConfig};
+use roadstead_config::{Extras, NodeConfig};
 use roadstead_node::NodeOptions;
 use std::{io::Read, path::PathBuf, thread, time::Duration};
 use tokio::sync::oneshot;
@@ -11,24 +11,24 @@ use tracing::info;
 /// Runs the node of this configuration to its end. It records into the folder `trace`.
 pub fn serve(
     config: NodeConfig,
-    browsers: Browsers,
+    extras: Extras,
     trace: Option<PathBuf>,
     exit_with_stdin: bool,
 ) -> Result<(), Failure> {
     let options = NodeOptions { trace, ..NodeOptions::from(config) };
-    block_on(run(options, browsers, exit_with_stdin))
+    block_on(run(options, extras, exit_with_stdin))
 }
 
-async fn run(
-    options: NodeOptions,
-    browsers: Browsers,
-    exit_with_stdin: bool,
-) -> Result<(), Failure> {
+async fn run(options: NodeOptions, extras: Extras, exit_with_stdin: bool) -> Result<(), Failure> {
     let mut stop = Stop::listen()?;
     let (node, listen, deadline) = (options.node, options.listen, options.timers.shutdown);
-    let builder = Launcher::builder(options);
-    let started =
-        builder.allow_origins(browsers.origins).allow_hosts(browsers.hosts).bind(listen).await;
+    let Extras { browsers, advertised, .. } = extras;
+    let mut builder =
+        Launcher::builder(options).allow_origins(browsers.origins).allow_hosts(browsers.hosts);
+    if let Some(address) = advertised {
+        builder = builder.advertise(address);
+    }
+    let started = builder.bind(listen).await;
     let mut launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
     let mut stdin_end = end_of_stdin(exit_with_stdin);
