@@ -1,5 +1,6 @@
 //! etcd's interface: beside a real etcd, through `etcdctl`, and of a cluster.
 
+mod accepted;
 mod alarms;
 mod auth;
 mod backup;
@@ -19,6 +20,7 @@ mod members;
 mod memory;
 mod odd;
 mod permissions;
+mod range_stream;
 mod routed;
 #[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]

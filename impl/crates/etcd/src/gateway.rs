@@ -7,12 +7,13 @@
 use super::{
     Etcd, Services, error,
     memory::{self, Share},
+    services::HEAD_BYTES,
 };
 use axum::{
     Extension, Router,
     body::Body,
     extract::{DefaultBodyLimit, Path},
-    http::{HeaderMap, HeaderName, Request, StatusCode, header},
+    http::{HeaderMap, HeaderName, Request, StatusCode, Uri, header},
     response::{IntoResponse, Response},
     routing::post,
 };
@@ -41,11 +42,12 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// An answer is in memory as a message, as values and as a text in base64.
 const ANSWER_COPIES: usize = 5;
-/// Length of a message's head: whether it is compressed, and its length.
-const HEAD_BYTES: usize = 5;
 
 /// How its paths begin.
 pub const JSON_PREFIX: &str = "/v3/";
+
+/// How they began in etcd 3.3. Later releases still answer there.
+const BETA_PREFIX: &str = "/v3beta/";
 
 /// The paths behind `/v3/` and their methods. Source: the annotations of etcd's `rpc.proto`.
 const PATHS: &[(&str, &str)] = &[
@@ -162,6 +164,19 @@ async fn call(
     }
     let answer = answers.next().await.unwrap_or_else(|| Err(Status::internal("no answer")))?;
     Ok((json_head(), answers.counted(answer.to_string())).into_response())
+}
+
+/// Gives a request below `/v3beta/` its path below `/v3/`. That must precede the check of access,
+/// so that the check and the handler see the same path.
+pub fn resolve_alias<B>(mut request: Request<B>) -> Request<B> {
+    if let Some(rest) = request.uri().path().strip_prefix(BETA_PREFIX) {
+        let mut parts = request.uri().clone().into_parts();
+        parts.path_and_query = format!("{JSON_PREFIX}{rest}").parse().ok();
+        if let Ok(uri) = Uri::from_parts(parts) {
+            *request.uri_mut() = uri;
+        }
+    }
+    request
 }
 
 /// The path in gRPC of a path behind `/v3/`.

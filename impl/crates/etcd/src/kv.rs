@@ -1,10 +1,12 @@
 //! etcd's gRPC service `KV`.
 
+mod pages;
+
 use super::{Etcd, answer, asked::Asked, shared::Answered, translate};
 use roadstead_kv as kv;
 use roadstead_kv::{CompactRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, kv_server};
-use tonic::{Response, Status, async_trait};
+use tonic::{Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -25,6 +27,14 @@ impl kv_server::Kv for Etcd {
             }
             _ => Err(answered.foreign()),
         }
+    }
+
+    async fn range_stream(
+        &self,
+        request: tonic::Request<pb::RangeRequest>,
+    ) -> Answer<BoxStream<pb::RangeStreamResponse>> {
+        let asked = Asked::of(&request, &self.0.policy)?;
+        pages::stream(self.clone(), asked, request.into_inner()).map(Response::new)
     }
 
     async fn put(&self, request: tonic::Request<pb::PutRequest>) -> Answer<pb::PutResponse> {

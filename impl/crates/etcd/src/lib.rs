@@ -49,9 +49,9 @@ use std::sync::Arc;
 
 pub use self::{
     front::{PasswordCheck, json, status},
-    gateway::{JSON_PREFIX, method_of},
+    gateway::{JSON_PREFIX, method_of, resolve_alias},
     health::router,
-    memory::Share,
+    memory::{Share, keeping},
     services::Services,
 };
 
@@ -63,7 +63,7 @@ const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 
 /// What is served; every other method answers *Unimplemented*.
 const SERVED: [(&str, &[&str]); 9] = [
-    ("etcdserverpb.KV", &["Range", "Put", "DeleteRange", "Txn", "Compact"]),
+    ("etcdserverpb.KV", &["Range", "RangeStream", "Put", "DeleteRange", "Txn", "Compact"]),
     ("etcdserverpb.Watch", &["Watch"]),
     (
         "etcdserverpb.Lease",

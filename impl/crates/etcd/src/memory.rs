@@ -1,17 +1,22 @@
-//! Charges the memory of calls to the node's quota. A connection may have a thousand calls, each
+//! Charges the memory of calls to the node's quota. A connection may have thousands of calls, each
 //! with a message of megabytes that arrives slowly, or an answer that is read slowly. A call that
 //! finds no room is refused with "too many requests".
 
+use axum::http::Request;
 use futures_util::StreamExt;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Body as HttpBody;
-use std::sync::Arc;
-use tonic::{body::Body, codegen::StdError};
+use std::sync::{Arc, Mutex, PoisonError};
+use tonic::{Status, body::Body, codegen::StdError};
 
 use super::error;
 use bytes::Bytes;
 use roadstead_base::flow::{Account, Exceeded, Permit};
 
+/// What a call takes beside its headers and messages: tonic's two buffers, its tasks, its stream.
+const CALL_BYTES: usize = 32 << 10;
+/// What a header takes beside its name and value. Source: RFC 9113 §6.5.2.
+const HEADER_BYTES: usize = 32;
 /// Answers up to this size are not counted: a call takes about as much in any case.
 const SMALL_ANSWER_BYTES: usize = 4 << 10;
 
@@ -19,10 +24,44 @@ const SMALL_ANSWER_BYTES: usize = 4 << 10;
 #[derive(Clone, Debug)]
 pub struct Share {
     pub(super) calls: Account,
+    /// For calls that wait for others. However many they are, they leave room for those.
+    pub(super) waiting: Account,
     pub(super) watches: Account,
     pub(super) passwords: Account,
     /// Whether this request may do what the admin API's may.
     pub is_admin: bool,
+}
+
+impl Share {
+    /// The permit for a request that waits.
+    ///
+    /// # Errors
+    /// When the connection has used up its share.
+    pub fn wait<B>(&self, request: &Request<B>) -> Result<Permit, Exceeded> {
+        admit(&self.waiting, request)
+    }
+}
+
+fn admit<B>(account: &Account, request: &Request<B>) -> Result<Permit, Exceeded> {
+    let headers = request.headers().iter();
+    let head = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
+    let query = request.uri().path_and_query().map_or(0, |it| it.as_str().len());
+    account.acquire(CALL_BYTES + query + head.sum::<usize>())
+}
+
+/// The memory of an open call. It counts until the last clone is dropped.
+#[derive(Clone, Debug)]
+pub(super) struct Call(Arc<Mutex<Permit>>);
+
+impl Call {
+    pub(super) fn open<B>(account: &Account, request: &Request<B>) -> Result<Self, Status> {
+        Ok(Self(Arc::new(Mutex::new(admit(account, request).map_err(error::exceeded)?))))
+    }
+
+    fn add(&self, bytes: usize) -> Result<(), Status> {
+        let mut permit = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        permit.add_fairly(bytes).map_err(error::exceeded)
+    }
 }
 
 /// The permit for a large answer. It travels with the response, and then with its bytes.
@@ -33,24 +72,49 @@ pub(super) fn admit_answer(
     (bytes > SMALL_ANSWER_BYTES).then(|| account.acquire(bytes).map(Arc::new)).transpose()
 }
 
-/// A request's body that charges its bytes to `permit` as they arrive, and fails without room.
+/// A request's body that charges its bytes to its call as they arrive, and fails without room.
 pub(super) fn counted(
     body: impl HttpBody<Data = Bytes, Error: Into<StdError>>,
-    mut permit: Permit,
+    call: Call,
 ) -> impl HttpBody<Data = Bytes, Error = StdError> {
     StreamBody::new(BodyStream::new(body).map(move |frame| {
         let frame = frame.map_err(Into::into)?;
         if let Some(data) = frame.data_ref() {
-            permit.add_fairly(data.len()).map_err(error::exceeded)?;
+            call.add(data.len())?;
         }
         Ok(frame)
     }))
 }
 
-/// A response's body whose bytes count until they have left. HTTP/2 takes a body long before it may
-/// send it, so the permit goes with the bytes themselves.
-pub(super) fn holding(body: Body, permit: Arc<Permit>) -> Body {
-    Body::new(body.map_frame(move |frame| frame.map_data(|bytes| permit.clone().attach(bytes))))
+/// A response's body that keeps `kept` until it has ended and its bytes have left. HTTP/2 takes a
+/// body long before it may send it, so a clone goes with the bytes themselves.
+pub fn keeping(body: Body, kept: impl Clone + Send + 'static) -> Body {
+    Body::new(body.map_frame(move |frame| {
+        frame.map_data(|bytes| Bytes::from_owner(Keeps { bytes, _kept: kept.clone() }))
+    }))
+}
+
+struct Keeps<T> {
+    bytes: Bytes,
+    _kept: T,
+}
+
+impl<T> AsRef<[u8]> for Keeps<T> {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// A stream of answers, each of which counts until it has left. Its bytes exist, so they count even
+/// without room; it is the next call or page that is refused.
+pub(super) fn streamed(body: Body, account: Account) -> Body {
+    Body::new(body.map_frame(move |frame| {
+        frame.map_data(|bytes| {
+            let mut permit = account.permit();
+            let _ = permit.add(bytes.len());
+            Arc::new(permit).attach(bytes)
+        })
+    }))
 }
 
 #[cfg(test)]
@@ -62,7 +126,7 @@ mod tests {
         pin::Pin,
         task::{Context, Poll},
     };
-    use tonic::{Code, Status};
+    use tonic::Code;
 
     /// Goal: an answer counts until its bytes have left, however early the transport takes the
     /// body. Method: the body is read to its end and dropped; the bytes stay.
@@ -70,7 +134,7 @@ mod tests {
     fn an_answer_counts_until_its_bytes_are_gone() {
         let client = AtomicQuota::new(ETCD_CALLS_BYTES_MAX).account();
         let held = admit_answer(&client, ANSWER_BYTES_MAX).unwrap().unwrap();
-        let mut body = holding(Body::new(axum::body::Body::from("answer")), held);
+        let mut body = keeping(Body::new(axum::body::Body::from("answer")), held);
         let mut context = Context::from_waker(std::task::Waker::noop());
         let Poll::Ready(Some(Ok(frame))) = Pin::new(&mut body).poll_frame(&mut context) else {
             panic!("no frame")
@@ -87,7 +151,8 @@ mod tests {
     #[tokio::test]
     async fn a_request_counts_while_it_arrives_and_is_refused_without_room() {
         let quota = AtomicQuota::new(12);
-        let request = |text| counted(axum::body::Body::from(text), quota.account().permit());
+        let call = || Call(Arc::new(Mutex::new(quota.account().permit())));
+        let request = |text| counted(axum::body::Body::from(text), call());
         let mut first = Box::pin(request("first"));
         assert_eq!(first.frame().await.unwrap().unwrap().into_data().unwrap(), "first");
         let refused = request("second").collect().await.unwrap_err();

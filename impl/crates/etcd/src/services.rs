@@ -1,10 +1,12 @@
 //! Dispatches each gRPC request to its service, by path.
 
+mod gzip;
+
 use super::{
     Etcd, SERVED,
     asked::name_client,
     error,
-    memory::{self, Share},
+    memory::{self, Call, Share},
     watch,
 };
 use axum::http::{Request, Response, header};
@@ -28,6 +30,14 @@ use tonic::{
 
 /// Bytes of one message of a client's stream: keys, and little else.
 const STREAMED_BYTES_MAX: usize = 64 << 10;
+
+/// Length of a message's head: whether it is compressed, and its length.
+pub(super) const HEAD_BYTES: usize = 5;
+
+/// Methods whose calls last until somebody else acts.
+const WAITING: [&str; 5] = ["Watch", "LeaseKeepAlive", "Lock", "Campaign", "Observe"];
+/// Methods that answer with a stream of large messages, and do not count these themselves.
+const STREAMING: [&str; 3] = ["RangeStream", "Observe", "Snapshot"];
 
 /// The services of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -80,33 +90,54 @@ impl Services {
     }
 
     /// Carries a call out, for a connection.
-    pub async fn call<B>(self, share: Share, mut request: Request<B>) -> Response<Body>
+    pub async fn call<B>(self, share: Share, request: Request<B>) -> Response<Body>
     where
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<StdError> + Send,
     {
-        name_client(&mut request);
-        let calls = share.calls.clone();
-        request.extensions_mut().insert(share);
-        let path = request.uri().path();
-        let Some(service) = served(path) else { return error::not_served(path).into_http() };
-        // Messages of a stream are small, and come for as long as it lives.
-        let streamed = match service {
-            "etcdserverpb.Watch" => {
-                return watch::serve(self.0.etcd.clone(), request, STREAMED_BYTES_MAX);
-            }
-            "etcdserverpb.Lease" => self.0.lease.clone().call(request).await,
-            _ => {
-                let request = request.map(|body| memory::counted(body, calls.permit()));
-                return self.call_counted(service, request).await;
-            }
-        };
-        let Ok(response) = streamed;
-        response
+        self.admitted(share, request.map(Body::new)).await.unwrap_or_else(Status::into_http)
     }
 
-    /// Carries out a call with one message each way.
-    async fn call_counted<B>(self, service: &str, request: Request<B>) -> Response<Body>
+    async fn admitted(
+        self,
+        share: Share,
+        mut request: Request<Body>,
+    ) -> Result<Response<Body>, Status> {
+        name_client(&mut request);
+        let path = request.uri().path();
+        let (service, method) = served(path).ok_or_else(|| error::not_served(path))?;
+        let account = if WAITING.contains(&method) { &share.waiting } else { &share.calls };
+        let call = Call::open(account, &request)?;
+        let answers = STREAMING.contains(&method).then(|| share.calls.clone());
+        // Messages of a stream are small, and come for as long as it lives.
+        let is_stream = matches!(service, "etcdserverpb.Watch" | "etcdserverpb.Lease");
+        let bytes_max = if is_stream { STREAMED_BYTES_MAX } else { error::MESSAGE_BYTES_MAX };
+        let mut request = gzip::inflated(request, &share.calls, bytes_max)?;
+        request.extensions_mut().insert(share);
+        let mut response = match service {
+            "etcdserverpb.Watch" => watch::serve(self.0.etcd.clone(), request, bytes_max),
+            "etcdserverpb.Lease" => {
+                let Ok(response) = self.0.lease.clone().call(request).await;
+                response
+            }
+            _ => {
+                let request = request.map(|body| memory::counted(body, call.clone()));
+                self.call_counted(service, request).await?
+            }
+        };
+        if let Some(account) = answers {
+            response = response.map(|body| memory::streamed(body, account));
+        }
+        let answer = response.extensions_mut().remove::<Arc<Permit>>();
+        Ok(response.map(|body| memory::keeping(body, (call, answer))))
+    }
+
+    /// Carries out a call whose request is one message.
+    async fn call_counted<B>(
+        self,
+        service: &str,
+        request: Request<B>,
+    ) -> Result<Response<Body>, Status>
     where
         B: HttpBody<Data = Bytes, Error = StdError> + Send + 'static,
     {
@@ -119,22 +150,16 @@ impl Services {
             "etcdserverpb.Cluster" => self.0.cluster.clone().call(request).await,
             _ => self.0.health.clone().call(request).await,
         };
-        let Ok(mut response) = response;
-        match (response.extensions_mut().remove::<Arc<Permit>>(), oversized(&response)) {
-            (_, Some(status)) => status.into_http(),
-            (Some(held), None) => response.map(|body| memory::holding(body, held)),
-            (None, None) => response,
-        }
+        let Ok(response) = response;
+        oversized(&response).map_or(Ok(response), Err)
     }
 }
 
-/// The service of a path `/SERVICE/METHOD`, if both are served.
-fn served(path: &str) -> Option<&'static str> {
+/// Service and method of a path `/SERVICE/METHOD`, if both are served.
+fn served(path: &str) -> Option<(&'static str, &'static str)> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    SERVED
-        .iter()
-        .find(|(name, methods)| *name == service && methods.contains(&method))
-        .map(|(name, _)| *name)
+    let (service, methods) = SERVED.iter().find(|(name, _)| *name == service)?;
+    Some((*service, *methods.iter().find(|name| **name == method)?))
 }
 
 /// The decoder's words for a message that is too large, in etcd's.

@@ -96,6 +96,7 @@ impl Shared {
     pub(super) fn share(&self) -> Share {
         Share {
             calls: self.calls.account(),
+            waiting: self.calls.account(),
             watches: self.watches.account(),
             passwords: self.passwords.account(),
             is_admin: false,

@@ -1,6 +1,9 @@
 //! Serves the HTTP connections of the shared port: HTTP/1.1, and HTTP/2 with prior knowledge, which
 //! also carries gRPC.
 
+#[cfg(feature = "etcd")]
+mod turns;
+
 use super::access::{Access, Claim, Remote, Users, share_with};
 use axum::{
     Router,
@@ -35,8 +38,12 @@ use std::{
 const HEAD_BYTES_MAX: usize = 32 << 10;
 /// How long a connection may take for which there was only the place of a probe.
 const PROBE_TIME: Duration = Duration::from_secs(3);
-/// Requests that one HTTP/2 connection has under way at most.
-const STREAMS_MAX: u32 = 1024;
+/// Streams of one HTTP/2 connection. More than the waiting calls that its share of memory holds, so
+/// that these never keep out the call that would end their wait; and fewer than the unread frames
+/// that h2 tolerates (see below).
+const STREAMS_MAX: u32 = 20_000;
+/// Of them, requests other than gRPC's that are served at once.
+const REQUESTS_MAX: u32 = 1024;
 /// Bytes that a client may have sent and the node not read, per stream and per connection.
 ///
 /// h2 counts each unread frame as 256 bytes, and closes a connection on which they make half of its
@@ -79,7 +86,7 @@ fn http(front: Front, read_timeout: Duration) -> HttpHandler {
         .timer(TokioTimer::new())
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_concurrent_streams(STREAMS_MAX)
+        .max_concurrent_streams(if cfg!(feature = "etcd") { STREAMS_MAX } else { REQUESTS_MAX })
         .max_header_list_size(HEAD_BYTES_MAX as u32);
     // A client that stalls keeps its answers in memory; one that does not even answer a ping is
     // gone.
@@ -105,6 +112,8 @@ async fn serve_connection(
         remote: Remote { address: remote, proof },
         #[cfg(feature = "etcd")]
         share,
+        #[cfg(feature = "etcd")]
+        turns: turns::Turns::new(REQUESTS_MAX),
     };
     if is_probe {
         let mut once = http1::Builder::new();
@@ -147,6 +156,8 @@ struct Visited {
     /// Its accounts with the quotas of etcd's API.
     #[cfg(feature = "etcd")]
     share: etcd::Share,
+    #[cfg(feature = "etcd")]
+    turns: turns::Turns,
 }
 
 #[cfg(feature = "etcd")]
@@ -248,6 +259,8 @@ impl Service<Request<Incoming>> for Visited {
     type Future = Answering;
 
     fn call(&self, request: Request<Incoming>) -> Answering {
+        #[cfg(feature = "etcd")]
+        let request = etcd::resolve_alias(request);
         let interface = Interface::of(&request);
         let origin = match self.front.access.page(&self.remote, &request) {
             Ok(None) => return self.guarded(interface, request),
@@ -270,6 +283,19 @@ impl Service<Request<Incoming>> for Visited {
 impl Visited {
     /// The one way to the handlers.
     fn guarded(&self, interface: Interface, request: Request<Incoming>) -> Answering {
+        #[cfg(feature = "etcd")]
+        if request.version() == axum::http::Version::HTTP_2 && !interface.is_grpc() {
+            let turn = self.turns.next(&self.share, &request);
+            let answering = self.checked(interface, request);
+            return Box::pin(async move {
+                let Some(turn) = turn.await else { return Ok(interface.refuse(Refusal::Busy)) };
+                Ok(answering.await?.map(|body| etcd::keeping(body, turn)))
+            });
+        }
+        self.checked(interface, request)
+    }
+
+    fn checked(&self, interface: Interface, request: Request<Incoming>) -> Answering {
         let claim = match self.front.access.admit(&self.remote, &request, interface.is_grpc()) {
             Ok(None) => return self.handled(interface, request, None),
             Ok(Some(claim)) => claim,

@@ -62,11 +62,11 @@ fn strings(file: &str, constant: &str) -> Vec<String> {
     value.unwrap().split('"').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// The paths below `/v3/` of a method.
+/// The paths below `/v3/` and `/v3beta/` of a method.
 fn json_paths(method: &MethodDescriptor) -> Vec<String> {
     let (paths, grpc) = (strings("etcd/src/gateway.rs", "PATHS"), path_of(method));
     let of_method = paths.chunks(2).filter(|pair| grpc.ends_with(&pair[1]));
-    of_method.map(|pair| format!("/v3/{}", pair[0])).collect()
+    of_method.flat_map(|pair| ["v3", "v3beta"].map(|it| format!("/{it}/{}", pair[0]))).collect()
 }
 
 /// A request that gets as far as the check of its caller, and harms no later one.

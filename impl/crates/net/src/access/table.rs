@@ -53,6 +53,7 @@ pub const METHODS: &[(&str, Rule)] = &[
     ("/etcdserverpb.KV/Put", Rule::Keys),
     ("/etcdserverpb.KV/Txn", Rule::Keys),
     ("/etcdserverpb.KV/DeleteRange", Rule::Keys),
+    ("/etcdserverpb.KV/RangeStream", Rule::Keys),
     ("/etcdserverpb.KV/Compact", Rule::Root),
     ("/etcdserverpb.Watch/Watch", Rule::Keys),
     ("/etcdserverpb.Lease/LeaseGrant", Rule::User),
