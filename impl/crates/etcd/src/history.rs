@@ -1,71 +1,175 @@
 //! Periodic auto-compaction of old revisions, like etcd's `--auto-compaction-retention`.
 //!
-//! A node samples the revision of each group that it leads, and compacts the group to the newest
-//! revision that is old enough. A new leader starts sampling afresh, so a leader change can
-//! lengthen retention but never shorten it.
+//! Every member notes the revision of its groups now and then, and the leader compacts a group to
+//! its newest note that is old enough. So a change of leader delays nothing. The notes are kept in
+//! a [file](NotesFile). They age only while the node runs, since no clock is trusted across a
+//! restart: that can lengthen retention but never shorten it.
 
+mod file;
+
+use self::file::{NotesFile, Saved, SavedGroup};
 use super::{Etcd, asked::Asked};
-use roadstead_kv::{CompactRequest, Request};
+use roadstead_kv::{CompactRequest, KvError, Request};
+use roadstead_node::Data;
 use roadstead_spec::GroupId;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
-/// Notes per time that revisions are kept: they live up to a tenth longer.
-const NOTES: u32 = 10;
+/// Notes per time that revisions are kept, and twice as many rounds: revisions live up to a tenth
+/// longer.
+const NOTES: u32 = 20;
+/// Longest time between two rounds. A restart loses that much of the notes' age.
+const ROUND_MAX: Duration = Duration::from_secs(60);
 
 /// What is noted of a group.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Noted {
-    /// Its newest revisions, oldest note first.
-    revisions: VecDeque<i64>,
-    /// The last one that it was compacted to.
+    generation: u64,
+    /// Oldest first.
+    notes: VecDeque<Note>,
+    /// The last revision that it was compacted to, as far as this node knows.
     compacted: i64,
 }
 
+/// A revision that this member had.
+#[derive(Clone, Copy, Debug)]
+struct Note {
+    revision: i64,
+    /// Its age at some moment.
+    age: (Duration, Instant),
+}
+
+impl Note {
+    fn age(self, now: Instant) -> Duration {
+        self.age.0.saturating_add(now.saturating_duration_since(self.age.1))
+    }
+}
+
+impl Noted {
+    /// The member has this revision now. Returns the one to compact to, if there is any.
+    fn note(&mut self, revision: i64, now: Instant, kept: Duration) -> Option<i64> {
+        if self.notes.back().map_or(self.compacted, |last| last.revision) > revision {
+            // The member has another history, or applies its log again.
+            self.notes.retain(|note| note.revision <= revision);
+            self.compacted = 0;
+        }
+        let is_due = self.notes.back().map_or(revision > self.compacted, |last| {
+            revision > last.revision && last.age(now) >= kept / NOTES
+        });
+        if is_due {
+            self.notes.push_back(Note { revision, age: (Duration::ZERO, now) });
+        }
+        let is_old = |note: &&Note| note.age(now) >= kept;
+        while self.notes.get(1).filter(is_old).is_some() {
+            self.notes.pop_front();
+        }
+        self.notes.front().filter(is_old).map(|note| note.revision)
+    }
+
+    fn compacted_to(&mut self, revision: i64) {
+        self.compacted = revision;
+        self.notes.retain(|note| note.revision > revision);
+    }
+
+    /// Ages end at `kept`, so that the file of an idle node stays as it is.
+    fn save(&self, now: Instant, kept: Duration) -> SavedGroup {
+        let saved = |note: &Note| (note.revision, note.age(now).min(kept).as_millis() as u64);
+        (self.generation, self.notes.iter().map(saved).collect())
+    }
+
+    fn load((generation, notes): SavedGroup, now: Instant) -> Self {
+        let note = |(revision, ms)| Note { revision, age: (Duration::from_millis(ms), now) };
+        Self { generation, notes: notes.into_iter().map(note).collect(), compacted: 0 }
+    }
+}
+
 /// Compacts what is older, for as long as the node serves.
-pub(super) fn keep(etcd: &Etcd, kept: Duration) {
+pub(super) fn keep(etcd: &Etcd, kept: Duration, data: &Data) {
     let shared = Arc::downgrade(&etcd.0);
+    let (mut file, saved) = NotesFile::open(data);
+    let load = |(id, saved)| Some((GroupId::new(id)?, Noted::load(saved, Instant::now())));
+    let mut noted: BTreeMap<_, _> = saved.into_iter().filter_map(load).collect();
     tokio::spawn(async move {
-        let mut rounds = tokio::time::interval(kept / NOTES);
+        let mut rounds = tokio::time::interval((kept / NOTES / 2).min(ROUND_MAX));
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut noted = BTreeMap::new();
         loop {
             rounds.tick().await;
-            let Some(shared) = shared.upgrade() else { return };
-            Etcd(shared).forget(&mut noted).await;
+            let Some(etcd) = shared.upgrade().map(Etcd) else { return };
+            let groups = etcd.0.all_groups().unwrap_or_default();
+            noted.retain(|group, _| groups.contains(group));
+            for group in groups {
+                etcd.forget(group, noted.entry(group).or_default(), kept).await;
+            }
+            let save = |(id, it): (&GroupId, &Noted)| (id.get(), it.save(Instant::now(), kept));
+            file.write(noted.iter().map(save).collect::<Saved>());
         }
     });
 }
 
 impl Etcd {
-    async fn forget(&self, noted: &mut BTreeMap<GroupId, Noted>) {
-        let groups = self.0.all_groups().unwrap_or_default();
-        noted.retain(|group, _| groups.contains(group));
-        for group in groups {
-            let leader = self.0.status(group).await.ok().and_then(|status| status.leader);
-            if leader.map(u64::from) != Some(self.0.member_id) {
-                noted.remove(&group);
-                continue;
-            }
-            let asked = Asked::by_this_node();
-            let Ok((revision, _)) = self.0.revision(&asked, group, true).await else { continue };
-            let noted = noted.entry(group).or_default();
-            noted.revisions.push_back(revision);
-            if noted.revisions.len() <= NOTES as usize {
-                continue;
-            }
-            let old = noted.revisions.pop_front().unwrap_or_default();
-            if old > noted.compacted {
-                let request = Request::Compact(CompactRequest { revision: old });
-                // Refused when somebody has compacted it further. What fails is repeated with the
-                // next revision.
-                let _ = self.0.write(&asked, group, &request).await;
-                noted.compacted = old;
-            }
+    /// One round for a group. What fails is repeated in the next one.
+    async fn forget(&self, group: GroupId, noted: &mut Noted, kept: Duration) {
+        let asked = &Asked::by_this_node();
+        let Ok((revision, _)) = self.0.revision(asked, group, true).await else { return };
+        let Ok(status) = self.0.status(group).await else { return };
+        if noted.generation != status.generation {
+            // The revision may still be one of the group before.
+            *noted = Noted { generation: status.generation, ..Noted::default() };
+            return;
         }
+        let Some(old) = noted.note(revision, Instant::now(), kept) else { return };
+        if status.leader.map(u64::from) != Some(self.0.member_id) {
+            return;
+        }
+        let request = Request::Compact(CompactRequest { revision: old });
+        let Ok(answered) = self.0.write(asked, group, &request).await else { return };
+        // Refused when somebody has compacted it as far, or further.
+        if matches!(answered.refusal(), None | Some(KvError::Compacted)) {
+            noted.compacted_to(old);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEPT: Duration = Duration::from_secs(200);
+
+    /// Goal: restarts neither stop compaction nor hasten it. Method: the revision is the second,
+    /// there is a round every five, and a restart after each.
+    #[test]
+    fn revisions_live_their_time_and_a_tenth_however_often_the_node_restarts() {
+        let (begun, mut noted) = (Instant::now(), Noted::default());
+        for second in (5..1_000).step_by(5) {
+            let now = begun + Duration::from_secs(second as u64);
+            let old = noted.note(second, now, KEPT).unwrap_or(0);
+            assert!(old == 0 || old <= second - 200, "{old} at {second}");
+            assert!(old > second - 215 && noted.notes.len() <= NOTES as usize + 1);
+            noted = Noted::load(noted.save(now, KEPT), now);
+        }
+    }
+
+    #[test]
+    fn an_idle_group_is_compacted_until_that_has_succeeded() {
+        let (now, mut noted) = (Instant::now(), Noted::default());
+        assert_eq!(
+            [0, 1, 2].map(|n| noted.note(7, now + n * KEPT, KEPT)),
+            [None, Some(7), Some(7)]
+        );
+        noted.compacted_to(7);
+        assert_eq!([3, 4].map(|n| noted.note(7, now + n * KEPT, KEPT)), [None, None]);
+    }
+
+    #[test]
+    fn notes_of_another_history_compact_nothing() {
+        let (now, mut noted) = (Instant::now(), Noted::default());
+        let revisions = [(9, 0), (4, 1), (12, 2)];
+        let old = revisions.map(|(revision, n)| noted.note(revision, now + n * KEPT, KEPT));
+        assert_eq!(old, [None, None, Some(4)]);
     }
 }

@@ -150,7 +150,7 @@ impl Etcd {
         }));
         upkeep::start(&etcd);
         if let Some(kept) = options.etcd.history {
-            history::keep(&etcd, kept);
+            history::keep(&etcd, kept, &options.data);
         }
         etcd
     }

@@ -1,0 +1,67 @@
+//! Keeps the notes of revisions in the data folder. Nothing depends on the file: without it a node
+//! begins its notes anew, and releases that do not know it leave it alone. So it is not synced.
+
+use roadstead_node::Data;
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::Path,
+    sync::mpsc::{Receiver, SyncSender, sync_channel},
+    thread::Builder,
+};
+
+const NAME: &str = "history.json";
+
+/// The content of the file: by the id of each group.
+pub(super) type Saved = BTreeMap<i32, SavedGroup>;
+/// A group's generation, and its revisions with their ages in milliseconds.
+pub(super) type SavedGroup = (u64, Vec<(i64, u64)>);
+
+/// The file, which a thread of its own writes. That ends when this is dropped.
+pub(super) struct NotesFile {
+    writer: Option<SyncSender<Saved>>,
+    last: Saved,
+}
+
+impl NotesFile {
+    /// Reads the file, and so waits for the disk: for the start of a node.
+    pub(super) fn open(data: &Data) -> (Self, Saved) {
+        let Data::Folder(folder) = data else {
+            return (Self { writer: None, last: Saved::new() }, Saved::new());
+        };
+        let path = folder.join(NAME);
+        let saved = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let saved: Saved = saved.unwrap_or_default();
+        let (writer, contents) = sync_channel(1);
+        let thread = Builder::new().name("history".to_owned());
+        let spawned = thread.spawn(move || write_all(&path, &contents)).inspect_err(warn);
+        (Self { writer: spawned.ok().map(|_| writer), last: saved.clone() }, saved)
+    }
+
+    /// Has the file written if something has changed, unless the disk is behind.
+    pub(super) fn write(&mut self, saved: Saved) {
+        if saved != self.last
+            && self.writer.as_ref().is_some_and(|writer| writer.try_send(saved.clone()).is_ok())
+        {
+            self.last = saved;
+        }
+    }
+}
+
+fn write_all(path: &Path, contents: &Receiver<Saved>) {
+    let (new, mut has_failed) = (path.with_extension("new"), false);
+    for saved in contents {
+        let bytes = serde_json::to_vec(&saved).map_err(io::Error::from);
+        let result = bytes.and_then(|it| fs::write(&new, it)).and_then(|()| fs::rename(&new, path));
+        if let Err(error) = &result
+            && !has_failed
+        {
+            warn(error);
+        }
+        has_failed = result.is_err();
+    }
+}
+
+fn warn(error: &io::Error) {
+    tracing::warn!(%error, "{NAME} cannot be written; a restart may delay the next compaction");
+}
