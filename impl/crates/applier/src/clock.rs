@@ -12,6 +12,8 @@ use roadstead_store::prefix::Local;
 
 /// How often.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How often those that have chores.
+const CHORES_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Who waits, and how far each was told.
 #[derive(Debug, Default)]
@@ -19,12 +21,14 @@ pub(super) struct Clock {
     /// The time, and the term of what was applied then; no term if there was an outage since.
     told: BTreeMap<Local, (Duration, Option<Term>)>,
     next: Duration,
+    /// When those with chores are told next, if there may be any.
+    next_chores: Option<Duration>,
 }
 
 impl Clock {
     /// When the next ones are to be told.
     pub(super) fn due(&self) -> Option<Duration> {
-        (!self.told.is_empty()).then_some(self.next)
+        (!self.told.is_empty()).then(|| self.next_chores.map_or(self.next, |it| it.min(self.next)))
     }
 
     /// A group's machine will be told the same as after a change of the leader.
@@ -40,6 +44,9 @@ impl Applier {
             let told = self.clock.told.entry(local).or_insert((self.now, Some(group.applied.term)));
             // It was away when the others were told, and may soon be again.
             self.clock.next = self.clock.next.min(told.0 + INTERVAL);
+            if group.has_chores() {
+                self.clock.next_chores.get_or_insert(self.now + CHORES_INTERVAL);
+            }
         } else {
             self.clock.told.remove(&local);
         }
@@ -47,13 +54,22 @@ impl Applier {
 
     /// Tells all who wait, if it is time.
     pub(super) fn tell_time(&mut self) {
-        if self.now < self.clock.next || self.clock.told.is_empty() {
+        if self.clock.due().is_none_or(|due| self.now < due) {
             return;
         }
-        self.clock.next = self.now + INTERVAL;
+        let tells_all = self.now >= self.clock.next;
+        if tells_all {
+            self.clock.next = self.now + INTERVAL;
+        }
+        self.clock.next_chores = None;
         for (local, told) in &mut self.clock.told {
             // A group that is lent out is told later.
             let Some(group) = self.groups.get_mut(local) else { continue };
+            if group.has_chores() {
+                self.clock.next_chores = Some(self.now + CHORES_INTERVAL);
+            } else if !tells_all {
+                continue;
+            }
             let term = group.applied.term;
             let (then, term_then) = std::mem::replace(told, (self.now, Some(term)));
             // A pause of the process is an outage, and its time must not count.

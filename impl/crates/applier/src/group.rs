@@ -337,6 +337,11 @@ impl Group {
         matches!(&self.machine, Machine::Running(machine) if machine.waits_for_time())
     }
 
+    /// Whether it wants to know that more often.
+    pub(super) fn has_chores(&self) -> bool {
+        matches!(&self.machine, Machine::Running(machine) if machine.has_chores())
+    }
+
     /// Tells the machine how much time has passed; the commands that it has for the leader.
     pub(super) fn time_passed(
         &mut self,

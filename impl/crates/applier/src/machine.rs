@@ -50,6 +50,10 @@ impl Fenced {
         catch_unwind(AssertUnwindSafe(|| self.0.waits_for_time())).unwrap_or(false)
     }
 
+    pub(super) fn has_chores(&self) -> bool {
+        catch_unwind(AssertUnwindSafe(|| self.0.has_chores())).unwrap_or(false)
+    }
+
     pub(super) fn time_passed(
         &mut self,
         elapsed: Duration,

@@ -197,6 +197,13 @@ pub trait StateMachine: Send + 'static {
         Vec::new()
     }
 
+    /// For the built-in services: whether the machine has work that it proposes piece by piece.
+    /// [`StateMachine::time_passed`] is then called ten times a second.
+    #[doc(hidden)]
+    fn has_chores(&self) -> bool {
+        false
+    }
+
     /// Clients may have been unable to write for some time: an entry of a new leader was applied,
     /// or the leader was paused, had no quorum, or refused a [renewal](StateMachine::is_renewal).
     /// Called right before [`StateMachine::time_passed`], and under the same rule.

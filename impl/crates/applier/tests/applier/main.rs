@@ -2,6 +2,7 @@
 
 mod apply;
 mod bundles;
+mod clock;
 mod crash;
 mod fair;
 mod harness;
