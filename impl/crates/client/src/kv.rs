@@ -176,7 +176,20 @@ impl KvClient {
     /// Any request that changes something.
     async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
         request.check()?;
-        self.ask(request, Consistency::Linearizable).await
+        let answer = self.ask(request, Consistency::Linearizable).await;
+        // Only a client of one node knows that it sends to a release that can count exactly.
+        let (Err(KvFailure::Refused(KvError::TooManyKeys)), ServiceClient::OneNode(_)) =
+            (&answer, &self.via)
+        else {
+            return answer;
+        };
+        let (asker, mut call) = (self.login.get().and_then(|it| it.asker()), request.call(None));
+        call.bytes = request.encode_exact(asker.as_deref());
+        match self.via.call_with(call, Consistency::Linearizable).await {
+            // A member may run an earlier release, whose limit holds for all.
+            Err(KvFailure::Rejected(_)) => answer,
+            again => again,
+        }
     }
 
     async fn ask(

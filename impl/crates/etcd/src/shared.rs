@@ -166,7 +166,16 @@ impl Shared {
         if command.len() > COMMAND_BYTES_MAX {
             return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
         }
-        self.ask(asked, group, Operation::Write(command)).await
+        let answered = self.ask(asked, group, Operation::Write(command)).await?;
+        if answered.refusal() != Some(KvError::TooManyKeys) {
+            return Ok(answered);
+        }
+        let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
+        match Group::of(self.handle.clone(), group, asked.timeout).request(exact).await {
+            // A member may run an earlier release, whose limit holds for all.
+            Response::Rejected(Rejection::Malformed(_)) => Ok(answered),
+            response => self.answered(asked, group, response),
+        }
     }
 
     /// Asks without changing anything.

@@ -1,7 +1,8 @@
 //! Reads the changes from a given revision on, in order. Watches are built on this query.
 //!
 //! Items are stored by revision, so a reader resumes where it stopped. It gets whole revisions
-//! only, in bounded pages, so it cannot stall the group however far behind it is.
+//! only, in bounded pages, so it cannot stall the group however far behind it is. Where most
+//! changes are of other keys, the index names those that are wanted, and nothing else is read.
 
 use std::ops::ControlFlow;
 
@@ -9,7 +10,7 @@ use bytes::Bytes;
 
 use super::{
     command::ChangesRequest,
-    index::Span,
+    index::{Bounds, Span},
     item::{Change, ITEMS_END, Item, Revision, key_value},
     response::{ChangesResponse, KeyChange, KeyValue},
     view::View,
@@ -23,45 +24,115 @@ const CHANGES_BYTES_MAX: usize = 512 << 10;
 /// Bytes of previous values in one answer. One revision may delete a hundred thousand keys, and
 /// what they held is left out beyond this, as if it were compacted.
 const PREVIOUS_BYTES_MAX: usize = 64 << 20;
+/// Keys of a range up to which the index is asked: a look at all of them takes about as long as a
+/// page of the store.
+const INDEXED_KEYS_MAX: usize = 32 << 10;
+/// The index is asked when a scan has passed over so many items of other keys, and as many again for
+/// each change that it has found: to fetch an item costs several times as much as to pass one.
+const PASSED_MAX: usize = 8;
+
+/// How changes are found. Pages may end at different revisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Search {
+    /// In the store's order, as every release does: members keep the answers to commands.
+    Scan,
+    /// By the index where that is cheaper.
+    Cheapest,
+}
+
+/// The changes of an answer.
+#[derive(Default)]
+struct Page {
+    changes: Vec<KeyChange>,
+    bytes: usize,
+    /// Items that were looked at, and the revision of the last one.
+    items: usize,
+    last: i64,
+    /// Its last revision, unless that is the newest.
+    through: Option<i64>,
+}
+
+impl Page {
+    /// Counts the next item, unless the page ends before it.
+    fn takes(&mut self, revision: Revision) -> bool {
+        let is_full = self.items >= ITEMS_MAX || self.bytes >= CHANGES_BYTES_MAX;
+        if is_full && revision.main != self.last {
+            self.through = Some(self.last);
+            return false;
+        }
+        (self.items, self.last) = (self.items + 1, revision.main);
+        true
+    }
+}
 
 impl View<'_> {
     /// The changes from a revision on; see [`ChangesRequest`].
     pub(super) fn changes(
         &self,
         request: &ChangesRequest<&[u8]>,
+        search: Search,
     ) -> Result<ChangesResponse, StateMachineError> {
-        let from = request.from.max(1);
-        let mut answer = ChangesResponse { revision: self.current, ..ChangesResponse::default() };
+        let (revision, from) = (self.current, request.from.max(1));
         if from < self.compacted {
-            answer.compact_revision = self.compacted;
-            return Ok(answer);
+            let compact_revision = self.compacted;
+            return Ok(ChangesResponse { revision, compact_revision, ..Default::default() });
         }
-        answer.through = self.current;
-        let Some(bounds) = Span::new(request.key, request.range_end).bounds() else {
-            return Ok(answer);
-        };
-        let (mut looked_at, mut bytes, mut last) = (0, 0, from);
-        let start = Revision { main: from, sub: 0 }.key();
-        self.state.scan(&start..ITEMS_END, &mut |key, stored| {
-            let revision = Revision::of_key(key)?;
-            let is_full = looked_at >= ITEMS_MAX || bytes >= CHANGES_BYTES_MAX;
-            if is_full && revision.main != last {
-                answer.through = last;
-                return Ok(ControlFlow::Break(()));
-            }
-            (looked_at, last) = (looked_at + 1, revision.main);
-            let item = Item::decode(&stored)?;
-            let contains = std::ops::RangeBounds::<[u8]>::contains(&bounds, item.key);
-            if contains && self.index.is_visible(item.key, revision, self.compacted) {
-                bytes += stored.len();
-                answer.changes.push(change(revision, &item, &stored)?);
-            }
-            Ok(ControlFlow::Continue(()))
-        })?;
+        let Page { mut changes, through, .. } =
+            self.page(Span::new(request.key, request.range_end), from, search)?;
         if request.prev_kv {
-            self.add_previous(&mut answer.changes)?;
+            self.add_previous(&mut changes)?;
         }
-        Ok(answer)
+        let through = through.unwrap_or(revision);
+        Ok(ChangesResponse { revision, through, compact_revision: 0, changes })
+    }
+
+    /// Scans the store, until it turns out that most changes are of other keys.
+    fn page(&self, span: Span<'_>, from: i64, search: Search) -> Result<Page, StateMachineError> {
+        let mut page = Page::default();
+        let Some(bounds) = span.bounds() else { return Ok(page) };
+        let ask_index = || self.index.changes(span, from, ITEMS_MAX, INDEXED_KEYS_MAX);
+        let mut may_ask = search == Search::Cheapest;
+        let mut indexed = if may_ask && span.is_one_key() { ask_index() } else { None };
+        if indexed.is_none() {
+            let start = Revision { main: from, sub: 0 }.key();
+            self.state.scan(&start..ITEMS_END, &mut |key, stored| {
+                let revision = Revision::of_key(key)?;
+                let is_sparse = page.items > PASSED_MAX * (page.changes.len() + 1);
+                if is_sparse && std::mem::take(&mut may_ask) {
+                    indexed = ask_index();
+                }
+                if indexed.is_some() || !page.takes(revision) {
+                    return Ok(ControlFlow::Break(()));
+                }
+                self.add(&mut page, bounds, revision, &stored).map(ControlFlow::Continue)
+            })?;
+        }
+        let Some((revisions, through)) = indexed else { return Ok(page) };
+        let mut page = Page { through, ..Page::default() };
+        for revision in revisions {
+            if !page.takes(revision) {
+                break;
+            }
+            self.add(&mut page, bounds, revision, &self.stored(revision)?)?;
+        }
+        Ok(page)
+    }
+
+    /// Adds an item, if it is one of these keys and not compacted.
+    fn add(
+        &self,
+        page: &mut Page,
+        bounds: Bounds<'_>,
+        revision: Revision,
+        stored: &Bytes,
+    ) -> Result<(), StateMachineError> {
+        let item = Item::decode(stored)?;
+        let contains = std::ops::RangeBounds::<[u8]>::contains(&bounds, item.key);
+        if contains && self.index.is_visible(item.key, revision, self.compacted) {
+            page.bytes += stored.len();
+            page.changes.push(change(revision, &item, stored)?);
+        }
+        Ok(())
     }
 
     fn add_previous(&self, changes: &mut [KeyChange]) -> Result<(), StateMachineError> {

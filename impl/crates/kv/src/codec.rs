@@ -1,13 +1,17 @@
 //! The encoding of requests and responses: one format byte, then postcard.
 
 use bytes::Bytes;
-use roadstead_spec::wire::{FEATURE_NUMBERS, body::FEATURE_USERS};
+use roadstead_spec::wire::{
+    FEATURE_NUMBERS,
+    body::{FEATURE_EXACT_LIMITS, FEATURE_USERS},
+};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use std::cell::Cell;
 
 use super::{
     auth::Asker,
     command::{Request, TXN_DEPTH_MAX},
+    cost::Counting,
 };
 
 /// First byte of every command, query and answer. A later format gets the next number and this one
@@ -17,6 +21,9 @@ pub(super) const FORMAT: u8 = 1;
 const FORMAT_ASKED: u8 = 2;
 /// First byte of a [`super::internal::NodeRequest`].
 pub(super) const FORMAT_NODE: u8 = 3;
+/// Stands right before a request that is counted [exactly](Counting::Exact). No request has this
+/// number.
+const EXACT: u8 = 0x7f;
 
 /// Bytes that are no request or answer of a known format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,6 +44,12 @@ pub(super) fn encode<T: Serialize>(message: &T) -> Bytes {
 /// Encodes a request and who asks.
 pub(super) fn encode_asked<T: Serialize>(asker: &Asker, request: &T) -> Bytes {
     encode_as(FORMAT_ASKED, &mut Vec::new(), &(asker, request))
+}
+
+/// Encodes a command that is counted exactly, and who asks.
+pub(super) fn encode_exact<T: Serialize>(asker: Option<&Asker>, request: &T) -> Bytes {
+    let marked = (EXACT, request);
+    asker.map_or_else(|| encode(&marked), |asker| encode_asked(asker, &marked))
 }
 
 /// Encodes by way of a buffer, which a caller with many small messages keeps: growing one for each
@@ -72,9 +85,28 @@ pub(super) type Asked<'a> = (Option<Asker<&'a str>>, Request<&'a [u8]>);
 
 /// Decodes a request and who asks.
 pub(super) fn decode_request(bytes: &[u8]) -> Result<Asked<'_>, Malformed> {
-    match bytes.split_first() {
-        Some((&FORMAT_ASKED, body)) => whole(body).map(|(asker, request)| (Some(asker), request)),
-        _ => decode(bytes).map(|request| (None, request)),
+    decode_command(bytes).map(|(asked, _)| asked)
+}
+
+/// The same, and how it is counted as a command.
+pub(super) fn decode_command(bytes: &[u8]) -> Result<(Asked<'_>, Counting), Malformed> {
+    let (asker, body) = split_asker(bytes)?;
+    let (counting, body) = match body {
+        [EXACT, body @ ..] => (Counting::Exact, body),
+        _ => (Counting::AsIn02, body),
+    };
+    Ok(((asker, whole(body)?), counting))
+}
+
+/// Who asks, and the bytes behind that.
+fn split_asker(bytes: &[u8]) -> Result<(Option<Asker<&str>>, &[u8]), Malformed> {
+    match bytes {
+        [FORMAT, body @ ..] => Ok((None, body)),
+        [FORMAT_ASKED, body @ ..] => {
+            let (asker, body) = postcard::take_from_bytes(body).map_err(|_| Malformed)?;
+            Ok((Some(asker), body))
+        }
+        _ => Err(Malformed),
     }
 }
 
@@ -88,13 +120,14 @@ pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
     }
 }
 
-/// The feature bits of the first release that knows a command. Only its first two bytes are looked
+/// The feature bits of the first release that knows a command. Only its beginning is looked
 /// at, since every write is asked.
 #[doc(hidden)]
 pub fn required_features(bytes: &[u8]) -> u64 {
     /// The number of [`Request::HashKv`], the last request of release 0.1.
     const LAST_OF_0_1: u8 = 6;
     match bytes {
+        _ if matches!(split_asker(bytes), Ok((_, [EXACT, ..]))) => FEATURE_EXACT_LIMITS,
         [FORMAT, request, ..] if *request > LAST_OF_0_1 => FEATURE_NUMBERS,
         [FORMAT_ASKED, ..] => FEATURE_NUMBERS,
         [FORMAT_NODE, ..] => FEATURE_USERS,
@@ -148,5 +181,17 @@ mod tests {
         let next = Request::Changes(ChangesRequest::default());
         let requests = [put.encode(), last.encode(), next.encode(), put.encode_for(&Asker::Node)];
         assert_eq!(requests.map(|it| required_features(&it) != 0), [false, false, true, true]);
+    }
+
+    #[test]
+    fn a_command_that_is_counted_exactly_needs_its_feature_and_names_who_asks_as_usual() {
+        let (put, asker) =
+            (Request::Put(PutRequest::new("a", "b")), Asker::Certificate("u".into()));
+        let (alone, asked) = (put.encode_exact(None), put.encode_exact(Some(&asker)));
+        assert_eq!(
+            [&alone, &asked].map(|it| required_features(it)),
+            [super::FEATURE_EXACT_LIMITS; 2]
+        );
+        assert!(asked.starts_with(&Request::prefix_for(&asker)) && super::is_for_nodes(&asked));
     }
 }

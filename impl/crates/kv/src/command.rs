@@ -51,7 +51,7 @@ pub enum Request<B = Bytes> {
     /// Makes all revisions below one unreadable, and their superseded data removable.
     Compact(CompactRequest),
     /// Removes superseded data of the last compaction, up to a bound
-    /// ([`super::SWEEP_COMMAND_MAX`]). Commands do a little of that as they come; a caller that
+    /// ([`super::SWEEP_COMMAND_MAX`]). The group's leader proposes it by itself; a caller that
     /// must wait until the data is gone (etcd's `physical`) proposes sweeps until
     /// [`super::SweepResponse::pending`] is false.
     Sweep,
@@ -121,6 +121,14 @@ impl Request {
     /// The same, made on behalf of somebody: who that is counts while authentication is on.
     pub fn encode_for(&self, asker: &Asker) -> Bytes {
         codec::encode_asked(asker, self)
+    }
+
+    /// The bytes with which a command is sent again after [`KvError::TooManyKeys`]: then each key
+    /// counts once, and the first time a little more, as in release 0.2. A node rejects them unless
+    /// all members know them.
+    #[doc(hidden)]
+    pub fn encode_exact(&self, asker: Option<&Asker>) -> Bytes {
+        codec::encode_exact(asker, self)
     }
 
     /// The first bytes of every request that is made on behalf of `asker`.

@@ -3,13 +3,17 @@
 //! A `Compact` command only records the compact revision: reads below it are refused from then on.
 //! The commands that follow delete the obsolete items, a few keys at a time, so that compaction
 //! never stalls the group. Progress is part of the stored data, so members agree on every byte
-//! regardless of when each was restarted.
+//! regardless of when each was restarted. While something is left, the leader proposes
+//! [sweeps](Sweeps), so that it also goes in a group with few commands or none.
 
 use bytes::Bytes;
 use roadstead_spec::Index as EntryIndex;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 use super::{
+    auth::Asker,
+    command::Request,
     index::{Index, REMOVAL_COST},
     item::corrupt,
 };
@@ -30,6 +34,31 @@ const STEP: usize = 64 * REMOVAL_COST;
 
 /// Most removals by one [`super::Request::Sweep`]: some ten milliseconds.
 pub const SWEEP_COMMAND_MAX: usize = 10_000;
+
+/// A sweep that was not applied for so long is proposed again: it may have been dropped.
+const SWEEP_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Proposes one sweep at a time, so that writes never wait behind several. Members differ in this,
+/// and it is not stored.
+#[derive(Debug, Default)]
+pub(super) struct Sweeps {
+    /// For how long the last one has been on its way.
+    awaited: Option<Duration>,
+}
+
+impl Sweeps {
+    /// Time has passed while something is left to remove; the next sweep, if it is due.
+    pub(super) fn time_passed(&mut self, elapsed: Duration) -> Option<Bytes> {
+        let awaited = self.awaited.map(|it| it + elapsed).filter(|it| *it < SWEEP_PATIENCE);
+        self.awaited = Some(awaited.unwrap_or_default());
+        awaited.is_none().then(|| Request::<Bytes>::Sweep.encode_for(&Asker::Node))
+    }
+
+    /// A sweep was applied, whoever has proposed it.
+    pub(super) fn applied(&mut self) {
+        self.awaited = None;
+    }
+}
 
 /// How far compaction is. The encoding in postcard is part of the stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,6 +34,17 @@ const TOUCH: u64 = 16;
 /// generous.
 const PAIR_BYTES: u64 = 128;
 
+/// How the keys of a request are counted. A command says so itself: members of all releases must
+/// agree on whether it is refused, also when they replay old logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Counting {
+    /// As release 0.2 does: finding a key, reading it and writing it are paid one by one, so a
+    /// command deletes 94,117 keys at most. A full lease refuses even the keys that it has.
+    AsIn02,
+    /// As [`COMMAND_KEYS_MAX`] says.
+    Exact,
+}
+
 /// How much a request may cost.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
@@ -41,20 +52,27 @@ pub(super) struct Budget {
     steps: u64,
     /// Bytes of the answer.
     bytes: u64,
+    pub(super) counting: Counting,
 }
 
 impl Budget {
     /// All members carry a command out, one after the other with those of other groups: a fifth of
     /// a second at most.
-    pub(super) const COMMAND: Self =
-        Self { steps: COMMAND_KEYS_MAX * TOUCH, bytes: COMMAND_ANSWER_BYTES_MAX };
+    const COMMAND: Self = Self::exact(COMMAND_KEYS_MAX * TOUCH, COMMAND_ANSWER_BYTES_MAX);
     /// One member answers a query, and only its group waits: some seconds at most.
-    pub(super) const QUERY: Self =
-        Self { steps: 100 * Self::COMMAND.steps, bytes: ANSWER_BYTES_MAX as u64 };
+    pub(super) const QUERY: Self = Self::exact(100 * Self::COMMAND.steps, ANSWER_BYTES_MAX as u64);
     /// Everything, once.
-    const HASH: Self = Self { steps: u64::MAX, bytes: u64::MAX };
+    const HASH: Self = Self::exact(u64::MAX, u64::MAX);
     /// Nobody notices: about a millisecond.
-    pub(super) const SHORT: Self = Self { steps: Self::COMMAND.steps / 200, bytes: 256 << 10 };
+    pub(super) const SHORT: Self = Self::exact(Self::COMMAND.steps / 200, 256 << 10);
+
+    const fn exact(steps: u64, bytes: u64) -> Self {
+        Self { steps, bytes, counting: Counting::Exact }
+    }
+
+    pub(super) const fn of_command(counting: Counting) -> Self {
+        Self { counting, ..Self::COMMAND }
+    }
 
     pub(super) fn of_query(request: &Request<&[u8]>) -> Self {
         if let Request::HashKv(_) = request { Self::HASH } else { Self::QUERY }
@@ -68,6 +86,13 @@ impl Budget {
     fn answer(&mut self, bytes: u64) -> Result<(), KvError> {
         self.bytes = self.bytes.checked_sub(bytes).ok_or(KvError::AnswerTooLarge)?;
         Ok(())
+    }
+
+    /// Gives back steps that the next operation, which is on the same key, includes.
+    fn include(&mut self, steps: u64) {
+        if self.counting == Counting::Exact {
+            self.steps += steps;
+        }
     }
 
     /// An item is read or written.
@@ -105,10 +130,15 @@ impl<'a> Cost<'a> {
             self.left.work(1)?;
             if let Some(size) = size.filter(|_| wanted > 0) {
                 wanted -= 1;
+                self.left.include(1);
                 self.left.read(size, with_values)?;
             }
         }
         if wanted > 0 { self.find_puts(span, Some(with_values)) } else { Ok(()) }
+    }
+
+    pub(super) fn counting(&self) -> Counting {
+        self.left.counting
     }
 
     pub(super) fn put(&mut self, request: &PutRequest<&'a [u8]>) -> Result<(), KvError> {
@@ -121,6 +151,7 @@ impl<'a> Cost<'a> {
             .next();
         if let Some(size) = before.filter(|_| request.reads_previous()) {
             self.left.read(size, request.prev_kv)?;
+            self.left.include(TOUCH);
         }
         let value_bytes = match before {
             Some(size) if request.ignore_value => size.value,
@@ -139,8 +170,10 @@ impl<'a> Cost<'a> {
         for size in self.view.index.sizes_at(span, self.view.current) {
             self.left.work(1)?;
             if let Some(size) = size {
+                self.left.include(1);
                 self.left.touch(0)?;
                 if request.prev_kv {
+                    self.left.include(TOUCH);
                     self.left.read(size, true)?;
                 }
             }
@@ -156,6 +189,7 @@ impl<'a> Cost<'a> {
         {
             self.left.work(1)?;
             if let Some(size) = size.filter(|_| reads) {
+                self.left.include(1);
                 self.left.touch(size.value)?;
             }
         }

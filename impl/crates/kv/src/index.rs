@@ -71,6 +71,15 @@ impl History {
         (self.last, self.generation) = (next.last, next.generation);
     }
 
+    /// The changes from a main revision on, ascending.
+    fn since(&self, main: i64) -> impl Iterator<Item = Revision> {
+        let is_changed = self.last.revision.main >= main;
+        let older = self.older.as_deref().filter(|_| is_changed).into_iter().flat_map(move |it| {
+            it.0.range(it.0.partition_point(|stamp| stamp.revision.main < main)..)
+        });
+        older.chain(is_changed.then_some(&self.last)).map(|stamp| stamp.revision)
+    }
+
     /// The newest put, unless the key is deleted.
     pub(super) fn live(&self) -> Option<(Revision, Generation)> {
         (!self.last.tombstone).then_some((self.last.revision, self.generation))
@@ -139,6 +148,10 @@ pub(super) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 impl<'a> Span<'a> {
     pub(super) fn new(key: &'a [u8], range_end: &'a [u8]) -> Self {
         Self { start: key, range_end }
+    }
+
+    pub(super) fn is_one_key(self) -> bool {
+        self.range_end.is_empty()
     }
 
     /// As bounds of a map; `None` if the range is empty.
@@ -232,6 +245,44 @@ impl Index {
                 .map(|stamp| Size { key: key.as_bytes().len(), value: stamp.value_bytes })
         };
         self.histories(span).map(size)
+    }
+
+    /// The changes of a span from a main revision on, ascending: the first `count`, and the rest of
+    /// the last one's revision. With them comes that revision, unless they are all. `None` if the
+    /// span has more than `keys_max` keys.
+    pub(super) fn changes(
+        &self,
+        span: Span<'_>,
+        from: i64,
+        count: usize,
+        keys_max: usize,
+    ) -> Option<(Vec<Revision>, Option<i64>)> {
+        let cut = |found: &mut Vec<Revision>| {
+            let last = found.select_nth_unstable(count - 1).1.main;
+            found.retain(|revision| revision.main <= last);
+            last
+        };
+        let (mut found, mut through, mut room) = (Vec::new(), None, 2 * count);
+        for (keys, (_, history)) in self.histories(span).enumerate() {
+            if keys == keys_max {
+                return None;
+            }
+            for revision in history.since(from) {
+                if through.is_some_and(|through| revision.main > through) {
+                    break;
+                }
+                found.push(revision);
+                if found.len() >= room {
+                    through = Some(cut(&mut found));
+                    room = 2 * found.len();
+                }
+            }
+        }
+        if found.len() > count {
+            through = Some(cut(&mut found));
+        }
+        found.sort_unstable();
+        Some((found, through))
     }
 
     fn histories(&self, span: Span<'_>) -> impl Iterator<Item = (&Key, &History)> {

@@ -6,9 +6,10 @@ use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 use super::{
     alarms::{AlarmRequest, AlarmResponse, Alarms},
     auth::{Asker, Auth, AuthRequest, AuthResponse, Rules},
+    changes::Search,
     codec,
     command::{CompactRequest, HashKvRequest, Request},
-    compaction::Compaction,
+    compaction::{Compaction, Sweeps},
     copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse},
     cost::{Budget, COMMAND_KEYS_MAX, Cost},
     index::{Generation, Index},
@@ -37,6 +38,7 @@ pub struct Kv {
     /// one, even if it is a tombstone.
     current: i64,
     compaction: Compaction,
+    sweeps: Sweeps,
     leases: Leases,
     auth: Auth,
     alarms: Alarms,
@@ -51,6 +53,7 @@ impl Default for Kv {
             index: Index::default(),
             current: FIRST_REVISION,
             compaction: Compaction::default(),
+            sweeps: Sweeps::default(),
             leases: Leases::default(),
             auth: Auth::default(),
             alarms: Alarms::default(),
@@ -108,13 +111,14 @@ impl StateMachine for Kv {
                 answers.push(node_answer(answer)?);
                 continue;
             }
-            let answer = match codec::decode_request(&command.payload) {
-                Ok((_, request)) if command.payload.len() > request.bytes_max() => {
+            let answer = match codec::decode_command(&command.payload) {
+                Ok(((_, request), _)) if command.payload.len() > request.bytes_max() => {
                     Err(KvError::TooLarge)
                 }
-                Ok((asker, request)) => {
+                Ok(((asker, request), counting)) => {
+                    let budget = Budget::of_command(counting);
                     let permitted = self.check(asker, &request, self.auth.rules_of_commands());
-                    answer(permitted.and_then(|()| self.command(&request, state, command)))?
+                    answer(permitted.and_then(|()| self.command(&request, state, command, budget)))?
                 }
                 Err(codec::Malformed) => Err(KvError::Malformed),
             };
@@ -144,11 +148,19 @@ impl StateMachine for Kv {
     }
 
     fn waits_for_time(&self) -> bool {
-        !self.leases.is_empty()
+        !self.leases.is_empty() || self.has_chores()
+    }
+
+    fn has_chores(&self) -> bool {
+        self.compaction.is_pending()
     }
 
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
-        self.leases.time_passed(elapsed)
+        let mut commands = self.leases.time_passed(elapsed);
+        if self.has_chores() {
+            commands.extend(self.sweeps.time_passed(elapsed));
+        }
+        commands
     }
 
     fn leader_changed(&mut self) {
@@ -235,7 +247,7 @@ impl Kv {
             NodeRequest::UsersVersion => done(version),
             NodeRequest::Users => done((version, self.auth.users().unwrap_or_default())),
             NodeRequest::Changes(request) => {
-                done((version.stamp(), self.view(state).changes(&request)?))
+                done((version.stamp(), self.view(state).changes(&request, Search::Cheapest)?))
             }
             NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
             NodeRequest::BorrowedLeases => done(self.leases.borrowed()),
@@ -292,22 +304,23 @@ impl Kv {
         request: &Request<&[u8]>,
         state: &mut dyn StateWrite,
         command: &Command,
+        budget: Budget,
     ) -> Result<Response, Failure> {
         let awaited = command.awaited;
         match request {
             Request::Put(request) => self.write(state, awaited, |writer| {
-                writer.view().check_put(request)?;
+                writer.view().check_put(request, budget.counting)?;
                 Ok(Response::Put(writer.put(request)?))
             }),
             Request::DeleteRange(request) => self.write(state, awaited, |writer| {
-                Cost::new(writer.view(), Budget::COMMAND).delete_range(request)?;
+                Cost::new(writer.view(), budget).delete_range(request)?;
                 Ok(Response::DeleteRange(writer.delete_range(request)?))
             }),
             Request::Txn(request) => self.write(state, awaited, |writer| {
-                txn(request, Target::Write(writer), Budget::COMMAND).map(Response::Txn)
+                txn(request, Target::Write(writer), budget).map(Response::Txn)
             }),
             Request::Compact(request) => self.compact(*request, state).map(Response::Compact),
-            Request::Lease(request) => self.lease(request, state, command),
+            Request::Lease(request) => self.lease(request, state, command, budget),
             Request::Auth(request) => {
                 let answer = self.auth.change(request, state).map_err(KvError::from)?;
                 Ok(Response::Auth(AuthResponse { revision: self.current, ..answer }))
@@ -317,6 +330,7 @@ impl Kv {
                 Ok(Response::Alarm(AlarmResponse { revision: self.current, alarms }))
             }
             Request::Sweep => {
+                self.sweeps.applied();
                 self.compaction.sweep_command(&mut self.index, state)?;
                 Ok(Response::Sweep(SweepResponse {
                     revision: self.current,
@@ -324,9 +338,12 @@ impl Kv {
                 }))
             }
             Request::Import(request) => self.import(request, state, command.id.index.0),
+            Request::Changes(request) if awaited => {
+                Ok(Response::Changes(self.view(state).changes(request, Search::Scan)?))
+            }
             Request::Range(_) | Request::HashKv(_) | Request::Changes(_) | Request::Export(_) => {
                 if awaited {
-                    self.read(request, state, Budget::COMMAND)
+                    self.read(request, state, budget)
                 } else {
                     Ok(Response::Range(RangeResponse::default()))
                 }
@@ -363,6 +380,7 @@ impl Kv {
         request: &LeaseRequest,
         state: &mut dyn StateWrite,
         command: &Command,
+        budget: Budget,
     ) -> Result<Response, Failure> {
         let (index, mut ttl, mut ttls) = (command.id.index.0, 0, Vec::new());
         match request {
@@ -384,8 +402,7 @@ impl Kv {
                 self.end_leases(&over, state)?;
             }
             LeaseRequest::Get { .. } | LeaseRequest::List | LeaseRequest::MayRevoke { .. } => {
-                let mut read =
-                    self.read(&Request::Lease(request.clone()), state, Budget::COMMAND)?;
+                let mut read = self.read(&Request::Lease(request.clone()), state, budget)?;
                 // Members keep the answers to commands, so no clock may show in them.
                 if let Response::Lease(lease) = &mut read {
                     lease.remaining = 0;
@@ -447,7 +464,9 @@ impl Kv {
                 txn(request, Target::Read(view), budget).map(Response::Txn)
             }
             Request::HashKv(request) => self.hash(*request, state, budget).map(Response::HashKv),
-            Request::Changes(request) => Ok(Response::Changes(view.changes(request)?)),
+            Request::Changes(request) => {
+                Ok(Response::Changes(view.changes(request, Search::Cheapest)?))
+            }
             Request::Export(request) => self.export(request, state).map(Response::Export),
             Request::Lease(LeaseRequest::Get { id, keys }) => Ok(Response::Lease(LeaseResponse {
                 revision: self.current,

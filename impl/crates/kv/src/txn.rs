@@ -96,7 +96,7 @@ impl<'a> Plan<'a> {
 
     /// A put that needs its key after that was deleted ends etcd's process; here it is refused.
     fn put(&mut self, request: &PutRequest<&'a [u8]>) -> Result<(), KvError> {
-        self.view.check_put(request)?;
+        self.view.check_put(request, self.cost.counting())?;
         if request.needs_key() && self.deleted_from.is_some_and(|from| from <= request.key) {
             return Err(KvError::DuplicateKey);
         }

@@ -9,6 +9,7 @@ use super::{
     command::{
         Compare, CompareResult, CompareTarget, PutRequest, RangeRequest, SortOrder, SortTarget,
     },
+    cost::Counting,
     index::{Generation, Index, Span},
     item::{Revision, corrupt, key_value},
     leases::Leases,
@@ -60,11 +61,19 @@ impl View<'_> {
     }
 
     /// Refuses what a put needs and does not find.
-    pub(super) fn check_put(&self, request: &PutRequest<&[u8]>) -> Result<(), KvError> {
+    pub(super) fn check_put(
+        &self,
+        request: &PutRequest<&[u8]>,
+        counting: Counting,
+    ) -> Result<(), KvError> {
         if request.needs_key() && self.index.live(request.key).is_none() {
             return Err(KvError::KeyNotFound);
         }
-        if request.lease == 0 { Ok(()) } else { self.leases.check(request.lease) }
+        let is_attached = || {
+            counting == Counting::Exact
+                && self.leases.keys(request.lease).is_some_and(|keys| keys.contains(request.key))
+        };
+        if request.lease == 0 || is_attached() { Ok(()) } else { self.leases.check(request.lease) }
     }
 
     /// Carries out a range request, whose [cost](super::cost) was found to be bearable. Source:
@@ -130,14 +139,12 @@ impl View<'_> {
     }
 
     pub(super) fn load(&self, revision: Revision) -> Result<KeyValue, StateMachineError> {
-        let stored = self.state.get(&revision.key())?;
-        let found = stored.map(|stored| key_value(revision, &stored)).transpose()?.flatten();
-        found.ok_or_else(|| {
-            corrupt(format_args!(
-                "revision {}.{} is indexed, but its item is gone",
-                revision.main, revision.sub
-            ))
-        })
+        key_value(revision, &self.stored(revision)?)?.ok_or_else(|| gone(revision))
+    }
+
+    /// The item of a change that the index has.
+    pub(super) fn stored(&self, revision: Revision) -> Result<Bytes, StateMachineError> {
+        self.state.get(&revision.key())?.ok_or_else(|| gone(revision))
     }
 
     /// Whether a comparison holds. Source: etcd's `applyCompare`.
@@ -189,6 +196,10 @@ impl View<'_> {
         }
         Ok(!none || if_none)
     }
+}
+
+fn gone(Revision { main, sub }: Revision) -> StateMachineError {
+    corrupt(format_args!("revision {main}.{sub} is indexed, but its item is gone"))
 }
 
 /// A count as etcd's signed number.

@@ -1,7 +1,13 @@
 //! The protocol features of each peer, from its last hello. A frame that an older release does not
 //! know would close the connection, which all groups share.
 
-use roadstead_spec::NodeId;
+use crate::{
+    context::Context,
+    intake::Intake,
+    io::{Operation, Request},
+};
+use roadstead_base::response::Rejection;
+use roadstead_spec::{NodeId, wire::body::FEATURE_EXACT_LIMITS};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// See the [module](self).
@@ -33,5 +39,35 @@ impl Features {
     /// The peers whose features are known.
     pub(crate) fn met(&self) -> impl Iterator<Item = NodeId> {
         self.announced.keys().chain(&self.met_as_0_1).copied()
+    }
+}
+
+impl Intake {
+    /// Rejects a command that a member's release does not know.
+    pub(crate) fn too_new(
+        &self,
+        ctx: &Context,
+        request: &Request,
+        members: impl Iterator<Item = NodeId>,
+    ) -> Option<Rejection> {
+        let required = match &request.operation {
+            Operation::Query { .. } => 0,
+            write => self.classifier.required_features(write.for_machine()),
+        };
+        if required == 0 {
+            return None;
+        }
+        // A member that was not met may run release 0.2. Nobody depends on this feature, so that is
+        // reason enough to do without it.
+        let is_doubtful = |member| {
+            required & FEATURE_EXACT_LIMITS != 0 && !ctx.features.has(member, FEATURE_EXACT_LIMITS)
+        };
+        let old = members
+            .filter(|member| *member != ctx.options.node)
+            .find(|member| ctx.features.may_lack(*member, required) || is_doubtful(*member))?;
+        Some(Rejection::Malformed(format!(
+            "node {old} runs a release that does not know this command; upgrade it and start it, \
+             then try again (docs/operate/upgrade.md)"
+        )))
     }
 }

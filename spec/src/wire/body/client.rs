@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 /// Feature bit of a hello: this node knows [`MessageType::Login`], and takes commands that name the
 /// user of the client's certificate.
 pub const FEATURE_LOGIN: u64 = 256;
+/// Feature bit of a hello: this node knows the key-value commands whose keys are counted exactly.
+pub const FEATURE_EXACT_LIMITS: u64 = 1024;
 
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

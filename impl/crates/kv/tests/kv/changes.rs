@@ -47,3 +47,62 @@ fn an_answer_is_bounded_but_never_splits_a_revision() {
     let steps = [1, 1_026, 1_103, 1_105].map(step).map(|it| (it.through, it.changes.len()));
     assert_eq!(steps, [(1_025, 1_024), (1_102, 76 + 1_100), (1_104, 2), (1_105, 1)]);
 }
+
+/// Goal: changes of other keys cost nothing. Method: an answer looks at 1,024 items at most, and
+/// one reaches the end. A command is answered as every release answers it.
+#[test]
+fn changes_of_other_keys_are_stepped_over() {
+    let mut member = Member::default();
+    (0..3_000).for_each(|key| put(&mut member, format!("b{key}"), ""));
+    put(&mut member, "a", "");
+    for range_end in ["", "b"].map(Bytes::from) {
+        let request = Request::Changes(ChangesRequest {
+            key: "a".into(),
+            range_end,
+            from: 1,
+            prev_kv: false,
+        });
+        let found = [member.query(&request), member.propose(&request)].map(|answer| match answer {
+            Ok(Response::Changes(it)) => (it.through, it.changes.len()),
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(found, [(3_002, 1), (1_025, 0)]);
+    }
+}
+
+/// Goal: the index finds what a scan finds, over several answers. Method: dense and sparse
+/// stretches, revisions of many changes, and a compaction that is swept in part.
+#[test]
+fn a_query_finds_the_changes_that_a_command_finds() {
+    let mut member = Member::default();
+    for step in 0..9_000_u32 {
+        let letter = if step / 40 % 3 == 0 { 'a' } else { 'b' };
+        put(&mut member, format!("{letter}{}", step * 7 % 700), step.to_string());
+        if step % 2_500 == 1_000 {
+            member.propose(&Request::DeleteRange(DeleteRangeRequest::prefix("a"))).unwrap();
+        }
+    }
+    member.propose(&Request::Compact(CompactRequest { revision: 1_003 })).unwrap();
+    for (key, range_end) in [("a", "b"), ("a7", ""), ("a3", "a5"), ("b", "\0")] {
+        for first in [1_003, 1_050, 3_490, 9_005] {
+            let [by_query, by_command] = [false, true].map(|is_command| {
+                let (mut all, mut from) = (Vec::new(), first);
+                loop {
+                    let (key, range_end) = (key.into(), range_end.into());
+                    let ask =
+                        Request::Changes(ChangesRequest { key, range_end, from, prev_kv: true });
+                    let answer = if is_command { member.propose(&ask) } else { member.query(&ask) };
+                    let Ok(Response::Changes(page)) = answer else { panic!("{answer:?}") };
+                    assert!(page.changes.len() < 1_024 + 700);
+                    all.extend(page.changes);
+                    if page.through == page.revision {
+                        return all;
+                    }
+                    from = page.through + 1;
+                }
+            });
+            assert!(by_query == by_command, "{key} to {range_end} from {first}");
+            assert!(first > 9_000 || !by_query.is_empty());
+        }
+    }
+}

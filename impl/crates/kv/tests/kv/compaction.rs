@@ -184,3 +184,22 @@ fn damaged_stores_are_refused() {
         assert!(error.contains("damaged") && error.contains("remove this group's data"), "{error}");
     }
 }
+
+/// Goal: a group without commands ends its compaction, one sweep at a time, although a proposal is
+/// lost and the member restarts.
+#[test]
+fn the_machine_proposes_sweeps_until_nothing_is_left() {
+    let mut member = Member::default();
+    member.apply((0..2 * SWEEP_COMMAND_MAX).map(|value| put(0, value).encode()));
+    let after = |member: &mut Member, ms| member.time_passed(std::time::Duration::from_millis(ms));
+    assert!(after(&mut member, 100).is_empty());
+    member.propose(&compact(2 * SWEEP_COMMAND_MAX as i64 + 1)).unwrap();
+    member.reopen();
+    assert_eq!([100, 100, 900].map(|ms| after(&mut member, ms).len()), [1, 0, 1]);
+    let mut sweeps = after(&mut member, 1_000);
+    for _ in 0..3 {
+        member.apply(sweeps);
+        sweeps = after(&mut member, 100);
+    }
+    assert_eq!((sweeps.len(), items(&member)), (0, 1));
+}

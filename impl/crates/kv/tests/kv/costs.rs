@@ -4,8 +4,8 @@
 use crate::member::Member;
 use roadstead_kv::{
     ANSWER_BYTES_MAX, Answer, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX, Compare, CompareResult,
-    CompareTarget, DeleteRangeRequest, KvError, PutRequest, RangeRequest, Request, RequestOp,
-    Response, TxnRequest,
+    CompareTarget, DeleteRangeRequest, KvError, LeaseRequest, PutRequest, RangeRequest, Request,
+    RequestOp, Response, TxnRequest, decode,
 };
 
 const MIB: usize = 1 << 20;
@@ -129,6 +129,40 @@ fn keys_that_a_command_touches_are_bounded() {
     let half = DeleteRangeRequest { key: "k".into(), range_end: "k05".into(), prev_kv: false };
     assert!(member.propose(&Request::DeleteRange(half)).is_ok());
     assert!(member.propose(&Request::DeleteRange(DeleteRangeRequest::prefix("k"))).is_ok());
+}
+
+/// Goal: a command that asks for it may touch as many keys as the limit says, in each way, and not
+/// one more. One that does not ask is refused where release 0.2 refuses it.
+#[test]
+fn the_limit_on_keys_is_exact() {
+    let mut member = Member::default();
+    member.propose(&Request::Lease(LeaseRequest::Grant { id: 1, ttl: 60 })).unwrap();
+    let leased = |key: String| Request::Put(PutRequest { lease: 1, ..PutRequest::new(key, "") });
+    member.apply((0..COMMAND_KEYS_MAX).map(|number| leased(format!("k{number:06}")).encode()));
+    put(&mut member, "l", 0);
+    // Whether it is refused as it is, and when it is counted exactly.
+    let mut refusals = |request: Request| {
+        [request.encode(), request.encode_exact(None)].map(|command| {
+            let answer: Answer = decode(&member.apply([command])[0]).unwrap();
+            answer.map_err(|why| assert_eq!(why, KvError::TooManyKeys)).is_err()
+        })
+    };
+    assert_eq!(refusals(leased("k000000".into())), [true, false], "the lease has it already");
+    assert_eq!(refusals(leased("new".into())), [true, true]);
+    for (end, expected) in [("m", [true, true]), ("l", [true, false])] {
+        let (key, range_end) = (bytes::Bytes::from("k"), bytes::Bytes::from(end));
+        let read = RangeRequest { range_end: range_end.clone(), ..RangeRequest::key("k") };
+        let delete = DeleteRangeRequest { key, range_end, prev_kv: true };
+        let compare = vec![Compare {
+            key: delete.key.clone(),
+            range_end: delete.range_end.clone(),
+            result: CompareResult::Equal,
+            target: CompareTarget::Lease(2),
+        }];
+        assert_eq!(refusals(Request::Txn(TxnRequest { compare, ..txn(vec![]) })), expected);
+        assert_eq!(refusals(Request::Range(read)), expected);
+        assert_eq!(refusals(Request::DeleteRange(delete)), expected);
+    }
 }
 
 /// Goal: a query with a small answer and much work holds up no other group. Method: many keys are

@@ -30,6 +30,9 @@ use roadstead_store::entry::Entry;
 
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, request: Request) {
+        if let Some(rejection) = self.clients.intake.too_new(ctx, &request, self.core.others()) {
+            return self.clients.intake.reject(ctx, request.reply, rejection);
+        }
         let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
         self.clients.admit(ctx, request, &self.apply, is_cut_off, is_congested);
     }

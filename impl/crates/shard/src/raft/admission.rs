@@ -47,8 +47,9 @@ impl Admission<'_> {
         if let Some(rejection) = unavailable {
             return intake.reject(ctx, request.reply, rejection);
         }
-        let invalid =
-            intake.invalid(ctx, &request).or_else(|| too_new(ctx, core, intake, &request));
+        let invalid = intake
+            .invalid(ctx, &request)
+            .or_else(|| intake.too_new(ctx, &request, core.config().members()));
         let is_old = |member| {
             ctx.legacy.speaks_legacy(member) || ctx.features.may_lack(member, FEATURE_NUMBERS)
         };
@@ -109,22 +110,6 @@ fn read_at(ctx: &mut Context, core: &Core, leader: NodeId, request: &Request) {
     if let Err(rejection) = relayed {
         ctx.reject(core.group, request.reply, rejection);
     }
-}
-
-/// Rejects a command that a member's release does not know.
-fn too_new(ctx: &Context, core: &Core, intake: &Intake, request: &Request) -> Option<Rejection> {
-    let required = match &request.operation {
-        Operation::Query { .. } => 0,
-        write => intake.classifier.required_features(write.for_machine()),
-    };
-    if required == 0 {
-        return None;
-    }
-    let old = core.config().members().find(|member| ctx.features.may_lack(*member, required))?;
-    Some(Rejection::Malformed(format!(
-        "node {old} runs a release that does not know this command; upgrade it and start it, \
-         then try again (docs/operate/upgrade.md)"
-    )))
 }
 
 /// Sends a write of one of our clients to the leader. A write is forwarded once only: two members
