@@ -121,6 +121,10 @@ impl Engine for FaultyDisk {
         self.engine.reclaim(spare)
     }
 
+    fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
+        self.engine.tidy(spare)
+    }
+
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
         self.engine.snapshot()
     }

@@ -103,6 +103,14 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
         let _ = spare;
         Ok(())
     }
+    /// The same as far as it is worth the work, which the engine judges: it is called every few
+    /// seconds. Returns the bytes that its data takes now, if they have fallen to half or less since
+    /// the last call.
+    #[doc(hidden)]
+    fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
+        let _ = spare;
+        Ok(None)
+    }
     /// How long data has been waiting to go from memory into tables, counted from the first call
     /// that saw it wait. Commits wait when too much does. What stands between a node and its
     /// databases passes it on.

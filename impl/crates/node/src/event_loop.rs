@@ -48,6 +48,7 @@ pub(crate) enum Internal {
     Done(Vec<Done>),
     LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
     Room(Room),
+    StateShrank { bytes: u64 },
     SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
     Fatal(String),
 }

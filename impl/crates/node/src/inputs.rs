@@ -31,6 +31,7 @@ impl EventLoop {
                 self.inbox.push(Input::Done(done));
             }
             Internal::Room(room) => self.room_changed(room),
+            Internal::StateShrank { bytes } => self.parts.shard.state_shrank(self.now(), bytes),
             Internal::SetAside { key, group, written } => {
                 self.begin_without_data(key, group, written.map(Some))
             }

@@ -71,9 +71,12 @@ pub async fn open(
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
     let handle = Handle::new(commands_sender);
 
-    let reclaimer = room
-        .as_ref()
-        .map(|(folder, reserve, _)| Reclaimer::spawn(folder.clone(), *reserve, store.databases()));
+    let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
+        let shrank = internal_sender.clone();
+        Reclaimer::spawn(folder.clone(), *reserve, store.databases(), move |bytes| {
+            drop(shrank.send(Internal::StateShrank { bytes }))
+        })
+    });
     let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
         what: "the thread that gives disk space back",
         source,
@@ -501,6 +504,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | FEATURE_HISTORY
                 | FEATURE_DIGESTS
                 | wire::body::FEATURE_LOGIN
+                | wire::body::FEATURE_EXACT_LIMITS
                 | wire::body::FEATURE_USERS,
             policy,
         },

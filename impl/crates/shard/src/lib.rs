@@ -286,6 +286,13 @@ impl Shard {
         self.ctx.space.set(now, room);
     }
 
+    /// The states of all groups together have shrunk to so many bytes: the logs follow.
+    #[doc(hidden)]
+    pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
+        self.ctx.space.state_shrank(now, bytes);
+        self.checkpoint.wanted = true;
+    }
+
     /// Whether nobody waits for anything.
     fn is_quiet(&self) -> bool {
         let busy = |slot: &Slot| matches!(&slot.phase, Phase::Running(it) if it.member().is_busy());

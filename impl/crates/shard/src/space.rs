@@ -7,6 +7,11 @@ use std::collections::BTreeMap;
 
 /// A peer's report holds for so many heartbeats; the peer repeats it at each.
 const REPORT_HEARTBEATS: u64 = 5;
+/// For so long after the state has shrunk, logs keep no more than it has: a snapshot is cheaper
+/// then. It is long enough for the members of a PBFT group to agree on a checkpoint.
+const SHRUNK_MS: u64 = 30_000;
+/// Bytes that a log may keep however small the state is.
+const SHRUNK_BYTES_MIN: u64 = 1 << 20;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -15,11 +20,17 @@ pub(crate) struct Space {
     since: Millis,
     /// The last report of each peer, and when it expires.
     reports: BTreeMap<NodeId, (NoSpace, Millis)>,
+    /// Bytes that a log may keep since the state has shrunk, and until when.
+    shrunk: Option<(u64, Millis)>,
 }
 
 impl Space {
     pub(crate) fn set(&mut self, now: Millis, room: Room) {
         (self.room, self.since) = (room, now);
+    }
+
+    pub(crate) fn state_shrank(&mut self, now: Millis, bytes: u64) {
+        self.shrunk = Some((bytes.max(SHRUNK_BYTES_MIN), now.plus(SHRUNK_MS)));
     }
 
     /// How much room there is on this node's disk.
@@ -54,6 +65,12 @@ impl Space {
 }
 
 impl Context {
+    /// Bytes that a log keeps when it is compacted, while the disk has room.
+    pub(crate) fn log_bytes_kept(&self) -> u64 {
+        let shrunk = self.space.shrunk.filter(|(_, until)| *until > self.now);
+        shrunk.map_or(u64::MAX, |(bytes, _)| bytes).min(self.options.limits.snapshot_bytes)
+    }
+
     /// A peer reports that its disk runs full.
     pub(crate) fn peer_is_short(&mut self, peer: NodeId, report: NoSpace) {
         let until = self.now.plus(REPORT_HEARTBEATS * self.heartbeat_ms());

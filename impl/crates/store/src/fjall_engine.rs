@@ -12,6 +12,10 @@
 //! such commits may wait for itself permanently. Here no commit goes into a full memtable
 //! (`FjallEngine::make_room`), and the queue gets a few messages per memtable.
 
+mod garbage;
+mod padding;
+
+use self::garbage::{Upkeep, Written};
 use super::space::Disk;
 use bytes::Bytes;
 use fjall::{
@@ -28,7 +32,7 @@ use std::{
     fmt, io,
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -60,12 +64,19 @@ pub const FILES_MAX: usize = LOG_FILES + STATE_FILES + 2 * PASSING_FILES;
 /// sending it each compaction again and again until another takes it, which burns a core for as
 /// long as a compaction runs.
 const WORKERS: usize = 1;
+/// Time between two looks at a flush: fjall's own thread does it, and tells nobody.
+const FLUSH_LOOK: Duration = Duration::from_millis(10);
 
 /// One database.
 pub struct FjallEngine {
     database: Database,
     spaces: Spaces,
     path: PathBuf,
+    /// Held during a commit.
+    committing: Mutex<()>,
+    /// Since [`Engine::tidy`] has looked.
+    written: Mutex<Written>,
+    upkeep: Mutex<Upkeep>,
     /// When a keyspace's live data was measured last, and did not fit.
     did_not_fit: Mutex<Option<Instant>>,
     /// Per keyspace, the id of the oldest memtable that waits for its flush, and when it was seen
@@ -106,8 +117,9 @@ impl FjallEngine {
             Ok((database, spaces))
         })();
         let (database, spaces) = opened.map_err(|source| error("open", path, source))?;
-        let (did_not_fit, unflushed) = Default::default();
-        Ok(Self { database, spaces, path: path.to_owned(), did_not_fit, unflushed })
+        let (committing, written, upkeep, did_not_fit, unflushed) = Default::default();
+        let path = path.to_owned();
+        Ok(Self { database, spaces, path, committing, written, upkeep, did_not_fit, unflushed })
     }
 
     /// Bytes on disk, journals included.
@@ -138,6 +150,10 @@ impl FjallEngine {
             path: self.path.clone(),
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn options(memtable_bytes: u64) -> KeyspaceCreateOptions {
@@ -223,6 +239,7 @@ impl Engine for FjallEngine {
             Durability::Buffered => PersistMode::Buffer,
             Durability::Synced => PersistMode::SyncData,
         };
+        lock(&self.written).add(&batch);
         let mut write = OwnedWriteBatch::with_capacity(self.database.clone(), batch.changes.len())
             .durability(Some(mode));
         for change in batch.changes {
@@ -235,6 +252,7 @@ impl Engine for FjallEngine {
                 }
             }
         }
+        let _committing = lock(&self.committing);
         self.make_room()
             .and_then(|()| write.commit())
             .map_err(|source| error("commit", &self.path, source))
@@ -247,13 +265,15 @@ impl Engine for FjallEngine {
     }
 
     fn reclaim(&self, spare: u64) -> Result<(), EngineError> {
-        self.flush(spare)
-            .and_then(|()| self.compact(spare))
-            .map_err(|source| error("reclaim of disk space", &self.path, source))
+        self.rewrite_all(spare).map_err(|source| error("reclaim of disk space", &self.path, source))
+    }
+
+    fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
+        self.look_after(spare).map_err(|source| error("reclaim of disk space", &self.path, source))
     }
 
     fn flush_wait(&self) -> Duration {
-        let mut unflushed = self.unflushed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unflushed = lock(&self.unflushed);
         for (keyspace, seen) in self.spaces.all().zip(unflushed.iter_mut()) {
             // Memtables are numbered as they are begun.
             let sealed = keyspace.sealed_memtable_count() as u64;
@@ -268,71 +288,6 @@ impl Engine for FjallEngine {
         Box::new(self.view())
     }
 }
-
-/// fjall gives space back when new data comes, and a full disk gets none.
-impl FjallEngine {
-    /// Writes the memtables to tables, and waits for it. A journal is deleted when every keyspace
-    /// has flushed what is in it, which those with few writes do late by themselves; and deletions
-    /// reach what they delete from tables only.
-    fn flush(&self, spare: u64) -> Result<(), fjall::Error> {
-        let in_memory = |keyspace: &Keyspace| keyspace.tree.active_memtable().size();
-        let is_of_use = self.database.journal_count() > 1
-            || self.spaces.all().any(|keyspace| keyspace.tree.table_count() > 0);
-        if !is_of_use || self.spaces.all().map(in_memory).sum::<u64>() > spare {
-            return Ok(());
-        }
-        for keyspace in
-            self.spaces.all().filter(|it| it.sealed_memtable_count() < SEALED_MEMTABLES_MAX)
-        {
-            keyspace.rotate_memtable()?;
-        }
-        let begun = Instant::now();
-        while self.spaces.all().any(|keyspace| keyspace.tree.sealed_memtable_count() > 0)
-            && begun.elapsed() < FLUSH_MAX
-        {
-            std::thread::sleep(FLUSH_LOOK); // fjall's own thread flushes, and tells nobody
-        }
-        Ok(())
-    }
-
-    /// Rewrites keyspaces in which something was deleted. All live data of one is written before
-    /// the old tables go, so it must fit.
-    fn compact(&self, spare: u64) -> Result<(), fjall::Error> {
-        for keyspace in self.spaces.all().filter(|keyspace| keyspace.tree.tombstone_count() > 0) {
-            if keyspace.disk_space() <= spare || self.fits(keyspace, spare)? {
-                keyspace.major_compact()?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Measures the live data, which may mean to read all of a large database: not often if it is
-    /// too much.
-    fn fits(&self, keyspace: &Keyspace, spare: u64) -> Result<bool, fjall::Error> {
-        let mut did_not_fit = self.did_not_fit.lock().unwrap_or_else(PoisonError::into_inner);
-        if did_not_fit.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {
-            return Ok(false);
-        }
-        let mut bytes = 0;
-        for item in keyspace.iter() {
-            let (key, value) = item.into_inner()?;
-            bytes += (key.len() + value.len() + ITEM_OVERHEAD) as u64;
-            if bytes > spare {
-                *did_not_fit = Some(Instant::now());
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-}
-
-/// A flush that takes longer is waited for no more.
-const FLUSH_MAX: Duration = Duration::from_secs(10);
-const FLUSH_LOOK: Duration = Duration::from_millis(10);
-/// Time between two measurements of live data that did not fit.
-const MEASURE_EVERY: Duration = Duration::from_secs(300);
-/// What an item takes in a table besides key and value, index and filter included; a round figure.
-const ITEM_OVERHEAD: usize = 32;
 
 impl Read for FjallEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
@@ -488,32 +443,5 @@ mod tests {
             std::fs::remove_dir(meta.path().join("tables")).unwrap();
         });
         assert!(matches!(failed, Err(EngineError { what: "commit", .. })), "{failed:?}");
-    }
-
-    /// Goal: a full disk gets back what deleted data took, and never at the price of more room than
-    /// there is.
-    #[test]
-    fn deleted_data_is_reclaimed_as_far_as_there_is_room() {
-        let folder = tempfile::tempdir().unwrap();
-        let engine = FjallEngine::open(folder.path(), Kind::State).unwrap();
-        let state = engine.spaces.all().next().unwrap();
-        let in_memory = || state.tree.active_memtable().size();
-        (0..1_000_u32).for_each(|key| state.insert(key.to_be_bytes(), [7; 64]).unwrap());
-        engine.reclaim(u64::MAX).unwrap();
-        assert_eq!(state.tree.table_count(), 0, "a first table would free nothing");
-        state.rotate_memtable_and_wait().unwrap();
-        let full = state.disk_space();
-        assert!(engine.disk_bytes().unwrap() >= full);
-        (100..1_000_u32).for_each(|key| state.remove(key.to_be_bytes()).unwrap());
-        let deletions = in_memory();
-        engine.reclaim(deletions - 1).unwrap();
-        assert_eq!(in_memory(), deletions);
-        engine.flush(deletions).unwrap();
-        assert_eq!((in_memory(), state.tree.sealed_memtable_count()), (0, 0));
-        let living = 100 * (4 + 64 + ITEM_OVERHEAD as u64);
-        engine.reclaim(living).unwrap();
-        assert!(state.disk_space() < full / 2, "{} of {full} bytes", state.disk_space());
-        assert!(!engine.fits(state, living - 1).unwrap());
-        assert!(!engine.fits(state, living).unwrap(), "it is not measured again so soon");
     }
 }

@@ -222,7 +222,8 @@ pub fn scan(log: &Path, witnessed: Mark) -> Result<Journal, JournalError> {
     Ok(journal)
 }
 
-fn files(log: &Path) -> Result<Vec<PathBuf>, JournalError> {
+/// The journals of a database, oldest first.
+pub(crate) fn files(log: &Path) -> Result<Vec<PathBuf>, JournalError> {
     let fail = |source| JournalError::Io { path: log.to_owned(), source };
     let mut files = Vec::new();
     for entry in fs::read_dir(log).map_err(fail)? {

@@ -1,5 +1,6 @@
-//! A thread that reclaims disk space, when the disk is nearly full or on request: data that groups
-//! have deleted still occupies journals and tables.
+//! A thread that reclaims disk space: data that groups have deleted still occupies journals and
+//! tables. It reclaims what is worth the work, and all that it can when the disk is nearly full or
+//! on request.
 
 use super::space::{Disk, Reserve, Room};
 use roadstead_base::engine::{Engine, EngineError};
@@ -14,6 +15,10 @@ use std::{
     time::Duration,
 };
 
+/// Time between two looks at the databases while there is room.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The same after a look has failed.
+const LOOK_AFTER_FAILURE: Duration = Duration::from_secs(60);
 /// Time between two rounds over the databases: in the first one groups compact their logs. It
 /// doubles while room stays short, since each round writes a little, too.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -38,8 +43,8 @@ pub struct Reclaimer {
 }
 
 impl Reclaimer {
-    /// Starts the thread, which sleeps until it hears that room is short. `folder` is on the
-    /// databases' disk.
+    /// Starts the thread for the log database and the state database, on whose disk `folder` is.
+    /// `state_shrank` hears the size of the latter whenever it has fallen to half or less.
     ///
     /// # Errors
     /// When the system gives no thread.
@@ -47,12 +52,13 @@ impl Reclaimer {
         folder: PathBuf,
         reserve: Reserve,
         databases: [Arc<dyn Engine>; 2],
+        state_shrank: impl Fn(u64) + Send + 'static,
     ) -> io::Result<Self> {
         let (tell, told) = channel();
         let spare = move || Disk::of(&folder).map_or(0, |disk| reserve.spare(disk));
         let thread = Builder::new()
             .name("reclaim".to_owned())
-            .spawn(move || reclaim(&told, spare, &databases))?;
+            .spawn(move || reclaim(&told, spare, &databases, state_shrank))?;
         Ok(Self { told: tell, thread })
     }
 
@@ -75,15 +81,15 @@ impl Reclaimer {
 }
 
 /// Ends with whoever tells it about the room.
-fn reclaim(told: &Receiver<Told>, spare: impl Fn() -> u64, databases: &[Arc<dyn Engine>; 2]) {
-    let (mut room, mut pause) = (Room::Enough, PAUSE_MIN);
+fn reclaim(
+    told: &Receiver<Told>,
+    spare: impl Fn() -> u64,
+    databases @ [log, state]: &[Arc<dyn Engine>; 2],
+    state_shrank: impl Fn(u64),
+) {
+    let (mut room, mut pause, mut look_after) = (Room::Enough, PAUSE_MIN, LOOK_EVERY);
     loop {
-        let news = if room == Room::Enough {
-            told.recv().map_err(RecvTimeoutError::from)
-        } else {
-            told.recv_timeout(pause)
-        };
-        match news {
+        match told.recv_timeout(if room == Room::Enough { look_after } else { pause }) {
             Ok(Told::Room(now)) => (room, pause) = (now, PAUSE_MIN),
             Ok(Told::Now(done)) => {
                 let mut waiting = vec![done];
@@ -99,15 +105,22 @@ fn reclaim(told: &Receiver<Told>, spare: impl Fn() -> u64, databases: &[Arc<dyn 
                 waiting.into_iter().for_each(|done| done(result.clone()));
             }
             Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) if room == Room::Enough => {
+                let tidied = state.tidy(spare()).map(|bytes| bytes.map(&state_shrank));
+                let result = tidied.and(log.tidy(spare())).inspect_err(warn);
+                look_after = if result.is_ok() { LOOK_EVERY } else { LOOK_AFTER_FAILURE };
+            }
             Err(RecvTimeoutError::Timeout) => {
                 pause = (pause * 2).min(PAUSE_MAX);
                 for database in databases {
-                    if let Err(error) = database.reclaim(spare()) {
-                        // Nothing is lost by it. If the disk is broken, the next commit finds out.
-                        tracing::warn!(%error, "disk space could not be given back; trying on");
-                    }
+                    let _ = database.reclaim(spare()).inspect_err(warn);
                 }
             }
         }
     }
+}
+
+/// Nothing is lost by it. If the disk is broken, the next commit finds out.
+fn warn(error: &EngineError) {
+    tracing::warn!(%error, "disk space could not be given back; trying on");
 }

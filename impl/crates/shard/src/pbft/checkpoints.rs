@@ -90,12 +90,16 @@ impl Checkpoints {
             return false;
         }
         let has_grown = self.entries_since_stable(core, log) > 0;
+        let kept = ctx.log_bytes_kept();
+        let is_beyond_shrunk_state =
+            kept < ctx.options.limits.snapshot_bytes && log.size.bytes() / 2 >= kept;
         let may_differ = has_grown || self.has_lost_member;
         self.is_log_long(ctx, core, log, 1)
             || (may_differ && elapsed >= comparisons::pause(ctx, self.state_bytes))
             || wanted
             || self.requested
             || (ctx.space.is_short() && has_grown)
+            || (has_grown && is_beyond_shrunk_state)
     }
 
     fn entries_since_stable(&self, core: &Core, log: &Log) -> u64 {
@@ -229,7 +233,7 @@ impl Checkpoints {
     pub(super) fn compact(&self, ctx: &mut Context, core: &Core, log: &mut Log) {
         let Some(covered) = self.stable().map(|at| at.min(self.durable.index)) else { return };
         let limits = &ctx.options.limits;
-        let fitting = log.size.entries_within(covered, limits.snapshot_bytes);
+        let fitting = log.size.entries_within(covered, ctx.log_bytes_kept());
         let keep = if ctx.space.is_short() { 0 } else { limits.snapshot_keep_entries.min(fitting) };
         let through = Index(covered.0.saturating_sub(keep));
         if through >= log.first {

@@ -87,7 +87,7 @@ fn bytes_max(ctx: &Context, is_sending: bool) -> u64 {
     } else if is_sending {
         usual.saturating_mul(TRANSFER_KEEPS_TIMES)
     } else {
-        usual
+        ctx.log_bytes_kept()
     }
 }
 
