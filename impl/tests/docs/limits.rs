@@ -61,6 +61,7 @@ const ROWS: &[(&str, &str)] = &[
     ("etcd requests arriving and answers unsent", "base::ETCD_CALLS_BYTES_MAX"),
     ("watches", "base::WATCHES_BYTES_MAX"),
     ("recent changes kept for watches", "base::WATCH_CACHE_BYTES_MAX"),
+    ("older changes kept for watches that resume", "base::WATCH_SCANS_BYTES_MAX"),
     ("JSON-RPC and GraphQL requests and subscriptions", "base::HTTP_SERVICES_BYTES_MAX"),
 ];
 

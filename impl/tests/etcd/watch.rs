@@ -291,6 +291,50 @@ async fn a_watcher_that_does_not_read_catches_up_in_small_responses(protocol: Pr
     ours.shutdown().await;
 }
 
+/// Goal: watches that resume together get each change once and in order, although they share what
+/// is read; and one that comes after a compaction gets nothing of what the others have left.
+async fn watches_that_resume_together_see_each_change_once(protocol: Protocol) {
+    const WRITES: i64 = 40;
+    let ours = Alone::start(protocol).await;
+    let mut streams = Vec::new();
+    let (mut kv, value) = (KvClient::new(connect(ours.address).await), "x".repeat(100 << 10));
+    for _ in 0..WRITES {
+        kv.put(put("k", &value)).await.unwrap();
+    }
+    let from = |start_revision, watch_id| pb::WatchCreateRequest {
+        start_revision,
+        watch_id,
+        ..watch("k", "l")
+    };
+    // It does not read, and so keeps the scan alive.
+    let _stuck = Session::open(connect(ours.address).await, from(2, 1)).await;
+    for _ in 0..2 {
+        streams.push(Session::open(connect(ours.address).await, watch("a", "")).await);
+    }
+    let starts = [2, 3, 9, 2, 30];
+    for stream in &streams {
+        for (start, id) in starts.into_iter().zip(1..) {
+            stream.send(RequestUnion::CreateRequest(from(start, id))).await;
+        }
+    }
+    for stream in &mut streams {
+        let mut next = starts;
+        while next != [WRITES + 2; 5] {
+            let response = stream.next().await;
+            for event in response.events {
+                let next = &mut next[response.watch_id as usize - 1];
+                assert_eq!(event.kv.unwrap().mod_revision, *next);
+                *next += 1;
+            }
+        }
+    }
+    kv.compact(pb::CompactionRequest { revision: WRITES, physical: false }).await.unwrap();
+    let mut late = Session::open(connect(ours.address).await, from(WRITES - 1, 1)).await;
+    let refused = late.next().await;
+    assert_eq!((refused.compact_revision, refused.events.len()), (WRITES, 0));
+    ours.shutdown().await;
+}
+
 /// Goal: a quiet watch learns how far the store is, and one that starts later is not taken back.
 async fn progress_is_notified_to_synced_watches_only(protocol: Protocol) {
     let progress = Some(Duration::from_millis(20));
@@ -386,6 +430,7 @@ on_both_protocols! {
     sessions_are_those_with_etcd,
     a_greedy_watcher_leaves_room_for_others,
     a_watcher_that_does_not_read_catches_up_in_small_responses,
+    watches_that_resume_together_see_each_change_once,
     progress_is_notified_to_synced_watches_only,
     a_large_revision_comes_in_fragments,
     a_stream_that_requires_a_leader_ends_without_one,

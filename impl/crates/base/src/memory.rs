@@ -37,6 +37,8 @@ pub const ETCD_CALLS_BYTES_MAX: usize = 1_088 << 20;
 pub const WATCHES_BYTES_MAX: usize = 256 << 20;
 /// Recent changes of all watched groups. A watch that is further behind reads the store.
 pub const WATCH_CACHE_BYTES_MAX: usize = 16 << 20;
+/// Older changes that one watch has read from the store, and that others of the same keys may need.
+pub const WATCH_SCANS_BYTES_MAX: usize = 16 << 20;
 /// All requests, answers and subscriptions of JSON-RPC and GraphQL.
 pub const HTTP_SERVICES_BYTES_MAX: usize = 256 << 20;
 
@@ -63,7 +65,12 @@ pub fn bound(limits: &Limits, peers: u64) -> Bound {
     let queues = sum(&[limits.apply_queue_bytes, DISK_QUEUE_BYTES_MAX, APPLIER_ANSWERS_BYTES_MAX]);
     let memtables = LOG_MEMTABLE_BYTES + META_MEMTABLE_BYTES + STATE_MEMTABLE_BYTES;
     let caches = LOG_BLOCK_CACHE_BYTES + STATE_BLOCK_CACHE_BYTES;
-    let etcd = sum(&[ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX, WATCH_CACHE_BYTES_MAX]);
+    let etcd = sum(&[
+        ETCD_CALLS_BYTES_MAX,
+        WATCHES_BYTES_MAX,
+        WATCH_CACHE_BYTES_MAX,
+        WATCH_SCANS_BYTES_MAX,
+    ]);
     let peer = 2 * lane + limits.snapshot_window_bytes as u64;
     Bound {
         replication: peers * peer + queues + limits.log_cache_bytes as u64,
@@ -84,7 +91,7 @@ mod tests {
         let expected = Bound {
             replication: 458 << 20,
             databases: 324 << 20,
-            clients: 2_128 << 20,
+            clients: 2_144 << 20,
             per_group: 128 << 20,
             per_connection: 16 << 20,
         };

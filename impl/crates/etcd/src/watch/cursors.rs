@@ -51,7 +51,7 @@ impl Waker {
 }
 
 /// Keys that a watch wants: from `key`, alone or up to an end.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(in super::super) struct Wanted {
     pub(in super::super) key: Bytes,
     /// As in a range request: empty for `key` alone, a zero byte for everything from `key` on.
@@ -61,6 +61,10 @@ pub(in super::super) struct Wanted {
 impl Wanted {
     pub(super) fn all() -> Self {
         Self { key: Bytes::from_static(&[0]), range_end: Bytes::from_static(&[0]) }
+    }
+
+    pub(super) fn none() -> Self {
+        Self { key: Bytes::from_static(&[1]), range_end: Bytes::from_static(&[1]) }
     }
 
     pub(super) fn one(key: Bytes) -> Self {

@@ -10,8 +10,12 @@ use super::{
     },
     cursors::{CursorId, Cursors, Waker, Wanted},
     message::Events,
+    scan::{Scan, Scans},
 };
-use roadstead_base::memory::WATCH_CACHE_BYTES_MAX;
+use roadstead_base::{
+    flow::AtomicQuota,
+    memory::{WATCH_CACHE_BYTES_MAX, WATCH_SCANS_BYTES_MAX},
+};
 use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
 use roadstead_shard::Trouble;
 use roadstead_spec::{
@@ -35,8 +39,18 @@ const STEP_BYTES_MAX: usize = 512 << 10;
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The feeds of the groups that are watched on this node.
-#[derive(Debug, Default)]
-pub(in super::super) struct Feeds(Mutex<HashMap<GroupId, Weak<Feed>>>);
+#[derive(Debug)]
+pub(in super::super) struct Feeds {
+    all: Mutex<HashMap<GroupId, Weak<Feed>>>,
+    /// Memory of the scans of all of them.
+    scanned: AtomicQuota,
+}
+
+impl Default for Feeds {
+    fn default() -> Self {
+        Self { all: Mutex::default(), scanned: AtomicQuota::new(WATCH_SCANS_BYTES_MAX) }
+    }
+}
 
 /// One group's.
 #[derive(Debug)]
@@ -45,6 +59,7 @@ pub(super) struct Feed {
     state: Mutex<State>,
     /// The window has moved, or the feed has ended.
     moved: Notify,
+    scans: Scans,
 }
 
 #[derive(Debug)]
@@ -70,7 +85,7 @@ struct State {
 #[derive(Debug)]
 pub(super) struct Batch {
     through: i64,
-    pub(super) events: Events,
+    pub(super) events: Arc<Events>,
 }
 
 /// What a watch is to do next.
@@ -100,7 +115,7 @@ impl Feeds {
         let (revision, from) = retry(|| etcd.0.revision(asked, group, true)).await?;
         let users: UsersVersion =
             read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
-        let mut feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         feeds.retain(|_, feed| feed.strong_count() > 0);
         if let Some(feed) = running(&feeds, group) {
             return Ok(feed); // another stream was faster
@@ -116,7 +131,12 @@ impl Feeds {
             is_ending: false,
             ended: None,
         };
-        let feed = Arc::new(Feed { group, state: Mutex::new(state), moved: Notify::new() });
+        let feed = Arc::new(Feed {
+            group,
+            state: Mutex::new(state),
+            moved: Notify::new(),
+            scans: Scans::default(),
+        });
         feeds.insert(group, Arc::downgrade(&feed));
         tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
         Ok(feed)
@@ -127,14 +147,19 @@ impl Feeds {
         self.known(group).map(|feed| feed.users())
     }
 
+    /// The scan for a watch that is behind the window of its feed.
+    pub(super) fn scan(&self, feed: &Feed, wanted: &Wanted, with_previous: bool) -> Arc<Scan> {
+        feed.scans.join((wanted.clone(), with_previous), self.scanned.account())
+    }
+
     fn known(&self, group: GroupId) -> Option<Arc<Feed>> {
-        let feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         running(&feeds, group)
     }
 
     /// Bytes that each feed may keep.
     fn share(&self) -> usize {
-        let feeds = self.0.lock().unwrap_or_else(PoisonError::into_inner).len();
+        let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner).len();
         (WATCH_CACHE_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN)
     }
 }
@@ -367,7 +392,7 @@ impl State {
 
 impl Batch {
     fn bytes(&self) -> usize {
-        size_of::<Self>() + self.events.bytes()
+        size_of::<Self>() + size_of::<Events>() + self.events.bytes()
     }
 }
 
@@ -390,7 +415,7 @@ pub(super) struct Changes {
     pub(super) compact_revision: i64,
     /// The stamp of the users when they were read.
     pub(super) users: u64,
-    pub(super) events: Events,
+    pub(super) events: Arc<Events>,
 }
 
 /// Asks this member for changes from a revision on.
@@ -413,7 +438,7 @@ pub(super) async fn changes(
         through,
         compact_revision,
         users,
-        events: Events::new(events, prev_kv),
+        events: Arc::new(Events::new(events, prev_kv)),
     })
 }
 
@@ -434,7 +459,7 @@ mod tests {
             is_ending: false,
             ended: None,
         };
-        let batch = |through| Batch { through, events: Events::new([].into_iter(), false) };
+        let batch = |through| Batch { through, events: Events::new([].into_iter(), false).into() };
         let bytes = batch(0).bytes();
         state.push(batch(2), bytes);
         assert_eq!((state.recent.len(), state.window.since), (1, 1));

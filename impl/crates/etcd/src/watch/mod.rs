@@ -4,13 +4,14 @@
 //! for a slow client: its cursor stays put, and the store has what it missed. All watches of a
 //! group share its [`feed`](feed::Feed), which reads each change once and wakes the watches that
 //! match; a [`stream`](stream::Stream) sends the events. Locks and elections wait for changes in
-//! the same way ([`changed()`]).
+//! the same way ([`changed()`]). Watches that are behind the feed share a [`scan`](scan::Scan).
 
 mod changed;
 mod cursors;
 mod feed;
 mod message;
 mod outgoing;
+mod scan;
 mod stream;
 
 use super::{Etcd, asked::Asked};

@@ -9,9 +9,10 @@ use super::{
         monitor::{self, Monitor},
     },
     cursors::{CursorId, Waker, Wanted},
-    feed::{Feed, Step, changes, retry},
+    feed::{Feed, Step, retry},
     message::Mark,
     outgoing::{Outgoing, Over},
+    scan::Scan,
 };
 use bytes::Bytes;
 use roadstead_base::flow::Permit;
@@ -57,6 +58,8 @@ pub(super) struct Stream {
 struct Watch {
     feed: Arc<Feed>,
     cursor: CursorId,
+    /// While it reads from the store.
+    scan: Option<Arc<Scan>>,
     wanted: Wanted,
     prev_kv: bool,
     fragment: bool,
@@ -194,9 +197,13 @@ impl Stream {
         if Some(feed.users()) != permitted {
             self.waker.wake(id);
         }
+        // From now on, so that what others read until its first step is kept for it.
+        let scan =
+            (next <= revision).then(|| self.etcd.0.feeds.scan(&feed, &wanted, request.prev_kv));
         let watch = Watch {
             feed,
             cursor,
+            scan,
             wanted,
             prev_kv: request.prev_kv,
             fragment: request.fragment,
@@ -272,6 +279,7 @@ impl Stream {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         let mut events = Vec::new();
         let (step, mut users) = (watch.feed.step(watch.cursor, watch.prev_kv), watch.feed.users());
+        let scan = watch.scan.take();
         let who = match step {
             Step::Rest => watch.feed.now(),
             Step::Ended(status) => return Err(status),
@@ -283,9 +291,9 @@ impl Stream {
                 watch.feed.now()
             }
             Step::Store { from } => {
-                let (asked, range) = (&Asked::by_this_node(), (from, watch.prev_kv));
-                let read =
-                    changes(&self.etcd, asked, watch.feed.group, &watch.wanted, range).await?;
+                let join = || self.etcd.0.feeds.scan(&watch.feed, &watch.wanted, watch.prev_kv);
+                let scan = watch.scan.insert(scan.unwrap_or_else(join));
+                let read = scan.read(&self.etcd, watch.feed.group, from).await?;
                 if read.compact_revision > 0 {
                     self.cancel(id, read.compact_revision, "");
                     return Ok(());
@@ -295,7 +303,8 @@ impl Stream {
                     watch.feed.reached(read.through).await;
                 }
                 watch.feed.sent(watch.cursor, read.through);
-                read.events.select(watch.prev_kv, |mark| watch.wants(mark), &mut events);
+                let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
+                read.events.select(watch.prev_kv, wants, &mut events);
                 users = read.users;
                 (read.from, read.revision)
             }
@@ -305,7 +314,9 @@ impl Stream {
             watch.may_go_on(&self.etcd, &self.asked).await?;
             watch.permitted = Some(users);
         }
-        if !watch.feed.rests(watch.cursor) {
+        if watch.feed.rests(watch.cursor) {
+            watch.scan = None;
+        } else {
             self.waker.wake(id);
         }
         // All events of a revision go in one response, unless the client takes fragments.
