@@ -10,6 +10,7 @@ mod compare;
 mod fault_file;
 mod gateway;
 mod health;
+mod housekeeping;
 mod language;
 mod leases;
 mod locks;
