@@ -122,6 +122,11 @@ impl Rounds {
         &self.stats
     }
 
+    /// Whether items of compacted or removed logs wait for a round that deletes them.
+    pub(crate) fn has_leftovers(&self) -> bool {
+        !self.leftovers.is_empty() || !self.removed.is_empty()
+    }
+
     /// Makes all submissions durable together. After an error nothing may be written any more.
     pub(crate) fn commit(
         &mut self,

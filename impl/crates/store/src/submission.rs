@@ -89,6 +89,12 @@ pub struct Completion {
 }
 
 impl Submission {
+    /// One that a round drops without a completion, since no group has the node's number.
+    pub(crate) fn of_nobody() -> Self {
+        let write = Write::Compact { through: Index(0) };
+        Self { local: Local::NODE, incarnation: Incarnation(0), ticket: 0, write }
+    }
+
     /// What it will answer with.
     pub fn completion(&self) -> Completion {
         Completion { local: self.local, incarnation: self.incarnation, ticket: self.ticket }

@@ -112,7 +112,14 @@ impl StorageThread {
             let mut round = Vec::new();
             both.commit_rounds(&queue, |waiting| {
                 let bytes = share::take(waiting, &mut round);
-                Ok((rounds.commit(&mut round)?, bytes))
+                let committed = rounds.commit(&mut round)?;
+                if rounds.has_leftovers() && queue.bytes() <= bytes {
+                    // Nobody else brings the next round about. A node that stops needs none.
+                    let nobody = Submission::of_nobody();
+                    let weight = nobody.weight();
+                    let _ = queue.put(&mut vec![nobody], weight);
+                }
+                Ok((committed, bytes))
             });
         };
         let write_witness = move || {

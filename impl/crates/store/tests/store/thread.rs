@@ -119,6 +119,34 @@ fn votes_wait_for_the_witness_and_its_lag_is_bounded() {
     thread.stop();
 }
 
+/// Goal: a log that is compacted by more items than a round deletes leaves the disk of an idle node.
+#[test]
+fn compacted_items_are_deleted_without_further_submissions() {
+    const ITEMS: u64 = 2_500;
+    let Setup { thread, records, done, memory, .. } = setup();
+    let appends = (1..=ITEMS).map(|index| append(index, vec![entry(1, "x")]));
+    let compact = roadstead_store::Write::Compact { through: roadstead_spec::Index(ITEMS) };
+    for (write, ticket) in [vote(1, 2)].into_iter().chain(appends).chain([compact]).zip(1..) {
+        thread.handle().submit(&mut vec![submit(&records[0], ticket, write)]).unwrap();
+        done.recv().unwrap().0.unwrap();
+    }
+    let is_empty = || {
+        let mut is_empty = true;
+        let mut found = |_: &[u8], _| {
+            is_empty = false;
+            std::ops::ControlFlow::Break(())
+        };
+        memory.scan(Space::Log, &[]..&[0xff], &mut found).unwrap();
+        is_empty
+    };
+    let begun = std::time::Instant::now();
+    while !is_empty() {
+        assert!(begun.elapsed().as_secs() < 30, "items are left");
+        std::thread::yield_now();
+    }
+    thread.stop();
+}
+
 /// What comes while a sync runs is one round, in order per group, votes among it or not.
 #[test]
 fn what_waits_is_gathered_and_keeps_its_order() {
