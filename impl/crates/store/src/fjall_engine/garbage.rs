@@ -108,17 +108,24 @@ impl FjallEngine {
             upkeep.has_shrunk = false;
             return Ok(None);
         }
+        if self.is_flushing() || self.database.active_compactions() > 0 {
+            return Ok(None);
+        }
         let (begun, before) = (Instant::now(), self.stored_bytes());
         let items = self.spaces.all().map(Keyspace::approximate_len).sum::<usize>();
         if upkeep.is_measure_due(items as u64, before) {
-            upkeep.unmeasured = Written::default();
             for keyspace in self.spaces.all() {
                 if is_half_dead(keyspace)? {
                     self.flush(spare)?;
+                    if self.is_flushing() {
+                        // A rewrite would miss the deletions, and hold up their flush.
+                        return Ok(None);
+                    }
                     self.rewrite(keyspace, spare)?;
                     self.note_rewrite(&mut upkeep, before);
                 }
             }
+            upkeep.unmeasured = Written::default();
             upkeep.pause_until = Instant::now() + begun.elapsed() * PAUSE_TIMES;
         }
         if rate <= IDLE_RATE && std::mem::take(&mut upkeep.is_journal_due) {
@@ -150,6 +157,10 @@ impl FjallEngine {
             bytes_before >= WORTHWHILE_BYTES && self.stored_bytes() <= bytes_before / 2;
     }
 
+    fn is_flushing(&self) -> bool {
+        self.spaces.all().any(|keyspace| keyspace.sealed_memtable_count() > 0)
+    }
+
     /// Bytes of all keyspaces, without the journals.
     pub(super) fn stored_bytes(&self) -> u64 {
         self.spaces.all().map(stored_bytes).sum()
@@ -167,9 +178,7 @@ impl FjallEngine {
             keyspace.rotate_memtable()?;
         }
         let begun = Instant::now();
-        while self.spaces.all().any(|keyspace| keyspace.sealed_memtable_count() > 0)
-            && begun.elapsed() < FLUSH_MAX
-        {
+        while self.is_flushing() && begun.elapsed() < FLUSH_MAX {
             std::thread::sleep(FLUSH_LOOK);
         }
         self.date_journal()
@@ -299,10 +308,21 @@ mod tests {
         engine.commit(batch, Durability::Buffered).unwrap();
     }
 
-    /// Two looks: nothing is written before the second.
+    /// Looks until one look was not put off by fjall's own work, and found nothing written.
     fn tidy(engine: &FjallEngine) -> Option<u64> {
-        let first = engine.tidy(u64::MAX).unwrap();
-        engine.tidy(u64::MAX).unwrap().or(first)
+        let (begun, mut shrunk) = (Instant::now(), engine.tidy(u64::MAX).unwrap());
+        loop {
+            let is_at_rest = || !engine.is_flushing() && engine.database.active_compactions() == 0;
+            let (was_at_rest, compactions) =
+                (is_at_rest(), engine.database.compactions_completed());
+            shrunk = engine.tidy(u64::MAX).unwrap().or(shrunk);
+            if was_at_rest && is_at_rest() && compactions == engine.database.compactions_completed()
+            {
+                return shrunk;
+            }
+            assert!(begun.elapsed() < 6 * FLUSH_MAX, "fjall does not come to rest");
+            std::thread::sleep(FLUSH_LOOK);
+        }
     }
 
     /// Goal: one call frees the files of large values, also those in which a value lives on.
