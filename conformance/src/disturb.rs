@@ -214,6 +214,7 @@ fn summary(options: &Options, outcome: &Outcome) {
     );
     let nemesis::Counted { done, unknown } = outcome.counted;
     println!("a native client has counted to {done}, with {unknown} unknown outcomes");
+    println!("{}", outcome.kept);
     outcome.accused.iter().for_each(|node| println!("node {node} is proved to lie"));
     for violation in &outcome.violations {
         println!("VIOLATED: {violation}");
@@ -238,6 +239,7 @@ fn as_json(options: &Options, outcome: &Outcome) -> serde_json::Value {
         "unknown": outcome.unknown,
         "checked": outcome.checked,
         "events": outcome.events,
+        "kept": outcome.kept,
         "held_queries": outcome.held_queries,
         "counted": outcome.counted.done,
         "accused": outcome.accused,

@@ -44,6 +44,9 @@ fn nothing_is_violated_where_nothing_is_wrong() {
     let number = |name: &str| outcome[name].as_u64().unwrap();
     assert!(number("answered") > 100 && number("checked") >= number("answered"), "{outcome:#}");
     assert!(number("events") > 20 && number("counted") > 0, "{outcome:#}");
+    for promise in ["renewals", "locks", "shown", "served"] {
+        assert_ne!(outcome["kept"][promise].as_u64().unwrap(), 0, "{promise}: {outcome:#}");
+    }
     assert!(
         number("steps") > 1000 && outcome["faults"].as_array().unwrap().len() >= 2,
         "{outcome:#}"
@@ -80,6 +83,16 @@ fn a_wiped_founder_comes_back() {
     let (output, outcome) = nemesis(&[&args[..], &["--seed", "1"]].concat());
     assert!(output.status.success(), "{}\n{outcome:#}", String::from_utf8_lossy(&output.stderr));
     assert!(!outcome["faults"].as_array().unwrap().is_empty(), "{outcome:#}");
+}
+
+/// Goal: beside a disk that crawls or stalls no lease is lost, and no node is ready in vain.
+#[test]
+#[ignore = "long tier"]
+fn a_sick_disk_costs_no_lease_and_misleads_no_probe() {
+    let args = ["--ground", "loopback", "--minutes", "0.5", "--seed", "1", "--faults"];
+    let (output, outcome) = nemesis(&[&args[..], &["crawling-disk,stalled-disk"]].concat());
+    assert!(output.status.success(), "{}\n{outcome:#}", String::from_utf8_lossy(&output.stderr));
+    assert!(outcome["faults"].as_array().unwrap().len() >= 2, "{outcome:#}");
 }
 
 /// The outcome of a run in namespaces with one kind of fault, in which nothing is violated.

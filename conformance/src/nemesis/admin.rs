@@ -24,8 +24,18 @@ pub(super) async fn groups(address: SocketAddr) -> io::Result<Vec<GroupStatus>> 
 
 /// What a node says of the others.
 pub(super) async fn peers(address: SocketAddr) -> io::Result<Vec<PeerStatus>> {
-    let body = ask(address, "GET", "/status", "").await?;
-    Ok(serde_json::from_str::<NodeStatus>(&body).map_err(io::Error::other)?.peers)
+    Ok(status(address).await?.peers)
+}
+
+/// What a node says of itself.
+pub(super) async fn status(address: SocketAddr) -> io::Result<NodeStatus> {
+    serde_json::from_str(&ask(address, "GET", "/status", "").await?).map_err(io::Error::other)
+}
+
+/// Whether a node says that it is ready.
+pub(super) async fn is_ready(address: SocketAddr) -> bool {
+    let answer = exchange(address, "GET", "/readyz", "").await;
+    answer.is_ok_and(|text| text.starts_with("HTTP/1.1 200"))
 }
 
 /// Adds a group. A node that has the number already refuses.
@@ -57,9 +67,15 @@ pub(super) async fn change(
 
 /// The body of the answer.
 async fn ask(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<String> {
+    let text = exchange(address, method, &format!("/v1{path}"), body).await?;
+    Ok(text.split_once("\r\n\r\n").map_or_else(String::new, |(_, body)| body.to_owned()))
+}
+
+/// The whole answer.
+async fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<String> {
     let length = body.len();
     let request = format!(
-        "{method} /v1{path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {TOKEN}\r\n\
+        "{method} {path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {TOKEN}\r\n\
          content-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n\
          {body}"
     );
@@ -68,7 +84,7 @@ async fn ask(address: SocketAddr, method: &str, path: &str, body: &str) -> io::R
         socket.write_all(request.as_bytes()).await?;
         let mut text = String::new();
         socket.read_to_string(&mut text).await?;
-        Ok(text.split_once("\r\n\r\n").map_or_else(String::new, |(_, body)| body.to_owned()))
+        Ok(text)
     };
     timeout(ANSWER_MAX, exchange).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }

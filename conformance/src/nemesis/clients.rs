@@ -1,6 +1,6 @@
 //! Clients of etcd's interface that note what they asked, when, and what they were told.
 
-use super::{Failed, watchers::Revisions};
+use super::{Failed, visitor::Tally, watchers::Revisions};
 use crate::linear::{self, Change, NotLinearizable, Operation, Value};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_proto::{
@@ -76,6 +76,7 @@ pub(super) struct Book {
     histories: BTreeMap<Place, Vec<Operation>>,
     /// By group.
     pub(super) revisions: BTreeMap<i32, Revisions>,
+    pub(super) tally: Tally,
     pub(super) answered: Vec<Answered>,
     /// Changes that may have happened.
     pub(super) unknown: u64,
@@ -133,7 +134,7 @@ impl Book {
     }
 
     /// A moment of its own, or a value of its own.
-    fn tick(&mut self) -> u64 {
+    pub(super) fn tick(&mut self) -> u64 {
         self.moment += 1;
         self.moment
     }

@@ -114,15 +114,21 @@ impl Cluster {
         match fault {
             Fault::Kill(id) => self.node(*id).kill(),
             Fault::Pause(id) => self.node(*id).signal(Signal::STOP),
-            Fault::SlowDisk(id, longer) => self.node(*id).slow_disk(*longer)?,
+            Fault::SlowDisk(id, longer) | Fault::CrawlingDisk(id, longer) => {
+                self.node(*id).slow_disk(*longer)?;
+            }
+            Fault::StalledDisk(id) => self.node(*id).stall_disk()?,
+            Fault::AllDisksSlow(longer) => {
+                self.nodes.iter().try_for_each(|node| node.slow_disk(*longer))?;
+            }
             Fault::FullDisk { node, entirely } => {
                 self.ran_full.insert(*node);
-                self.node(*node).fill_disk(if *entirely { 0 } else { RESERVE_BYTES / 4 })?;
+                self.node(*node).fill_disk(if *entirely { 0 } else { RESERVE_BYTES / 4 }).await?;
             }
             Fault::LogGrowth => {
-                self.nodes
-                    .iter()
-                    .try_for_each(|node| node.fill_disk(RESERVE_BYTES + LAST_ROOM_BYTES))?;
+                for node in &self.nodes {
+                    node.fill_disk(RESERVE_BYTES + LAST_ROOM_BYTES).await?;
+                }
                 self.large.begin();
             }
             Fault::Names => {
@@ -157,6 +163,14 @@ impl Cluster {
             Fault::Kill(id) => self.node(*id).start()?,
             Fault::Pause(id) => self.node(*id).signal(Signal::CONT),
             Fault::SlowDisk(id, _) => self.node(*id).slow_disk(Duration::ZERO)?,
+            Fault::CrawlingDisk(id, _) | Fault::StalledDisk(id) => {
+                self.node(*id).slow_disk(Duration::ZERO)?;
+                self.losses.wait_for_disks();
+            }
+            Fault::AllDisksSlow(_) => {
+                self.nodes.iter().try_for_each(|node| node.slow_disk(Duration::ZERO))?;
+                self.losses.wait_for_disks();
+            }
             Fault::FullDisk { node, .. } => self.node(*node).make_room(),
             Fault::LogGrowth => {
                 self.large.end();

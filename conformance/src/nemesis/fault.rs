@@ -4,6 +4,9 @@ use clap::ValueEnum;
 use rand::{RngExt, rngs::StdRng};
 use std::{collections::BTreeSet, fmt, time::Duration};
 
+/// The longest that a sync takes on a disk that does not stall.
+pub(super) const CRAWL_MAX: Duration = Duration::from_secs(4);
+
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
 pub enum Kind {
@@ -22,8 +25,14 @@ pub enum Kind {
     Delay,
     /// All connections between nodes break, with what is under way on them.
     Reset,
-    /// Each sync of a disk takes longer.
+    /// Each sync of a disk takes longer, by less than a second.
     SlowDisk,
+    /// Each sync of a disk takes seconds.
+    CrawlingDisk,
+    /// No sync of a disk ends.
+    StalledDisk,
+    /// Each sync of all disks takes longer.
+    AllDisksSlow,
     /// A disk has no room any more.
     FullDisk,
     /// All disks are nearly full, and the nodes fill them with large values.
@@ -60,6 +69,11 @@ impl Kind {
     pub(super) const fn loses_data(self) -> bool {
         matches!(self, Self::OldCopy | Self::Wipe | Self::Replace)
     }
+
+    /// Whether a node may take many seconds to store something.
+    const fn holds_writes_up(self) -> bool {
+        matches!(self, Self::CrawlingDisk | Self::StalledDisk | Self::AllDisksSlow)
+    }
 }
 
 /// A fault and whom it hits.
@@ -86,6 +100,12 @@ pub enum Fault {
     Reset,
     /// See [`Kind::SlowDisk`].
     SlowDisk(u32, Duration),
+    /// See [`Kind::CrawlingDisk`].
+    CrawlingDisk(u32, Duration),
+    /// See [`Kind::StalledDisk`].
+    StalledDisk(u32),
+    /// See [`Kind::AllDisksSlow`].
+    AllDisksSlow(Duration),
     /// See [`Kind::FullDisk`].
     FullDisk {
         /// Whose.
@@ -149,6 +169,12 @@ impl Fault {
             Kind::Delay => Self::Delay(ms(rng, 5, 200)),
             Kind::Reset => Self::Reset,
             Kind::SlowDisk => Self::SlowDisk(node, ms(rng, 20, 800)),
+            // On both sides of the time after which a node takes its disk for stalled.
+            Kind::CrawlingDisk => {
+                Self::CrawlingDisk(node, ms(rng, 1_000, CRAWL_MAX.as_millis() as u64))
+            }
+            Kind::StalledDisk => Self::StalledDisk(node),
+            Kind::AllDisksSlow => Self::AllDisksSlow(ms(rng, 100, 1_500)),
             Kind::FullDisk => Self::FullDisk { node, entirely: rng.random_bool(0.5) },
             Kind::Clock => Self::Clock(node, rng.random_range(-400_000_000..400_000_000)),
             Kind::LogGrowth => Self::LogGrowth,
@@ -169,6 +195,8 @@ impl Fault {
             Kind::Kill | Kind::Pause | Kind::Stop => ms(rng, 200, 5_000),
             // Longer than anybody waits for a connection or an answer.
             Kind::Names => ms(rng, 7_000, 8_000),
+            // Longer than leases live, and than a node may be ready without serving.
+            Kind::CrawlingDisk | Kind::StalledDisk | Kind::AllDisksSlow => ms(rng, 7_000, 12_000),
             _ => ms(rng, 1_000, 8_000),
         };
         (fault, lasts)
@@ -185,6 +213,9 @@ impl Fault {
             Self::Delay(_) => Kind::Delay,
             Self::Reset => Kind::Reset,
             Self::SlowDisk(..) => Kind::SlowDisk,
+            Self::CrawlingDisk(..) => Kind::CrawlingDisk,
+            Self::StalledDisk(_) => Kind::StalledDisk,
+            Self::AllDisksSlow(_) => Kind::AllDisksSlow,
             Self::FullDisk { .. } => Kind::FullDisk,
             Self::LogGrowth => Kind::LogGrowth,
             Self::Names => Kind::Names,
@@ -208,6 +239,8 @@ impl Fault {
             Self::Kill(node)
             | Self::Pause(node)
             | Self::SlowDisk(node, _)
+            | Self::CrawlingDisk(node, _)
+            | Self::StalledDisk(node)
             | Self::FullDisk { node, .. }
             | Self::Clock(node, _)
             | Self::OldCopy(node)
@@ -219,6 +252,7 @@ impl Fault {
             | Self::Ring
             | Self::Delay(_)
             | Self::Reset
+            | Self::AllDisksSlow(_)
             | Self::LogGrowth
             | Self::Names
             | Self::Regroup
@@ -232,7 +266,8 @@ impl Fault {
 
     /// Whether both may be there at the same time: not two of a kind, not two on one node, of which
     /// one would undo the other, and no two losses of data. Several kinds have the same clients
-    /// with large values, two take a disk's room, and a disk without room takes no copy.
+    /// with large values, two take a disk's room, and a disk without room takes no copy. A
+    /// loss needs peers that have stored whom they have met.
     pub(super) fn goes_with(&self, other: &Self) -> bool {
         let kinds = [self.kind(), other.kind()];
         let is_twice = kinds[0] == kinds[1]
@@ -241,6 +276,12 @@ impl Fault {
                 .all(|kind| matches!(kind, Kind::Large | Kind::SlowLinks | Kind::LogGrowth))
             || kinds.iter().all(|kind| matches!(kind, Kind::FullDisk | Kind::LogGrowth))
             || kinds.iter().all(|kind| kind.loses_data() || *kind == Kind::LogGrowth);
+        let clash = |one: Kind, other: Kind| {
+            (one.holds_writes_up() && other.loses_data())
+                || (one == Kind::AllDisksSlow
+                    && (other.holds_writes_up() || other == Kind::SlowDisk))
+        };
+        let is_twice = is_twice || clash(kinds[0], kinds[1]) || clash(kinds[1], kinds[0]);
         !is_twice && (self.node().is_none() || self.node() != other.node())
     }
 
@@ -281,8 +322,12 @@ impl fmt::Display for Fault {
             Self::Ring => write!(f, "each node hears its neighbours only"),
             Self::Delay(delay) => write!(f, "everything between nodes comes {delay:?} later"),
             Self::Reset => write!(f, "all connections between nodes break"),
-            Self::SlowDisk(node, longer) => {
+            Self::SlowDisk(node, longer) | Self::CrawlingDisk(node, longer) => {
                 write!(f, "each sync of node {node} takes {longer:?} longer")
+            }
+            Self::StalledDisk(node) => write!(f, "no sync of node {node} ends"),
+            Self::AllDisksSlow(longer) => {
+                write!(f, "each sync of all nodes takes {longer:?} longer")
             }
             Self::FullDisk { node, entirely: true } => {
                 write!(f, "node {node} has no room on its disk")
@@ -338,6 +383,7 @@ mod tests {
             (Fault::Kill(2), true),
             (Fault::Ring, true),
             (Fault::SlowDisk(2, Duration::ZERO), true),
+            (Fault::StalledDisk(2), false),
             (Fault::Clock(1, 0), false),
             (Fault::OldCopy(2), false),
             (Fault::Wipe(2), false),

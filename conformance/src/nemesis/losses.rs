@@ -8,7 +8,7 @@
 use super::{
     Failed, admin,
     cluster::Cluster,
-    fault::{Fault, Kind},
+    fault::{CRAWL_MAX, Fault, Kind},
 };
 use roadstead::api::types::{GroupState, GroupStatus, PeerState};
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
@@ -39,6 +39,11 @@ impl Losses {
 
     fn wait(&mut self, what: String, until: impl Future<Output = ()> + Send + 'static) {
         *self = Self { waits: JoinSet::from_iter([until]), what };
+    }
+
+    /// Disks that held writes up work again, and the last slow sync may still be under way.
+    pub(super) fn wait_for_disks(&mut self) {
+        self.waits.spawn(sleep(CRAWL_MAX + STORED));
     }
 
     fn is_ready(&mut self) -> bool {

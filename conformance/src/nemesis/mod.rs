@@ -2,8 +2,9 @@
 //! are killed, stopped, cut off, slowed down and set wrong while clients of etcd's interface use
 //! them.
 //!
-//! A run is checked by five: the history of every key must be linearizable ([`crate::linear`]);
-//! watchers get every change once and in order;
+//! In a run the history of every key must be linearizable ([`crate::linear`]); watchers get every
+//! change once and in order; a member shows what it has acknowledged, and serves while it says that
+//! it is ready; no client loses a lease that it renews, or its lock;
 //! when the faults are over, every group takes writes in, all members have applied the same and
 //! tell the same hash; no process ends by itself unless its disk was full; and the records of all
 //! nodes conform ([`crate::replay()`]). What was done, who led, how long answers took and the
@@ -12,6 +13,7 @@
 //! The faults are drawn from a seed, but the run is not the seed's alone: real processes are not
 //! repeated bit by bit. The [simulation](crate::sim) is.
 
+mod acknowledged;
 mod admin;
 mod clients;
 mod cluster;
@@ -20,6 +22,7 @@ mod fault;
 mod faulty_disk;
 mod finish;
 mod ground;
+mod holders;
 pub mod host;
 mod large;
 mod leads;
@@ -29,8 +32,12 @@ mod members;
 mod names;
 mod page;
 mod process;
+mod readiness;
 mod regroup;
 mod relay;
+mod renewals;
+mod silences;
+mod visitor;
 mod watch;
 mod watchers;
 
@@ -40,6 +47,7 @@ pub use fault::{Fault, Kind};
 pub use ground::Ground;
 pub(crate) use members::draw as draw_goal;
 pub use page::page;
+pub use visitor::Kept;
 
 use crate::{files::Unreadable, verdict::Verdict};
 use clients::{Client, Shared};
@@ -47,6 +55,7 @@ use cluster::Cluster;
 use large::Large;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::config::{PBFT_MEMBERS_MIN, Protocol};
+use silences::Silence;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -54,13 +63,19 @@ use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use visitor::Visitor;
 use watch::{Lead, Seen};
 
 /// Faults at the same time.
 const ACTIVE_MAX: usize = 2;
 /// The conductor looks this often whether something is due.
 const LOOK: Duration = Duration::from_millis(20);
+/// Holders that have not given up their leases by then, without any fault, never do.
+const RELEASE_MAX: Duration = Duration::from_secs(60);
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -132,6 +147,8 @@ pub struct Outcome {
     pub checked: usize,
     /// Events of watches that were checked.
     pub events: u64,
+    /// What single members were seen to keep of their promises.
+    pub kept: Kept,
     /// Queries that came while the name server hung.
     pub held_queries: u64,
     /// What a native client has counted.
@@ -234,10 +251,24 @@ pub async fn run(
             watching.spawn(watchers::run(watcher, *group, addresses.clone(), book.clone()));
         }
     }
+    let visitor = || Visitor::new(options, &book, &seen, begun);
+    let mut holding = JoinSet::new();
+    for group in &options.groups {
+        asking.spawn(acknowledged::run(visitor(), *group, stopped.clone()));
+        for turn in 0..holders::COUNT {
+            holding.spawn(holders::run(visitor(), *group, turn, stopped.clone()));
+        }
+    }
+    let probe = |member| readiness::run(visitor(), member, options.groups.clone());
+    let probing: JoinSet<()> = (0..addresses.len()).map(probe).collect();
     let mut violations = Vec::new();
     let faults = disturb(options, &mut cluster, begun, &seen, &mut violations, &mut tell).await?;
     stop.send_replace(true);
     asking.join_all().await;
+    if timeout(RELEASE_MAX, holding.join_all()).await.is_err() {
+        violations.push(format!("a lease cannot be given up {RELEASE_MAX:?} after the last fault"));
+    }
+    drop(probing);
     cluster.large.answered().await;
     let counted = counter.await.unwrap_or_else(|error| Err(error.to_string()));
     let counted = counted.map_err(|why| violations.push(why)).unwrap_or_default();
@@ -268,7 +299,19 @@ pub async fn run(
     for (group, revisions) in &book.revisions {
         violations.extend(revisions.violation.as_ref().map(|why| format!("group {group}: {why}")));
     }
+    violations.extend(book.tally.violations());
+    // Beside a liar, one sick disk is a fault too many.
+    let mut owed =
+        book.tally.silences.iter().filter(|it| options.liar().is_none() && !it.is_excused(&faults));
+    violations.extend(owed.next().map(|Silence { group, from, to }| {
+        format!(
+            "a client must give its lease up ({} times): group {group} acknowledges no renewal \
+             from {from:.1?} to {to:.1?}",
+            1 + owed.count()
+        )
+    }));
     Ok(Outcome {
+        kept: book.tally.kept,
         events: book.revisions.values().map(|revisions| revisions.events).sum(),
         violations,
         faults,

@@ -83,6 +83,7 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
             ),
         ),
         ("watches", format!("{} events checked", outcome.events)),
+        ("members", outcome.kept.to_string()),
         ("histories", format!("{} operations checked, key by key", outcome.checked)),
         (
             "answers took",

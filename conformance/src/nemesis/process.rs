@@ -239,24 +239,32 @@ impl Node {
         )
     }
 
+    /// No sync of its disk ends, until [`Node::slow_disk`] says otherwise.
+    pub(super) fn stall_disk(&self) -> Result<(), Failed> {
+        self.write("fault", "stall commit")
+    }
+
     /// Its wall clock is ahead by so many seconds from now on.
     pub(super) fn set_clock(&self, ahead: i64) -> Result<(), Failed> {
         self.write("clock", &format!("{ahead:+}"))
     }
 
     /// Takes the room on its disk, but for so many bytes.
-    pub(super) fn fill_disk(&self, left: u64) -> Result<(), Failed> {
-        let path = self.filler();
-        let file = File::create(&path).map_err(Failed::io(&path))?;
-        let free = || statvfs(self.data()).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
-        let mut taken = 0;
-        // In pieces, since the node takes room and gives it back meanwhile.
-        while let bytes @ 1.. = free().saturating_sub(left).min(1 << 20)
-            && fallocate(&file, FallocateFlags::empty(), taken, bytes).is_ok()
-        {
-            taken += bytes;
-        }
-        Ok(())
+    pub(super) async fn fill_disk(&self, left: u64) -> Result<(), Failed> {
+        let (path, data) = (self.filler(), self.data());
+        aside(move || {
+            let file = File::create(&path).map_err(Failed::io(&path))?;
+            let free = || statvfs(&data).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
+            let mut taken = 0;
+            // In pieces, since the node takes room and gives it back meanwhile.
+            while let bytes @ 1.. = free().saturating_sub(left).min(1 << 20)
+                && fallocate(&file, FallocateFlags::empty(), taken, bytes).is_ok()
+            {
+                taken += bytes;
+            }
+            Ok(())
+        })
+        .await
     }
 
     pub(super) fn make_room(&self) {
@@ -280,12 +288,17 @@ impl Drop for Node {
     }
 }
 
+/// Does long work on files in another thread: this one serves the clients, and the wires between
+/// the nodes.
+#[expect(clippy::disallowed_methods, reason = "nothing else uses the pool of this program")]
+async fn aside(work: impl FnOnce() -> Result<(), Failed> + Send + 'static) -> Result<(), Failed> {
+    spawn_blocking(work).await.map_err(|error| Failed::io("a data folder")(error.into()))?
+}
+
 /// Replaces what a folder holds by a copy of what another one holds, or by nothing. The folder
 /// itself stays: it may be a disk.
-#[expect(clippy::disallowed_methods, reason = "copies alone use the pool of this program")]
 async fn replace(folder: PathBuf, by: Option<PathBuf>) -> Result<(), Failed> {
-    // The wires between the nodes are served by this thread.
-    let copied = spawn_blocking(move || {
+    aside(move || {
         fs::create_dir_all(&folder).map_err(Failed::io(&folder))?;
         for entry in fs::read_dir(&folder).map_err(Failed::io(&folder))? {
             let path = entry.map_err(Failed::io(&folder))?.path();
@@ -293,8 +306,8 @@ async fn replace(folder: PathBuf, by: Option<PathBuf>) -> Result<(), Failed> {
                 .map_err(Failed::io(&path))?;
         }
         by.map_or(Ok(()), |by| copy(&by, &folder))
-    });
-    copied.await.map_err(|error| Failed::io("the copy of a data folder")(error.into()))?
+    })
+    .await
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failed> {

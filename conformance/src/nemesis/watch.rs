@@ -37,6 +37,12 @@ impl Seen {
         self.lock().iter().max_by_key(|lead| lead.to).map(|lead| lead.node)
     }
 
+    /// Who was last seen to lead a group.
+    pub(super) fn leader_of(&self, group: i32) -> Option<u32> {
+        let leads = self.lock();
+        leads.iter().filter(|it| it.group == group).max_by_key(|it| it.to).map(|it| it.node)
+    }
+
     fn note(&self, node: u32, status: &GroupStatus, at: Duration) {
         let mut leads = self.lock();
         let same = |lead: &&mut Lead| {

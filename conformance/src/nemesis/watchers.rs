@@ -3,12 +3,15 @@
 //! Each write of the other clients changes one key, so each revision is one event. A watcher must
 //! get revision after revision, each with what its writer was told and what the other watchers got.
 
-use super::clients::{Shared, connect, number, to};
+use super::{
+    clients::{Shared, connect, number, to},
+    holders,
+};
 use crate::linear::Value;
 use bytes::Bytes;
 use roadstead_proto::{
     etcdserverpb::{self as pb, watch_client::WatchClient, watch_request::RequestUnion},
-    mvccpb::event::EventType,
+    mvccpb::{Event, event::EventType},
 };
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -50,10 +53,25 @@ impl Revisions {
         self.compacted = self.compacted.max(revision);
     }
 
-    /// Whether all watchers have got the last change that anybody knows.
+    /// A client is about to compact up to the last revision that all watchers have got, if that is
+    /// a new one.
+    pub(super) fn compacts_delivered(&mut self) -> Option<i64> {
+        let delivered = (0..STAYS.len()).map(|watcher| self.next(watcher) - 1).min()?;
+        let is_new = delivered > self.compacted.max(FIRST_REVISION);
+        is_new.then(|| {
+            self.compacts(delivered);
+            delivered
+        })
+    }
+
+    /// The revision of the last change that anybody knows.
+    pub(super) fn newest(&self) -> i64 {
+        self.changes.last_key_value().map_or(0, |(revision, _)| *revision)
+    }
+
+    /// Whether all watchers have got it.
     pub(super) fn are_delivered(&self) -> bool {
-        let last = self.changes.last_key_value().map_or(0, |(revision, _)| *revision);
-        (0..STAYS.len()).all(|watcher| self.next(watcher) > last)
+        (0..STAYS.len()).all(|watcher| self.next(watcher) > self.newest())
     }
 
     fn next(&self, watcher: usize) -> i64 {
@@ -99,11 +117,19 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
     while let Some(response) = responses.message().await? {
         let mut book = book.lock();
         let revisions = book.revisions_of(group);
-        for event in response.events {
+        let mut events = response.events;
+        events.dedup_by(|one, other| expire_together(one, other));
+        for event in events {
             let (is_put, kv) = (event.r#type() == EventType::Put, event.kv.unwrap_or_default());
             // A copy, since a part of the response would keep large values.
             let (revision, key) = (kv.mod_revision, Bytes::copy_from_slice(&kv.key));
-            revisions.event(watcher, revision, (key, number(is_put.then_some(kv))?));
+            // The keys of a lock have no values.
+            let value = if key.starts_with(holders::QUEUE.as_bytes()) {
+                is_put.then_some(0)
+            } else {
+                number(is_put.then_some(kv))?
+            };
+            revisions.event(watcher, revision, (key, value));
         }
         if response.canceled {
             // A busy node may refuse a new watch, and one that was removed ends all, also if it is
@@ -118,6 +144,15 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
         }
     }
     Ok(())
+}
+
+/// Leases that expire at the same moment lose their keys under one revision.
+fn expire_together(one: &Event, other: &Event) -> bool {
+    let (Some(first), Some(second)) = (&one.kv, &other.kv) else { return false };
+    [one, other].iter().all(|event| event.r#type() == EventType::Delete)
+        && [first, second].iter().all(|kv| kv.key.starts_with(holders::QUEUE.as_bytes()))
+        && first.mod_revision == second.mod_revision
+        && first.key != second.key
 }
 
 #[cfg(test)]

@@ -1,0 +1,129 @@
+//! What the clients that check single members have in common: connections, and a tally.
+
+use super::{
+    Options,
+    clients::{Shared, connect},
+    silences::Silence,
+    watch::Seen,
+};
+use roadstead_proto::etcdserverpb::{
+    self as pb, watch_client::WatchClient, watch_request::RequestUnion,
+};
+use serde::Serialize;
+use std::{
+    collections::BTreeMap,
+    fmt,
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+use tokio::time::timeout;
+use tonic::{codegen::tokio_stream, transport::Channel};
+
+/// How long the first message of a stream is waited for.
+pub(super) const MESSAGE_MAX: Duration = Duration::from_secs(3);
+
+/// How often each promise of a member was seen to be kept.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Kept {
+    /// Renewals of leases that were acknowledged.
+    pub renewals: u64,
+    /// Leases that ended while their own client was late: no promise was made.
+    pub excused_leases: u64,
+    /// Looks of a lock's holder that found it first in the queue.
+    pub locks: u64,
+    /// Acknowledged changes that the same member showed at once.
+    pub shown: u64,
+    /// Probes that a node served.
+    pub served: u64,
+}
+
+impl fmt::Display for Kept {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { renewals, excused_leases, locks, shown, served } = self;
+        write!(
+            f,
+            "{renewals} renewals ({excused_leases} leases lost by late clients), {locks} looks at \
+             held locks, {shown} changes shown at once, {served} probes served"
+        )
+    }
+}
+
+/// What was kept, and what was not.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub(super) kept: Kept,
+    /// They are judged when all faults are known.
+    pub(super) silences: Vec<Silence>,
+    /// Of each promise that was broken: the first case, and how many there were.
+    broken: BTreeMap<&'static str, (String, u64)>,
+}
+
+impl Tally {
+    pub(super) fn violations(&self) -> impl Iterator<Item = String> {
+        self.broken.iter().map(|(what, (first, count))| format!("{what} ({count} times): {first}"))
+    }
+}
+
+/// A node, and a connection to it.
+#[derive(Clone, Debug)]
+pub(super) struct Member {
+    pub(super) id: u32,
+    pub(super) address: SocketAddr,
+    pub(super) channel: Channel,
+}
+
+impl Member {
+    /// The revision behind which a watch from now begins here; `None` if none begins.
+    pub(super) async fn watch_from_now(&self, group: i32) -> Option<i64> {
+        let create = pb::WatchCreateRequest { key: "nothing".into(), ..Default::default() };
+        let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let request = super::clients::to(group, tokio_stream::once(request));
+        let mut client = WatchClient::new(self.channel.clone());
+        let mut responses = client.watch(request).await.ok()?.into_inner();
+        let first = timeout(MESSAGE_MAX, responses.message()).await.ok()?.ok()??;
+        first.header.filter(|_| !first.canceled).map(|header| header.revision)
+    }
+}
+
+/// A client with connections of its own to all nodes that do not lie.
+pub(super) struct Visitor {
+    pub(super) members: Vec<Member>,
+    pub(super) book: Shared,
+    seen: Seen,
+    begun: Instant,
+}
+
+impl Visitor {
+    pub(super) fn new(options: &Options, book: &Shared, seen: &Seen, begun: Instant) -> Self {
+        let member = |(id, address)| Member { id, address, channel: connect(&address) };
+        let members = options.honest().into_iter().map(member).collect();
+        Self { members, book: book.clone(), seen: seen.clone(), begun }
+    }
+
+    /// One of the nodes that were not last seen to lead the group; the next turn has another one.
+    pub(super) fn follower(&self, group: i32, turn: usize) -> &Member {
+        let leader = self.seen.leader_of(group);
+        let followers: Vec<_> = self.members.iter().filter(|it| Some(it.id) != leader).collect();
+        followers[turn % followers.len()]
+    }
+
+    pub(super) fn count(&self, kept: fn(&mut Kept) -> &mut u64) {
+        *kept(&mut self.book.lock().tally.kept) += 1;
+    }
+
+    /// Notes a silence that ends now.
+    pub(super) fn note_silence(&self, group: i32, lasted: Duration) {
+        let to = self.begun.elapsed();
+        self.book.lock().tally.silences.push(Silence {
+            group,
+            from: to.saturating_sub(lasted),
+            to,
+        });
+    }
+
+    /// Notes a violation with its time, by which its faults are found.
+    pub(super) fn report(&self, what: &'static str, case: &str) {
+        let case = format!("at {:.1} s {case}", self.begun.elapsed().as_secs_f64());
+        self.book.lock().tally.broken.entry(what).or_insert((case, 0)).1 += 1;
+    }
+}
