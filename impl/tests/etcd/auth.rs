@@ -155,7 +155,7 @@ impl Session {
     }
 }
 
-async fn session(address: SocketAddr) -> Vec<String> {
+pub(crate) async fn session(address: SocketAddr) -> Vec<String> {
     let mut s = Session::open(address).await;
     drop(ask!(s.auth.user_list(pb::AuthUserListRequest {})));
     drop(ask!(s.auth.role_list(pb::AuthRoleListRequest {})));

@@ -1,5 +1,6 @@
 //! Cases in text, and requests of the scripts as messages of etcd's protocol.
 
+use bytes::Bytes;
 use roadstead::service::kv::*;
 use roadstead_proto::etcdserverpb::{self as pb, compare, request_op};
 
@@ -12,6 +13,75 @@ pub(crate) enum Sent {
     Txn(pb::TxnRequest),
     Compact(pb::CompactionRequest),
     HashKv(pb::HashKvRequest),
+    Grant(pb::LeaseGrantRequest),
+    Revoke(pb::LeaseRevokeRequest),
+}
+
+/// Called with a key, and the end of its range where it can have one.
+type Visit<'a> = &'a mut dyn FnMut(&mut Bytes, Option<&mut Bytes>);
+
+impl Sent {
+    /// Whether a member answers from its own state. A transaction does so if all of its operations
+    /// are serializable reads, so also if it has none.
+    pub(crate) fn is_answered_locally(&self) -> bool {
+        match self {
+            Self::Range(range) => range.serializable,
+            Self::Txn(txn) => txn.success.is_empty() && txn.failure.is_empty(),
+            Self::HashKv(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether it has no key, or an empty one.
+    pub(crate) fn lacks_key(&self) -> bool {
+        let (mut has_any, mut has_empty) = (false, false);
+        self.clone().visit_keys(&mut |key, _| {
+            has_any = true;
+            has_empty |= key.is_empty();
+        });
+        has_empty || !has_any
+    }
+
+    /// Puts a prefix before all keys, as the namespaces of etcd's clients do. An empty key stays
+    /// the mistake that it is.
+    pub(crate) fn move_under(&mut self, prefix: &str) {
+        let under = |key: &Bytes| Bytes::from([prefix.as_bytes(), &key[..]].concat());
+        self.visit_keys(&mut |key, end| {
+            if key.is_empty() {
+                return;
+            }
+            *key = under(key);
+            if let Some(end) = end.filter(|end| !end.is_empty()) {
+                *end = if end[..] == [0] { prefix_end(prefix.as_bytes()) } else { under(end) };
+            }
+        });
+    }
+
+    fn visit_keys(&mut self, visit: Visit<'_>) {
+        match self {
+            Self::Range(it) => visit(&mut it.key, Some(&mut it.range_end)),
+            Self::Put(it) => visit(&mut it.key, None),
+            Self::DeleteRange(it) => visit(&mut it.key, Some(&mut it.range_end)),
+            Self::Txn(it) => visit_keys(it, visit),
+            Self::Compact(_) | Self::HashKv(_) | Self::Grant(_) | Self::Revoke(_) => {}
+        }
+    }
+}
+
+fn visit_keys(txn: &mut pb::TxnRequest, visit: Visit<'_>) {
+    for it in &mut txn.compare {
+        visit(&mut it.key, Some(&mut it.range_end));
+    }
+    for operation in txn.success.iter_mut().chain(&mut txn.failure) {
+        use request_op::Request::{RequestDeleteRange, RequestPut, RequestRange, RequestTxn};
+        match &mut operation.request {
+            Some(RequestRange(it)) => visit(&mut it.key, Some(&mut it.range_end)),
+            Some(RequestPut(it)) => visit(&mut it.key, None),
+            Some(RequestDeleteRange(it)) => visit(&mut it.key, Some(&mut it.range_end)),
+            Some(RequestTxn(it)) => visit_keys(it, visit),
+            None => {}
+        }
+    }
 }
 
 /// A name and its requests, one a line.
@@ -62,6 +132,13 @@ pub(crate) fn sent(line: &str, shift: i64) -> Sent {
     if let Some(revision) = line.strip_prefix("hash ") {
         let revision = shifted(revision.parse().expect("a revision"), shift);
         return Sent::HashKv(pb::HashKvRequest { revision });
+    }
+    if let Some(id) = line.strip_prefix("grant ") {
+        // Longer than any test.
+        return Sent::Grant(pb::LeaseGrantRequest { id: id.parse().expect("an id"), ttl: 86_400 });
+    }
+    if let Some(id) = line.strip_prefix("revoke ") {
+        return Sent::Revoke(pb::LeaseRevokeRequest { id: id.parse().expect("an id") });
     }
     let stale = line.strip_prefix("stale ");
     match crate::script::parse(stale.unwrap_or(line)) {

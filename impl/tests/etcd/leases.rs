@@ -45,7 +45,7 @@ async fn keep_alive(leases: &mut LeaseClient<Channel>, id: i64) -> String {
 }
 
 /// What a server says, without revisions and without what depends on the moment.
-async fn session(address: SocketAddr) -> Vec<String> {
+pub(crate) async fn session(address: SocketAddr) -> Vec<String> {
     let channel = connect(address).await;
     let (mut leases, mut kv) = (LeaseClient::new(channel.clone()), KvClient::new(channel));
     let mut lines = Vec::new();

@@ -47,7 +47,7 @@ async fn queued(channel: &Channel, prefix: &str, count: i64) {
     .await;
 }
 
-async fn locks(address: SocketAddr) -> Vec<String> {
+pub(crate) async fn locks(address: SocketAddr) -> Vec<String> {
     let channel = connect(address).await;
     let mut lines = Vec::new();
     for id in [10, 11, 12] {
@@ -75,7 +75,7 @@ async fn locks(address: SocketAddr) -> Vec<String> {
     lines
 }
 
-async fn elections(address: SocketAddr) -> Vec<String> {
+pub(crate) async fn elections(address: SocketAddr) -> Vec<String> {
     let channel = connect(address).await;
     let mut client = ElectionClient::new(channel.clone());
     let mut lines = Vec::new();

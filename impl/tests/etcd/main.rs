@@ -6,6 +6,7 @@ mod auth;
 mod backup;
 mod cluster;
 mod compare;
+mod deployment;
 #[path = "../../../conformance/src/nemesis/faulty_disk.rs"]
 mod fault_file;
 mod gateway;
@@ -21,6 +22,7 @@ mod members;
 mod memory;
 mod odd;
 mod permissions;
+mod random;
 mod range_stream;
 mod routed;
 #[path = "../../crates/kv/tests/kv/script.rs"]

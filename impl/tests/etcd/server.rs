@@ -1,141 +1,185 @@
 //! The two servers, and one request to either.
 
-use crate::{language::Sent, support::connect};
-use roadstead_harness::cluster::until;
+mod reference;
+
+pub(crate) use reference::Etcd;
+
+use crate::{
+    deployment::ROUTED_GROUP,
+    language::Sent,
+    support::{ROUTED, connect, get, until},
+};
+use roadstead::service::kv::{ROOT, prefix_end};
 use roadstead_proto::{
+    authpb::{Permission, permission::Type},
     etcdserverpb::{
-        self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, response_op,
+        self as pb, auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
+        maintenance_client::MaintenanceClient, response_op,
     },
     mvccpb,
 };
-use roadstead_tools::free_address;
-use std::{
-    net::{SocketAddr, TcpStream},
-    process::{Child, Command, Stdio},
-};
-use tempfile::TempDir;
-use tonic::{Status, transport::Channel};
+use std::net::SocketAddr;
+use tonic::{Request, Status, metadata::MetadataMap, transport::Channel};
 
-/// A real etcd with an empty data folder, ended by its own process id when dropped.
-pub(crate) struct Etcd {
-    process: Child,
-    _folder: TempDir,
-    pub(crate) address: SocketAddr,
-}
+/// May read and write the keys under [`ROUTED`].
+const USER: &str = "ann";
+const PASSWORD: &str = "secret";
 
-impl Etcd {
-    pub(crate) fn start() -> Self {
-        Self::with(&[])
-    }
-
-    pub(crate) fn with(options: &[&str]) -> Self {
-        let folder = TempDir::new().unwrap();
-        let [client, peer] = [free_address(), free_address()];
-        let url = |address: SocketAddr| format!("http://{address}");
-        let mut command = Command::new("etcd");
-        command.arg("--data-dir").arg(folder.path()).args([
-            "--logger",
-            "zap",
-            "--log-level",
-            "error",
-        ]);
-        command.args([
-            "--listen-client-urls",
-            &url(client),
-            "--advertise-client-urls",
-            &url(client),
-        ]);
-        command.args([
-            "--listen-peer-urls",
-            &url(peer),
-            "--initial-advertise-peer-urls",
-            &url(peer),
-        ]);
-        command.args(["--initial-cluster", &format!("default={}", url(peer))]).args(options);
-        let process =
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let process = process.unwrap_or_else(|error| {
-            panic!(
-                "this test compares with a real etcd and cannot start one ({error}); install it: \
-                 apt-get install etcd-server etcd-client"
-            )
-        });
-        let mut etcd = Self { process, _folder: folder, address: client };
-        until("etcd to accept connections", || {
-            assert!(etcd.process.try_wait().unwrap().is_none(), "etcd ended");
-            TcpStream::connect(client).ok()
-        });
-        etcd
-    }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        let _ = self.process.kill(); // it may have ended already
-        let _ = self.process.wait();
-    }
-}
-
-/// A client of one of them.
+/// A client of the members of one of them.
 pub(crate) struct Server {
-    client: KvClient<Channel>,
-    maintenance: MaintenanceClient<Channel>,
+    members: Vec<Channel>,
+    /// The member that has acknowledged the last request. It shows all that has happened.
+    last: Option<usize>,
+    /// With them all keys are moved under [`ROUTED`].
+    tokens: Option<Tokens>,
+    /// How far the server's revisions are ahead of the script's.
+    pub(crate) shift: i64,
+    /// The newest revision, as the script counts.
+    pub(crate) newest: i64,
+}
+
+struct Tokens {
+    root: String,
+    user: String,
 }
 
 impl Server {
-    pub(crate) async fn connect(address: SocketAddr) -> Self {
-        let channel = connect(address).await;
-        let maintenance = MaintenanceClient::new(channel.clone());
-        Self { client: KvClient::new(channel).max_decoding_message_size(usize::MAX), maintenance }
+    pub(crate) async fn connect(addresses: &[SocketAddr]) -> Self {
+        let mut members = Vec::new();
+        for address in addresses {
+            members.push(connect(*address).await);
+        }
+        Self { members, last: None, tokens: None, shift: 0, newest: 1 }
     }
 
-    /// Deletes everything; the scripts' revision 1 is the revision after that. Returns how far the
-    /// server's revisions are ahead.
-    pub(crate) async fn empty(&mut self) -> i64 {
+    /// Turns users on. From now on keys are [`USER`]'s, and root compacts.
+    pub(crate) async fn turn_users_on(&mut self) {
+        let mut auth = AuthClient::new(self.members[0].clone());
+        for name in [ROOT, USER].map(str::to_owned) {
+            let (user, role, password) = (name.clone(), name.clone(), PASSWORD.to_owned());
+            let add = pb::AuthUserAddRequest { name: user.clone(), password, ..Default::default() };
+            auth.user_add(add).await.unwrap();
+            auth.role_add(pb::AuthRoleAddRequest { name }).await.unwrap();
+            auth.user_grant_role(pb::AuthUserGrantRoleRequest { user, role }).await.unwrap();
+        }
+        let range_end = prefix_end(ROUTED.as_bytes());
+        let perm = Permission { perm_type: Type::Readwrite as i32, key: ROUTED.into(), range_end };
+        let grant = pb::AuthRoleGrantPermissionRequest { name: USER.to_owned(), perm: Some(perm) };
+        auth.role_grant_permission(grant).await.unwrap();
+        auth.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
+        let mut log_in = async |name: &str| {
+            let (name, password) = (name.to_owned(), PASSWORD.to_owned());
+            let answer = auth.authenticate(pb::AuthenticateRequest { name, password }).await;
+            answer.unwrap().into_inner().token
+        };
+        self.tokens = Some(Tokens { root: log_in(ROOT).await, user: log_in(USER).await });
+        // A member of etcd knows a token when it has applied the login.
+        for member in 0..self.members.len() {
+            until("all members to know the token", || async { self.catch_up(member).await.ok() })
+                .await;
+        }
+    }
+
+    /// Deletes everything; the scripts' revision 1 is the revision after that.
+    pub(crate) async fn empty(&mut self) {
         let all = pb::DeleteRangeRequest {
             key: vec![0].into(),
             range_end: vec![0].into(),
             prev_kv: false,
         };
-        let answer = self.client.delete_range(all).await.unwrap().into_inner();
-        answer.header.unwrap().revision - 1
+        (self.shift, self.newest) = (0, 0);
+        self.try_ask(0, Sent::DeleteRange(all)).await.unwrap();
+        (self.shift, self.newest) = (self.newest - 1, 1);
     }
 
-    /// Sends a request. The answer is a text in which only what must be the same is left.
-    pub(crate) async fn ask(&mut self, request: Sent, shift: i64) -> String {
-        let answer = match request {
-            Sent::Range(request) => self
-                .client
-                .range(request)
-                .await
-                .map(|answer| format!("{:?}", range(answer.into_inner(), shift))),
-            Sent::Put(request) => self
-                .client
-                .put(request)
-                .await
-                .map(|answer| format!("{:?}", put(answer.into_inner(), shift))),
-            Sent::DeleteRange(request) => self
-                .client
-                .delete_range(request)
-                .await
-                .map(|answer| format!("{:?}", delete_range(answer.into_inner(), shift))),
-            Sent::Txn(request) => self
-                .client
-                .txn(request)
-                .await
-                .map(|answer| format!("{:?}", txn(answer.into_inner(), shift))),
-            Sent::Compact(request) => self.client.compact(request).await.map(|answer| {
-                let pb::CompactionResponse { header } = answer.into_inner();
-                format!("{:?}", pb::CompactionResponse { header: self::header(header, shift) })
-            }),
-            Sent::HashKv(request) => self
-                .maintenance
-                .hash_kv(request)
-                .await
-                .map(|answer| format!("{:?}", hash(answer.into_inner(), shift))),
-        };
-        answer.unwrap_or_else(|status| refused(&status))
+    /// Sends a request to a member; their numbers wrap around. The answer is a text in which only
+    /// what must be the same is left.
+    pub(crate) async fn ask(&mut self, member: usize, request: Sent) -> String {
+        let member = member % self.members.len();
+        // What a member has not acknowledged itself, it need not show yet.
+        if Some(member) != self.last && request.is_answered_locally() {
+            self.catch_up(member).await.unwrap();
+        }
+        self.try_ask(member, request).await.unwrap_or_else(|status| refused(&status))
     }
+
+    /// A linearizable read.
+    async fn catch_up(&self, member: usize) -> Result<(), Status> {
+        let read = get(&format!("{ROUTED}nothing"));
+        let metadata = self.metadata(&Sent::Range(read.clone()));
+        KvClient::new(self.members[member].clone()).range(with(metadata, read)).await.map(drop)
+    }
+
+    fn metadata(&self, request: &Sent) -> MetadataMap {
+        let mut metadata = MetadataMap::new();
+        let Some(tokens) = &self.tokens else { return metadata };
+        let needs_root = matches!(request, Sent::Compact(_) | Sent::HashKv(_));
+        let token = if needs_root { &tokens.root } else { &tokens.user };
+        metadata.insert("token", token.parse().unwrap());
+        // No route leads these to the group of the keys. Leases belong to the default group.
+        if request.lacks_key() && !matches!(request, Sent::Grant(_) | Sent::Revoke(_)) {
+            metadata.insert("roadstead-group", ROUTED_GROUP.into());
+        }
+        metadata
+    }
+
+    async fn try_ask(&mut self, member: usize, mut request: Sent) -> Result<String, Status> {
+        let is_routed = self.tokens.is_some();
+        if is_routed {
+            request.move_under(ROUTED);
+        }
+        let (channel, shift) = (self.members[member].clone(), self.shift);
+        let metadata = self.metadata(&request);
+        let mut kv = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
+        // With a route, the revision of an answer about leases is that of another group.
+        let of_lease = |it| header(it, shift).filter(|_| !is_routed);
+        // With a route, another group than that of the keys acknowledges leases.
+        let shows_all = !(is_routed && matches!(request, Sent::Grant(_) | Sent::Revoke(_)));
+        let (header, text) = match request {
+            Sent::Range(request) => {
+                let answer = range(kv.range(with(metadata, request)).await?.into_inner(), shift);
+                (answer.header, format!("{answer:?}"))
+            }
+            Sent::Put(request) => {
+                let answer = put(kv.put(with(metadata, request)).await?.into_inner(), shift);
+                (answer.header, format!("{answer:?}"))
+            }
+            Sent::DeleteRange(request) => {
+                let answer = kv.delete_range(with(metadata, request)).await?.into_inner();
+                let answer = delete_range(answer, shift);
+                (answer.header, format!("{answer:?}"))
+            }
+            Sent::Txn(request) => {
+                let answer = txn(kv.txn(with(metadata, request)).await?.into_inner(), shift);
+                (answer.header, format!("{answer:?}"))
+            }
+            Sent::Compact(request) => {
+                let answer = kv.compact(with(metadata, request)).await?.into_inner();
+                let header = header(answer.header, shift);
+                (header, format!("{header:?}"))
+            }
+            Sent::HashKv(request) => {
+                let answer = MaintenanceClient::new(channel).hash_kv(with(metadata, request)).await;
+                (None, format!("{:?}", hash(answer?.into_inner(), shift)))
+            }
+            Sent::Grant(request) => {
+                let answer = LeaseClient::new(channel).lease_grant(with(metadata, request)).await;
+                let pb::LeaseGrantResponse { header, id, ttl, error } = answer?.into_inner();
+                (None, format!("{:?} {id} {ttl} {error}", of_lease(header)))
+            }
+            Sent::Revoke(request) => {
+                let answer = LeaseClient::new(channel).lease_revoke(with(metadata, request)).await;
+                (None, format!("{:?}", of_lease(answer?.into_inner().header)))
+            }
+        };
+        self.last = shows_all.then_some(member);
+        self.newest = self.newest.max(header.map_or(0, |header| header.revision));
+        Ok(text)
+    }
+}
+
+fn with<T>(metadata: MetadataMap, message: T) -> Request<T> {
+    Request::from_parts(metadata, Default::default(), message)
 }
 
 fn refused(status: &Status) -> String {

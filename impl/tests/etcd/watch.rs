@@ -130,7 +130,7 @@ fn delete(key: &str, range_end: &str) -> pb::DeleteRangeRequest {
 }
 
 /// One session; what the server said.
-async fn session(address: std::net::SocketAddr) -> Vec<String> {
+pub(crate) async fn session(address: std::net::SocketAddr) -> Vec<String> {
     let channel = connect(address).await;
     let mut s = Session::open(channel, watch("a", "")).await;
     s.kv.put(put("a", "1")).await.unwrap();
