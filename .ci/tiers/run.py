@@ -148,7 +148,7 @@ def main(words: list[str]) -> int:
             return 0
         case ["--list"]:
             for part, steps in PARTS.items():
-                print(part, *(f"  {step.name:15}{step.minutes:3} min  {step.about}" for step in steps), sep="\n")
+                print(part, *(f"  {step.name:18}{step.minutes:3} min  {step.about}" for step in steps), sep="\n")
             return 0
         case []:
             run.all(run.short_tier())

@@ -64,7 +64,18 @@ SIMULATIONS = {
 }
 FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
 # Changes of members beside PBFT can need an operator when a folder is lost, so no run has both.
-NEMESES = ["1.5", "0.5 --protocol pbft --nodes 4", f"1 {FORGETTING},members", f"1 {FORGETTING} --beside-pbft"]
+SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"
+NEMESES = [
+    "1.5",
+    "0.5 --protocol pbft --nodes 4",
+    f"1 {FORGETTING},members",
+    f"1 {FORGETTING} --beside-pbft",
+    "1 --nodes 3 --faults crawling-disk",
+    f"1 --nodes 3 {SICK_DISKS}",
+    f"1 --protocol pbft --nodes 4 {SICK_DISKS}",
+]
+# It takes too long for a piece, so it has a step of its own.
+RANDOM_REQUESTS = "a_hundred_thousand_random_requests"
 
 
 def simulation_pieces() -> list[str]:
@@ -90,6 +101,12 @@ def model_mutant_pieces() -> list[str]:
 
 def nemesis(programs: str, options: str) -> str:
     return f'{programs}/roadstead-conformance nemesis {options} --dir "$(mktemp -d)"'
+
+
+def sessions(name: str, layout: str, where: str) -> Step:
+    run = f"LAYOUT={layout} ROADSTEAD={DEBUG}/roadstead conformance/programs/run"
+    about = f"programs that live on etcd see the same {where}"
+    return Step(name, about, run, 15, BUILT, pieces=each(f"{run} {{}}", f"{run} --list"))
 
 
 def tie(programs: str) -> str:
@@ -162,7 +179,7 @@ ALWAYS = [
     Step("nemesis-short", "fault injection on real nodes", nemesis(DEBUG, "--minutes 0.3"), 5, BUILT),
     Step(
         "program",
-        "Traefik sees the same from a node as from etcd",
+        "Traefik sees the same from a follower as from etcd",
         f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run traefik",
         5,
         BUILT,
@@ -211,22 +228,13 @@ PARTS = {
         Step(
             "long-tests",
             "floods, full disks, thousands of groups, long searches",
-            "cargo test --workspace --tests --no-fail-fast -- --ignored",
+            f"cargo test --workspace --tests --no-fail-fast -- --ignored --skip {RANDOM_REQUESTS}",
             25,
             BUILT,
             pieces=each(
                 "cargo test --workspace --tests -- --ignored --exact {}",
-                "cargo test -q --workspace --tests -- --ignored --list --format terse | sed -n 's/: test$//p'",
-            ),
-        ),
-        Step(
-            "programs",
-            "programs that live on etcd see the same from a node",
-            f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run",
-            15,
-            BUILT,
-            pieces=each(
-                f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run {{}}", "ls conformance/programs/sessions"
+                f"cargo test -q --workspace --tests -- --ignored --skip {RANDOM_REQUESTS} --list --format terse"
+                " | sed -n 's/: test$//p'",
             ),
         ),
         Step(
@@ -239,6 +247,19 @@ PARTS = {
                 f"PROGRAMS=$PWD/{DEBUG} conformance/services/run {{}}", r"printf '%s\n' kv contract utxo ledger"
             ),
         ),
+    ],
+    "etcd": [
+        Step(
+            "random-requests",
+            "100,000 random requests to any of three members get etcd's answers",
+            f"cargo test --workspace --test etcd -- --ignored {RANDOM_REQUESTS}",
+            45,
+            BUILT,
+        ),
+        sessions("programs", "follower", "from a follower"),
+        sessions("programs-alone", "alone", "from a single node"),
+        sessions("programs-changing", "changing", "from changing members"),
+        sessions("programs-guarded", "guarded", "with TLS, users and routes"),
     ],
     "searches": [
         Step("optimized", "the programs build with optimizations", "cargo build --profile checked --workspace", 25),
@@ -296,7 +317,7 @@ PARTS = {
             "nemesis",
             "fault injection on real nodes, with both protocols",
             "; ".join(nemesis(CHECKED, f"--minutes {it}") for it in NEMESES),
-            15,
+            20,
             OPTIMIZED,
             pieces=lambda: [nemesis(DEBUG, "--minutes 0.3 --protocol pbft --nodes 4")],
         ),
