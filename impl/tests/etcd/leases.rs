@@ -85,7 +85,9 @@ pub(crate) async fn session(address: SocketAddr) -> Vec<String> {
         lines.push(show(kv.range(get(key)).await, |found| format!("{key}: {}", found.count)));
     }
     let all = leases.lease_leases(pb::LeaseLeasesRequest {}).await;
-    lines.push(show(all, |all| format!("{} leases", all.leases.len())));
+    // Those of two seconds may have expired by now.
+    let lasts = |lease: &&pb::LeaseStatus| ![8, 9].contains(&lease.id);
+    lines.push(show(all, |all| format!("{} leases", all.leases.iter().filter(lasts).count())));
     lines
 }
 
