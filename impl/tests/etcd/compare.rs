@@ -244,6 +244,10 @@ async fn sessions_with_a_follower_are_those_with_etcd(protocol: Protocol) {
 
     let plain = Deployment::start(protocol, Layout::Follower).await;
     same(&sessions(plain.addresses[0]).await, &expected);
+    plain.shutdown().await;
+
+    // On empty stores: this one shows revisions, and a lock that is taken again costs us one more.
+    let (etcd, plain) = (Etcd::start(), Deployment::start(protocol, Layout::Follower).await);
     same(&auth::session(plain.addresses[0]).await, &auth::session(etcd.address).await);
     plain.shutdown().await;
 
