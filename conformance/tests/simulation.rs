@@ -76,12 +76,11 @@ fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
 }
 
 /// Runs a seed in which a founder's groups change their members, and folders are lost.
-fn holds_with_changes_and_losses(seed: u64) -> sim::Report {
+fn holds_with_changes_and_losses(seed: u64) {
     let lose = Forgetting::value_variants().to_vec();
     let mix = Mix { founder: true, members: true, aimed: true, lose, ..Mix::default() };
     let report = sim::run(&mix.plan(seed), None);
     assert!(report.violation.is_none() && report.lost > 0, "seed {seed}: {report:#?}");
-    report
 }
 
 #[test]
@@ -92,11 +91,6 @@ fn a_founder_on_a_copy_may_send_entries_of_a_term_that_it_leads_again() {
 #[test]
 fn a_history_with_one_voter_does_not_yield_to_a_founder_on_a_copy() {
     holds_with_changes_and_losses(1124);
-}
-
-#[test]
-fn a_joint_configuration_waits_if_its_old_voters_have_no_quorum() {
-    assert!(holds_with_changes_and_losses(631).waiting > 0);
 }
 
 /// Goal: new seeds differ from run to run, and what is printed repeats them. Method: no time

@@ -22,11 +22,7 @@ use super::{
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
-    api::types::{Configuration, GroupStatus},
-    applier::GroupKey,
-    config::Protocol,
-    port::Frame,
-    store::Met,
+    api::types::Configuration, applier::GroupKey, config::Protocol, port::Frame, store::Met,
 };
 use roadstead_spec::{
     GroupId, NodeId,
@@ -377,20 +373,39 @@ impl Cluster {
         // Only the most up-to-date log can be elected, so its configuration counts.
         let views = whole.iter().filter_map(|id| self.status(*id, group));
         let newest = views.max_by_key(|it| (it.last_epoch, it.last));
-        let is_quorum =
-            |all: &[u32]| 2 * all.iter().filter(|id| !lacks(&NodeId(**id))).count() > all.len();
-        // A joint configuration needs a quorum of the old voters, and one of the new.
-        let has_quorum =
-            newest.is_some_and(|GroupStatus { mut members, configuration, .. }| {
-                let Some(Configuration { voters, text, .. }) = configuration else {
-                    return is_quorum(&members);
-                };
-                members.retain(|id| !text.split(", ").any(|it| it == format!("{id} (incoming)")));
-                is_quorum(&members) && is_quorum(&voters)
-            });
+        let has_quorum = newest.is_some_and(|it| has_quorum(it.members, it.configuration, lacks));
         self.evidence.is_excused
             || self.losses.is_disputed
             || lacking.len() > 1
             || (lacking.len() == 1 && !has_quorum)
+    }
+}
+
+/// Whether the voters that lack nothing are a quorum. A joint configuration needs one of the old
+/// voters, and one of the new.
+fn has_quorum(
+    mut members: Vec<u32>,
+    configuration: Option<Configuration>,
+    lacks: impl Fn(&NodeId) -> bool,
+) -> bool {
+    let is_quorum =
+        |all: &[u32]| 2 * all.iter().filter(|id| !lacks(&NodeId(**id))).count() > all.len();
+    let Some(Configuration { voters, text, .. }) = configuration else {
+        return is_quorum(&members);
+    };
+    members.retain(|id| !text.split(", ").any(|it| it == format!("{id} (incoming)")));
+    is_quorum(&members) && is_quorum(&voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_joint_configuration_waits_if_its_old_voters_have_no_quorum() {
+        let (voters, text) = (vec![1, 2, 3], "1, 2, 3 (incoming)".to_owned());
+        let joint = Configuration { voters, text, ..Configuration::default() };
+        let without = |lost| has_quorum(vec![1, 2, 3], Some(joint.clone()), |id| id.0 == lost);
+        assert_eq!([1, 2, 3].map(without), [false, false, true]);
     }
 }
