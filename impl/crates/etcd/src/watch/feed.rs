@@ -250,6 +250,15 @@ impl Feed {
         self.lock().is_ending
     }
 
+    /// Why a watch ends whose step has failed. If the group has gone meanwhile, the feed finds out
+    /// whether clients may resume.
+    pub(super) async fn reason(&self, failed: Status) -> Status {
+        if self.is_ending() {
+            self.reached(i64::MAX).await;
+        }
+        self.lock().ended.clone().unwrap_or(failed)
+    }
+
     /// A number that changes with the users. All watches are woken then.
     pub(super) fn users(&self) -> u64 {
         self.lock().users

@@ -258,7 +258,11 @@ impl Stream {
         for _ in 0..STEPS_MAX {
             let Some(id) = self.waker.take(self.last) else { return Ok(()) };
             self.last = id;
-            match self.step(id).await {
+            let stepped = match (self.step(id).await, self.watches.get(&id)) {
+                (Err(failed), Some(watch)) => Err(watch.feed.reason(failed).await),
+                (stepped, _) => stepped,
+            };
+            match stepped {
                 Ok(()) => {}
                 // The node stops, or the group has stopped here: another member can go on.
                 Err(status) if status.code() == tonic::Code::Unavailable => {
