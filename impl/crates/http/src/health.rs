@@ -7,13 +7,13 @@
 
 use axum::{
     Router,
-    extract::{RawQuery, State},
+    extract::{Path, RawQuery, State},
     http::StatusCode,
     routing::get,
 };
 use roadstead_base::api_types::{GroupCounts, NamedAlarm};
 use roadstead_node::{Conditions, Handle};
-use std::{fmt::Write, slice};
+use std::fmt::Write;
 
 /// What the checks look at.
 #[derive(Default)]
@@ -45,24 +45,36 @@ const READY_OF_ETCD: &[Check] = &[
 ];
 
 pub(super) fn router(handle: Handle) -> Router {
-    let asked = |checks: &'static [Check]| {
+    let all = |checks: &'static [Check]| {
         get(move |State(handle): State<Handle>, RawQuery(query): RawQuery| async move {
-            look(&handle).await.map_or(
-                (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned()),
-                |node| answer(checks, &node, query.as_deref().unwrap_or_default()),
-            )
+            probe(&handle, checks, query).await
         })
     };
-    let mut router = Router::new();
-    for (path, checks, of_etcd) in
-        [("/livez", LIVE, LIVE_OF_ETCD), ("/readyz", READY, READY_OF_ETCD)]
-    {
-        router = router.route(path, asked(checks));
-        for check in checks.iter().chain(of_etcd) {
-            router = router.route(&format!("{path}/{}", check.0), asked(slice::from_ref(check)));
-        }
-    }
-    router.with_state(handle)
+    let one = |known: [&'static [Check]; 2]| {
+        get(
+            move |State(handle): State<Handle>, Path(name): Path<String>, RawQuery(query)| async move {
+                let checks = known.concat();
+                let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
+                    let names = Vec::from_iter(checks.iter().map(|check| check.0)).join(", ");
+                    return (StatusCode::NOT_FOUND, format!("no such check; there are {names}\n"));
+                };
+                probe(&handle, &[check], query).await
+            },
+        )
+    };
+    Router::new()
+        .route("/livez", all(LIVE))
+        .route("/livez/{id}", one([LIVE, LIVE_OF_ETCD]))
+        .route("/readyz", all(READY))
+        .route("/readyz/{id}", one([READY, READY_OF_ETCD]))
+        .with_state(handle)
+}
+
+async fn probe(handle: &Handle, checks: &[Check], query: Option<String>) -> (StatusCode, String) {
+    look(handle).await.map_or(
+        (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned()),
+        |node| answer(checks, &node, query.as_deref().unwrap_or_default()),
+    )
 }
 
 async fn look(handle: &Handle) -> Option<Node> {

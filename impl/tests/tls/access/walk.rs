@@ -104,8 +104,13 @@ async fn answers(caller: &Caller, root: &Caller) -> Vec<(String, &'static str, S
     let prefixes = |rule: &str| if rule == "keys" { &["other/", "mine/"][..] } else { &["other/"] };
     for row in rows("HTTP routes") {
         let (method, path) = row[0].split_once(' ').unwrap();
-        // No such group, so nothing is removed or recovered.
-        let path = path.replace("{id}", if row[1] == "operator" { "9" } else { "1" });
+        let id = match &*row[1] {
+            // No such group, so nothing is removed or recovered.
+            "operator" => "9",
+            "probe" => "ping",
+            _ => "1",
+        };
+        let path = path.replace("{id}", id);
         for prefix in prefixes(&row[1]) {
             let query = format!(r#"{{ get(key: "{prefix}secret") {{ value }} }}"#);
             let answer = caller.http(method, &path, &json!({"query": query})).await;
