@@ -97,16 +97,30 @@ impl Drop for Node {
     }
 }
 
-/// What must be the same in two runs: not times, sizes and the cluster's id, nor how wide they make
-/// a table.
+/// A line without the indices of the log, if it is a row of `endpoint status`. They depend on when
+/// the leader has swept.
+fn without_indices(line: &str) -> String {
+    let mut cells: Vec<&str> = line.split('|').collect();
+    if let [_, endpoint, _, _, _, _, _, _, index, applied, _, _] = &mut cells[..]
+        && endpoint.trim() == WRITTEN
+    {
+        (*index, *applied) = ("", "");
+    }
+    cells.join("|")
+}
+
+/// What must be the same in two runs: not times, sizes, indices and the cluster's id, nor how wide
+/// they make a table.
 fn comparable(text: &str) -> String {
+    const SIZES: [&str; 4] = ["dbSize", "dbSizeInUse", "raftIndex", "raftAppliedIndex"];
+    let text: String = text.split_inclusive('\n').map(without_indices).collect();
     let mut kept = String::new();
     let mut after = "";
     for word in text.split_inclusive([' ', '\n', ',', ':', '|', '+']) {
         let bare = word.trim_end_matches([' ', '\n', ',', ':', '|', '+']);
         let is_number = bare.starts_with(|first: char| first.is_ascii_digit());
         let ends = &word[bare.len()..];
-        let is_size = after == "\"dbSize\":" || after == "\"dbSizeInUse\":";
+        let is_size = SIZES.contains(&after.trim_matches(['"', ':']));
         let is_id = after.ends_with("\"cluster_id\":") || kept.ends_with("\"ClusterID\" :");
         if is_id && !bare.is_empty() || is_number && (after.ends_with("took = ") || is_size) {
             kept += "N";

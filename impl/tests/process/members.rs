@@ -490,7 +490,7 @@ fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     cluster.refuses("node replace 3 4", "start node 3;");
     let read = json!({ "key": "YQ==", "serializable": true });
     let refused = admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).unwrap_err();
-    assert!(refused.to_string().contains("too many requests"), "{refused}");
+    assert!(refused.to_string().contains("has not caught up; ask another"), "{refused}");
 
     // The advice.
     for step in ["cancel", "remove 3", "add 4"] {

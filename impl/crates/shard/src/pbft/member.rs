@@ -196,9 +196,8 @@ impl Member for Replica {
         }
         let committed = core.committed().max(self.peers.committed(core));
         self.lag.tick(ctx, &self.apply, committed, self.timer.disk_wait.is_some());
-        let (overdue, is_slow) =
-            (self.checkpoints.overdue, self.slow_primary.is_proved(ctx, self.timer.disk_wait));
-        if self.timer.poll_expired(ctx, core, &self.peers, oldest, overdue, is_slow) {
+        self.timer.is_slow = self.slow_primary.is_proved(ctx, self.timer.disk_wait);
+        if self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue) {
             self.clients.multicast(ctx, core);
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);
         }

@@ -40,6 +40,8 @@ pub(super) struct ViewChangeTimer {
     relayed: BTreeMap<NodeId, (BundleId, Millis)>,
     /// Since when a write waits for the disk.
     pub(super) disk_wait: Option<Millis>,
+    /// This member leads, and its disk is much slower than the backups'.
+    pub(super) is_slow: bool,
     /// No quorum has been heard for a while. The member stays in its view, since nobody leaves one
     /// alone, but for its clients there is no primary.
     pub(super) is_cut_off: bool,
@@ -105,8 +107,7 @@ impl ViewChangeTimer {
     }
 
     /// Whether it is time to complain; if so, that interval starts again. `request`: since when
-    /// this node's oldest bundle waits. `checkpoint`: since when one is overdue. `is_slow`: this
-    /// member leads, and its disk is much slower than the backups'.
+    /// this node's oldest bundle waits. `checkpoint`: since when one is overdue.
     pub(super) fn poll_expired(
         &mut self,
         ctx: &Context,
@@ -114,7 +115,6 @@ impl ViewChangeTimer {
         peers: &Peers,
         request: Option<Millis>,
         checkpoint: Option<Millis>,
-        is_slow: bool,
     ) -> bool {
         let (timeout, view_changed) = (timeout_ms(ctx), self.view_changed);
         let is_there = core.primary() == core.state.id || ctx.links.contains(&core.primary());
@@ -136,7 +136,7 @@ impl ViewChangeTimer {
             let has_restarted = matches!(core.state.phase, Phase::Active { resumed: true });
             let stall = ctx.options.timers.disk_stall.as_millis() as u64;
             let stalled = self.disk_wait.filter(|since| ctx.now.since(*since) >= stall);
-            (has_restarted || is_slow).then_some(Millis(0)).or(stalled).or(waiting)
+            (has_restarted || self.is_slow).then_some(Millis(0)).or(stalled).or(waiting)
         } else {
             let heard = peers.last_heard.get(&core.primary()).copied().or(Some(view_changed));
             let silent = lasted(heard, timeout << doublings);
