@@ -25,7 +25,7 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, NodeId,
+    GroupId, NodeId, Term,
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
@@ -301,11 +301,11 @@ impl Context {
                         Some(lane) => (response, lane),
                         None => (answers::left_out(bytes), Lane::Control),
                     };
+                let term =
+                    if let Response::Answered { term, .. } = response { term } else { Term(0) };
                 let outcome = response.as_wire(&self.options.addresses);
-                encoded(
-                    ForwardResponse { origin_boot: boot, request, outcome }
-                        .encode(&route, self.out.peer(node, lane)),
-                );
+                let answer = ForwardResponse { origin_boot: boot, request, outcome };
+                encoded(answer.encode_with_term(&route, term, self.out.peer(node, lane)));
             }
         }
     }

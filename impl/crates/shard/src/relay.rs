@@ -129,10 +129,7 @@ impl Shard {
             // A node that was not asked must not choose the users of a group.
             _ if asked.to != peer => Response::Unknown { why: "another node has answered".into() },
             ClientResponse::QueryResult { applied, bytes } => {
-                let mut term = Term(0);
-                if let Ok(&local) = self.registry.route_any(asked.group, self.ctx.now.0) {
-                    self.with_raft(local, |replica, _| term = replica.core.state.hard.term);
-                }
+                let term = Term(header.term);
                 Response::Answered { applied, term, answer: frame.body.slice_ref(bytes) }
             }
             outcome => Response::from_wire(outcome, &frame.body),

@@ -2,10 +2,10 @@
 //! nowhere".
 
 use super::{ClientResponse, Route, agree, as_bytes, decode_group, encode_group, in_frame};
-use crate::Incarnation;
 use crate::wire::error::{BodyError, WireError};
 use crate::wire::header::ExtendedHeader;
 use crate::wire::message_type::MessageType;
+use crate::{Incarnation, Term};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
@@ -71,8 +71,19 @@ impl<'a> Forward<'a> {
 impl<'a> ForwardResponse<'a> {
     /// Appends a whole frame.
     pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
-        let header =
-            route.header(MessageType::ForwardResponse, 0, self.request, self.outcome.is_done());
+        self.encode_with_term(route, Term(0), out)
+    }
+
+    /// The same with a term in the header: that of the last entry that a query has seen, for which
+    /// [`ClientResponse::QueryResult`] has no field.
+    pub fn encode_with_term(
+        &self,
+        route: &Route,
+        term: Term,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
+        let is_done = self.outcome.is_done();
+        let header = route.header(MessageType::ForwardResponse, term.0, self.request, is_done);
         encode_group(header, route.incarnation, self, out)
     }
 

@@ -184,6 +184,29 @@ fn reads_of_a_follower_that_lags_go_to_the_leader() {
     assert_eq!(group.count(own, 200), 0);
 }
 
+/// The asker is in a later term than the last entry that the follower has applied.
+#[test]
+fn a_relayed_read_names_the_entry_that_it_has_seen() {
+    let mut group = Group::with_relays(Kind::Raft);
+    let (leader, follower, asker) = (group.leader, group.follower, group.third);
+    let write = group.write(leader, "a");
+    let Response::Committed { index, term, .. } = group.answer(write, 100) else { panic!() };
+    group.pass(500);
+    group.lose(move |sent| sent.to == follower && sent.name == "AppendEntries");
+    let write = group.write(leader, "b");
+    group.count(write, 100);
+    group.disconnect(leader);
+    group.within(5_000, |group| group.status(asker).epoch > term.0);
+    let (read, now) = (group.answers.len(), group.now);
+    group.answers.push(None);
+    let operation = Operation::Query { bytes: Bytes::new(), consistency: Stale };
+    let request =
+        Request { operation, deadline: now.plus(1_000), reply: ReplyTo::Local(read as u64) };
+    group.host(asker).shard.request_as_node(now, Some(follower), GROUP, request);
+    let Response::Answered { applied, term: seen, .. } = group.answer(read, 200) else { panic!() };
+    assert_eq!((applied, seen), (index, term));
+}
+
 /// Goal: I-K5. Method: `wind` is a renewal for two seconds; it is refused for five.
 fn a_refused_renewal_stops_the_clock(kind: Kind) {
     let mut group = Group::new(kind);
