@@ -99,7 +99,8 @@ pub enum Failure {
 
 impl Decisions {
     /// As production decides (`impl/crates/shard/src/frames.rs`, `impl/crates/shard/src/lib.rs`,
-    /// `impl/crates/net/src/port/session.rs`, `impl/crates/node/src/control.rs`).
+    /// `impl/crates/shard/src/completions.rs`, `impl/crates/net/src/port/session.rs`,
+    /// `impl/crates/node/src/control.rs`).
     pub const PRODUCTION: Self = Self {
         names: |link, group| match link {
             Link::Extended | Link::Client => Some(group),

@@ -115,8 +115,6 @@ pub(crate) struct Context {
     pub(crate) targets: TransferTargets,
     /// This node is shutting down, and takes over no group.
     pub(crate) is_stopping: bool,
-    /// The request that is being admitted comes from this node itself, not from a client.
-    pub(crate) is_own_request: bool,
     pub(crate) large: LargeWrites,
     /// Whether somebody wants to know what groups have applied.
     pub(crate) tells_applied: bool,
@@ -176,7 +174,6 @@ impl Context {
             features: Features::default(),
             targets: TransferTargets::default(),
             is_stopping: false,
-            is_own_request: false,
             large: LargeWrites::default(),
             tells_applied: false,
             conditions: BTreeMap::new(),

@@ -5,6 +5,7 @@ use super::{
     Shard,
     context::encoded,
     io::{Operation, ReplyTo, Request},
+    member::Origin,
     slot::Phase,
 };
 use roadstead_base::{
@@ -142,7 +143,12 @@ impl Shard {
         let operation = Operation::write(numbered, frame.body.slice_ref(command));
         let deadline = self.ctx.now.plus(timeout_ms.into());
         let reply = ReplyTo::Peer { node: peer, boot, request, incarnation };
-        self.request_at(header.group, local, Request { operation, deadline, reply });
+        self.request_at(
+            Origin::Client,
+            header.group,
+            local,
+            Request { operation, deadline, reply },
+        );
         Ok(())
     }
 
@@ -203,7 +209,7 @@ impl Shard {
             }
         };
         let deadline = self.ctx.now.plus(request.timeout_ms.into());
-        self.request(group, Request { operation, deadline, reply });
+        self.request(Origin::Client, group, Request { operation, deadline, reply });
     }
 
     /// How far a group is committed, as this node knows it.

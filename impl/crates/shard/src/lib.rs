@@ -10,8 +10,10 @@
 
 mod answers;
 mod certified;
+mod checkpoints;
 mod classifier;
 mod comparisons;
+mod completions;
 mod condition;
 mod context;
 mod features;
@@ -32,6 +34,7 @@ mod progress;
 mod queries;
 mod raft;
 mod relay;
+mod requests;
 mod shutdown;
 mod slot;
 mod slowness;
@@ -56,22 +59,18 @@ pub use slot::OpenGroup;
 pub use timers::Millis;
 
 use crate::trace::Dump;
+use checkpoints::Checkpoint;
 use context::Context;
-use forwards::Forwarded;
-use member::Member;
-use queries::Asked;
+use member::{Member, Origin};
 use rand::{SeedableRng, rngs::StdRng};
-use roadstead_applier::{Done, GroupKey, Job, JobName, Outcome, QueryId, Work};
+use roadstead_applier::{GroupKey, Work};
 use roadstead_spec::{
-    EntryId, GroupId, Incarnation, NodeId,
+    GroupId, Incarnation, NodeId,
     dispatch::{NotRegistered, Registry},
-    outbox::Ticket,
     trace::Dispatched,
     wire::{Lane, body::Address},
 };
-use roadstead_store::{
-    Backlog, Protocol, entry::Entry, prefix::Local, space::Room, submission::Completion,
-};
+use roadstead_store::{Backlog, Protocol, prefix::Local, space::Room};
 use shutdown::{Clients, Shutdown};
 use slot::{Phase, Running, Slot};
 use std::{
@@ -105,21 +104,6 @@ pub struct Shard {
     announced: usize,
     gates: relay::Gates,
     users_group: Option<GroupId>,
-}
-
-/// When the state database is synced.
-#[derive(Debug, Default)]
-struct Checkpoint {
-    running: bool,
-    /// Some group's log is long enough, or somebody asked.
-    wanted: bool,
-    /// Entries were applied since the last one began.
-    applied: bool,
-    last: Millis,
-    /// Groups whose log is to be compacted whatever its length: at the next one, and at the one
-    /// that runs.
-    asked: Vec<Local>,
-    forced: Vec<Local>,
 }
 
 impl Shard {
@@ -286,13 +270,6 @@ impl Shard {
         self.ctx.space.set(now, room);
     }
 
-    /// The states of all groups together have shrunk to so many bytes: the logs follow.
-    #[doc(hidden)]
-    pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
-        self.ctx.space.state_shrank(now, bytes);
-        self.checkpoint.wanted = true;
-    }
-
     /// Whether nobody waits for anything.
     fn is_quiet(&self) -> bool {
         let busy = |slot: &Slot| matches!(&slot.phase, Phase::Running(it) if it.member().is_busy());
@@ -311,25 +288,6 @@ impl Shard {
         &self.ctx.latencies
     }
 
-    /// Makes the next checkpoint compact this group's log whatever its length.
-    /// [`Lifecycle::SnapshotTaken`] tells when that is done, unless the group fails or is removed
-    /// before.
-    ///
-    /// # Errors
-    /// When the group does not run here.
-    pub fn take_snapshot(&mut self, group: GroupId) -> Result<(), Rejection> {
-        let &local =
-            self.registry.route_any(group, self.ctx.now.0).map_err(|_| Rejection::NoSuchGroup)?;
-        if let Some(Some(slot)) = self.slots.get(local.0 as usize)
-            && !matches!(slot.phase, Phase::Running(_))
-        {
-            return Err(slot.rejection());
-        }
-        self.checkpoint.asked.push(local);
-        self.checkpoint.wanted = true;
-        Ok(())
-    }
-
     fn input(&mut self, input: Input) {
         match input {
             Input::PeerFrames { peer, frames } => {
@@ -338,7 +296,7 @@ impl Shard {
             Input::ClientFrames { conn, frames } => {
                 frames.into_iter().for_each(|frame| self.client_frame(conn, frame))
             }
-            Input::Local { group, request } => self.request(group, request),
+            Input::Local { group, request } => self.request(Origin::Client, group, request),
             Input::Linked(linked) => {
                 self.ctx.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
                 self.ctx.records.linked(linked);
@@ -444,139 +402,10 @@ impl Shard {
         }
     }
 
-    /// A request of a client. Those of one turn are stepped together.
-    fn request(&mut self, group: GroupId, request: Request) {
-        let Ok(&local) = self.registry.route_any(group, self.ctx.now.0) else {
-            return self.ctx.reject(group, request.reply, Rejection::NoSuchGroup);
-        };
-        self.request_at(group, local, request);
-    }
-
-    fn request_at(&mut self, group: GroupId, local: Local, request: Request) {
-        self.clients.asked(self.ctx.now);
-        if self.refuses() {
-            // A member asks the next leader, for its client.
-            let rejection = match request.reply {
-                ReplyTo::Peer { .. } => Rejection::NotLeader { leader: None },
-                _ => Rejection::ShuttingDown,
-            };
-            return self.ctx.reject(group, request.reply, rejection);
-        }
-        let is_gated = self.is_gated(group, local, request.reply);
-        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
-        match slot.running() {
-            // Every client waits for a leader, or tries another member.
-            Some(_) if is_gated => {
-                let rejection = Rejection::NotLeader { leader: None };
-                self.ctx.reject(group, request.reply, rejection);
-            }
-            Some(running) => {
-                running.member_mut().request(&mut self.ctx, request);
-                self.dirty.push(local);
-            }
-            None => self.ctx.reject(group, request.reply, slot.rejection()),
-        }
-    }
-
-    fn flush_dirty(&mut self) {
-        let mut dirty = std::mem::take(&mut self.dirty);
-        dirty.sort_unstable();
-        dirty.dedup();
-        for local in dirty.drain(..) {
-            self.with(local, |replica, ctx| replica.flush_arrived(ctx));
-        }
-        self.dirty = dirty;
-    }
-
     /// What was sent to `peer` may be lost.
     fn peer_down(&mut self, peer: NodeId) {
         self.for_each(|replica, ctx| replica.unreachable(ctx, peer));
         self.forwarded_unknown(|write| write.to == peer);
-    }
-
-    /// These forwarded writes, or their answers, may be lost on a connection that broke.
-    fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
-        self.abandon_forwarded(is_lost, "the connection to the leader broke");
-    }
-
-    fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool, why: &str) {
-        for number in self.ctx.forwarded.find(is_such) {
-            self.ctx.settle_forwarded(number, Response::Unknown { why: why.into() });
-        }
-    }
-
-    fn durable(&mut self, Completion { local, incarnation, ticket, .. }: Completion) {
-        if ticket != Ticket::NONE.0 && self.is_current(local, incarnation) {
-            self.with(local, |replica, ctx| replica.durable(ctx, Ticket(ticket)));
-        }
-    }
-
-    /// Completions carry the incarnation, as frames do.
-    fn is_current(&self, local: Local, incarnation: Incarnation) -> bool {
-        let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
-        slot.is_some_and(|slot| slot.key.incarnation == incarnation)
-    }
-
-    fn done(&mut self, done: Done) {
-        match done {
-            Done::Checkpoint { durable } => self.checkpointed(durable),
-            Done::Group(key, Outcome::Answered { id, answer, applied }) => {
-                let EntryId { index: applied, term } = applied;
-                self.answered(key, id, Response::Answered { applied, term, answer });
-            }
-            Done::Group(key, Outcome::Behind { id, .. }) => {
-                self.answered(key, id, Response::Rejected(Rejection::DeadlineExceeded))
-            }
-            Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) }) => {
-                let rejection = Rejection::GroupFailed(reason.to_string());
-                self.answered(key, id, Response::Rejected(rejection));
-            }
-            Done::Group(key, Outcome::Corrupt { at }) => self.marked_corrupt(key, at),
-            Done::Group(key, Outcome::Digested { round, digest }) => {
-                self.digested(key, round, digest)
-            }
-            Done::Group(key, Outcome::Destroyed) => self.destroyed(key),
-            Done::Group(key, outcome) => {
-                if let Outcome::Applied { .. } = &outcome {
-                    self.checkpoint.applied = true;
-                }
-                self.group_done(key, outcome);
-            }
-        }
-    }
-
-    fn group_done(&mut self, key: GroupKey, outcome: Outcome) {
-        if !self.is_current(key.local, key.incarnation) {
-            return;
-        }
-        if let Some(Some(slot)) = self.slots.get_mut(key.local.0 as usize) {
-            slot.done(&mut self.ctx, outcome);
-        }
-        self.with(key.local, |replica, ctx| replica.pump_apply(ctx));
-    }
-
-    fn destroyed(&mut self, key: GroupKey) {
-        if let Some(place) = self.slots.get_mut(key.local.0 as usize)
-            && place.as_ref().is_some_and(|slot| matches!(slot.phase, Phase::Removing))
-        {
-            *place = None;
-        }
-        self.ctx.out.lifecycle.push(Lifecycle::Destroyed(key));
-    }
-
-    fn log_read(&mut self, read: &LogRead, entries: Result<Vec<Entry>, String>) {
-        if !self.is_current(read.key.local, read.key.incarnation) {
-            return;
-        }
-        let local = read.key.local;
-        match entries {
-            Ok(entries) => self.with(local, |replica, ctx| replica.log_read(ctx, read, entries)),
-            Err(error) => {
-                if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
-                    slot.fail(&mut self.ctx, error);
-                }
-            }
-        }
     }
 
     fn tick(&mut self) {
@@ -600,48 +429,5 @@ impl Shard {
         let why = "the leader did not answer before the deadline";
         self.abandon_forwarded(|write| write.deadline <= now, why);
         self.legacy_tick();
-    }
-
-    fn maybe_checkpoint(&mut self) {
-        let interval = self.ctx.options.timers.state_sync.as_millis() as u64;
-        let due = self.checkpoint.applied && self.ctx.now.since(self.checkpoint.last) >= interval;
-        if !self.checkpoint.running && (self.checkpoint.wanted || due) {
-            self.checkpoint = Checkpoint {
-                running: true,
-                last: self.ctx.now,
-                forced: std::mem::take(&mut self.checkpoint.asked),
-                ..Checkpoint::default()
-            };
-            self.ctx.out.jobs.push(Job::Checkpoint);
-        }
-    }
-
-    fn checkpointed(&mut self, durable: Vec<(GroupKey, EntryId)>) {
-        self.checkpoint.running = false;
-        for (key, at) in durable {
-            if self.is_current(key.local, key.incarnation) {
-                self.with(key.local, |replica, _| replica.state_durable(at));
-            }
-        }
-        // The applier tells of groups that moved; of the others everything was durable before, and
-        // may be too long for a disk that runs full now.
-        self.for_each(|replica, ctx| replica.compact_if_long(ctx));
-        for local in std::mem::take(&mut self.checkpoint.forced) {
-            let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
-            let Some(group) = slot.map(|slot| slot.record.group) else { continue };
-            self.with(local, |replica, ctx| {
-                let through = replica.take_snapshot(ctx);
-                ctx.out.lifecycle.push(Lifecycle::SnapshotTaken(group, through));
-            });
-        }
-    }
-
-    fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
-        let Some(Asked { reply, since, .. }) = self.ctx.queries.remove(id) else { return };
-        let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
-        let group = slot.map_or(GroupId::DEFAULT, |slot| slot.record.group);
-        self.ctx.counters.queries += 1;
-        self.ctx.latencies.reads.record(self.ctx.lasted(since));
-        self.ctx.reply(group, reply, response);
     }
 }

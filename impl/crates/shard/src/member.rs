@@ -26,10 +26,19 @@ pub struct Extent {
     pub commit: Index,
 }
 
+/// On whose behalf a request is made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client of this node or of a peer.
+    Client,
+    /// This node itself. No gate stops it, and its stale reads are about this very member.
+    Node,
+}
+
 /// A group that runs on this node.
 pub(crate) trait Member {
-    /// Accepts a client's request, or answers it at once.
-    fn request(&mut self, ctx: &mut Context, request: Request);
+    /// Accepts a request, or answers it at once.
+    fn request(&mut self, ctx: &mut Context, origin: Origin, request: Request);
     /// The requests that it has accepted.
     fn intake(&mut self) -> &mut Intake;
     /// Begins with what arrived in this turn.

@@ -6,6 +6,7 @@ use super::{
     context::{Context, encoded},
     forwards::Forwarded,
     io::{Operation, ReplyTo, Request},
+    member::Origin,
     timers::Millis,
 };
 use roadstead_base::{
@@ -72,11 +73,7 @@ impl Shard {
             }
             return;
         }
-        let gate = self.gates.remove_entry(&group);
-        self.ctx.is_own_request = true;
-        self.request(group, request);
-        self.ctx.is_own_request = false;
-        self.gates.extend(gate);
+        self.request(Origin::Node, group, request);
     }
 
     /// A frame with [`Relay::INCARNATION`]: a relayed request, or the answer to one.
@@ -110,7 +107,7 @@ impl Shard {
         let deadline = self.ctx.now.plus(relay.timeout_ms.into());
         let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
         let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
-        self.request(group, Request { operation, deadline, reply });
+        self.request(Origin::Client, group, Request { operation, deadline, reply });
         Ok(())
     }
 

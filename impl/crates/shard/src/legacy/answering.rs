@@ -5,6 +5,7 @@ use crate::{
     Shard,
     context::Context,
     io::{Operation, ReplyTo, Request},
+    member::Origin,
     raft::{Replica, core::Core, records::received, space},
 };
 use roadstead_base::{
@@ -119,7 +120,12 @@ impl Shard {
             self.ctx.now.plus(self.ctx.options.timers.request_timeout.as_millis() as u64);
         let reply = ReplyTo::Legacy { conn: asked.seat.conn, number: asked.seat.number };
         let operation = Operation::Write(asked.frame.body.slice_ref(command));
-        self.request_at(GroupId::DEFAULT, local, Request { operation, deadline, reply });
+        self.request_at(
+            Origin::Client,
+            GroupId::DEFAULT,
+            local,
+            Request { operation, deadline, reply },
+        );
     }
 
     /// Members are what the group was founded with: only the refusals that NuRaft would give, too,

@@ -8,7 +8,7 @@ use crate::{
     context::Context,
     intake::{Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
-    member::{Extent, Member},
+    member::{Extent, Member, Origin},
 };
 use roadstead_applier::Outcome;
 use roadstead_base::{
@@ -29,7 +29,7 @@ use roadstead_spec::{
 use roadstead_store::entry::Entry;
 
 impl Member for Replica {
-    fn request(&mut self, ctx: &mut Context, request: Request) {
+    fn request(&mut self, ctx: &mut Context, _: Origin, request: Request) {
         if let Some(rejection) = self.clients.intake.too_new(ctx, &request, self.core.others()) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
@@ -95,7 +95,7 @@ impl Member for Replica {
             {
                 for command in commands {
                     let request = machine_request(ctx, command);
-                    self.request(ctx, request);
+                    self.request(ctx, Origin::Node, request);
                 }
                 self.clients.flush(ctx, &self.core, &mut self.batcher);
             }

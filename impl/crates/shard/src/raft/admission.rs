@@ -9,6 +9,7 @@ use crate::{
     intake::Intake,
     io::{Operation, ReplyTo, Request},
     legacy,
+    member::Origin,
     progress::Progress,
 };
 use roadstead_base::response::Rejection;
@@ -37,7 +38,7 @@ pub(super) struct Admission<'a> {
 
 impl Admission<'_> {
     /// Everything that waits is bounded here; what is in the log already is never rejected.
-    pub(super) fn request(self, ctx: &mut Context, request: Request) {
+    pub(super) fn request(self, ctx: &mut Context, origin: Origin, request: Request) {
         let Self { intake, core, apply, .. } = self;
         let is_stale =
             matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });
@@ -53,7 +54,7 @@ impl Admission<'_> {
         let is_old = |member| {
             ctx.legacy.speaks_legacy(member) || ctx.features.may_lack(member, FEATURE_NUMBERS)
         };
-        let is_about_itself = is_stale && ctx.is_own_request;
+        let is_about_itself = is_stale && origin == Origin::Node;
         // A follower with a full disk appends nothing, so it would never reach a read index.
         let is_full = !is_stale && ctx.space.room() == Room::Full && !core.leads();
         let rejection = match &request.operation {

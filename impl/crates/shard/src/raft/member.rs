@@ -7,7 +7,7 @@ use crate::{
     context::Context,
     intake::{EXPIRED, Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
-    member::{Extent, Member},
+    member::{Extent, Member, Origin},
 };
 use bytes::Bytes;
 use roadstead_applier::Outcome;
@@ -22,8 +22,8 @@ use roadstead_spec::{
 use roadstead_store::entry::Entry;
 
 impl Member for Replica {
-    fn request(&mut self, ctx: &mut Context, request: Request) {
-        self.admission().request(ctx, request);
+    fn request(&mut self, ctx: &mut Context, origin: Origin, request: Request) {
+        self.admission().request(ctx, origin, request);
     }
 
     fn intake(&mut self) -> &mut Intake {
@@ -87,7 +87,7 @@ impl Member for Replica {
                 if core.leads() && is_current && self.intake.outage.is_known() {
                     for command in commands {
                         let request = machine_request(ctx, command);
-                        self.request(ctx, request);
+                        self.request(ctx, Origin::Node, request);
                     }
                     self.flush_arrived(ctx);
                 }

@@ -1,0 +1,257 @@
+//! The key-value state machine: applies commands and answers queries.
+
+mod commands;
+mod queries;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use std::{ops::ControlFlow, time::Duration};
+
+use super::{
+    alarms::Alarms,
+    auth::{Asker, Auth, Rules},
+    codec,
+    command::Request,
+    compaction::{Compaction, Sweeps},
+    cost::{Budget, Cost},
+    index::{Generation, Index},
+    internal::{self, NodeRequest},
+    item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
+    leases::Leases,
+    response::{Answer, KvError, Response},
+    txn::Plan,
+    view::{Failure, View},
+};
+use roadstead_base::state_machine::{
+    Command, Describes, Predicate, StateMachine, StateMachineError, StateRead, StateWrite,
+};
+
+/// Revision of a store to which nothing was ever written. Source: etcd.
+const FIRST_REVISION: i64 = 1;
+
+/// A key-value store with the semantics of etcd v3. See the [module](super).
+#[derive(Debug)]
+pub struct Kv {
+    index: Index,
+    /// Newest revision. It is stored nowhere: the newest item has it, and a compaction leaves that
+    /// one, even if it is a tombstone.
+    current: i64,
+    compaction: Compaction,
+    sweeps: Sweeps,
+    leases: Leases,
+    auth: Auth,
+    alarms: Alarms,
+    /// Where answers are encoded before each gets an allocation of its size.
+    scratch: Vec<u8>,
+}
+
+impl Default for Kv {
+    /// An empty store at revision 1.
+    fn default() -> Self {
+        Self {
+            index: Index::default(),
+            current: FIRST_REVISION,
+            compaction: Compaction::default(),
+            sweeps: Sweeps::default(),
+            leases: Leases::default(),
+            auth: Auth::default(),
+            alarms: Alarms::default(),
+            scratch: Vec::new(),
+        }
+    }
+}
+
+impl StateMachine for Kv {
+    fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
+        *self = Self {
+            compaction: Compaction::load(state)?,
+            leases: Leases::load(state)?,
+            auth: Auth::load(state)?,
+            alarms: Alarms::load(state)?,
+            ..Self::default()
+        };
+        state.scan(ITEMS_START..ITEMS_END, &mut |key, value| {
+            self.load(Revision::of_key(key)?, Item::decode(&value)?);
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+
+    fn makes_room(&self) -> Predicate {
+        |command| codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
+    }
+
+    fn is_renewal(&self) -> Predicate {
+        super::leases::is_renewal
+    }
+
+    fn is_for_nodes(&self) -> Predicate {
+        codec::is_for_nodes
+    }
+
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        codec::required_features
+    }
+
+    fn describes(&self) -> Describes {
+        |command| internal::describe(command).or_else(|| super::describe::describe(command))
+    }
+
+    fn apply(
+        &mut self,
+        commands: &[Command],
+        state: &mut dyn StateWrite,
+        answers: &mut Vec<Bytes>,
+    ) -> Result<(), StateMachineError> {
+        answers.reserve(commands.len());
+        for command in commands {
+            if let Some(request) = NodeRequest::decode(&command.payload) {
+                let answer = self.node_command(request, state, command.id.index.0);
+                self.compaction.step(command.id.index, &mut self.index, state)?;
+                answers.push(node_answer(answer)?);
+                continue;
+            }
+            let answer = match codec::decode_command(&command.payload) {
+                Ok(((_, request), _)) if command.payload.len() > request.bytes_max() => {
+                    Err(KvError::TooLarge)
+                }
+                Ok(((asker, request), counting)) => {
+                    let budget = Budget::of_command(counting);
+                    let permitted = self.check(asker, &request, self.auth.rules_of_commands());
+                    answer(permitted.and_then(|()| self.command(&request, state, command, budget)))?
+                }
+                Err(codec::Malformed) => Err(KvError::Malformed),
+            };
+            self.compaction.step(command.id.index, &mut self.index, state)?;
+            answers.push(if command.awaited {
+                codec::encode_with(&mut self.scratch, &answer)
+            } else {
+                Bytes::new()
+            });
+        }
+        Ok(())
+    }
+
+    fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        if let Some(request) = NodeRequest::decode(query) {
+            return node_answer(self.node_query(request, state));
+        }
+        let answer = match codec::decode_request(query) {
+            Ok((asker, request)) => {
+                let permitted = self.check(asker, &request, Rules::Strict);
+                let budget = Budget::of_query(&request);
+                answer(permitted.and_then(|()| self.read(&request, state, budget)))?
+            }
+            Err(codec::Malformed) => Err(KvError::Malformed),
+        };
+        Ok(Response::encode(&answer))
+    }
+
+    fn waits_for_time(&self) -> bool {
+        !self.leases.is_empty() || self.has_chores()
+    }
+
+    fn has_chores(&self) -> bool {
+        self.compaction.is_pending()
+    }
+
+    fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
+        let mut commands = self.leases.time_passed(elapsed);
+        if self.has_chores() {
+            commands.extend(self.sweeps.time_passed(elapsed));
+        }
+        commands
+    }
+
+    fn leader_changed(&mut self) {
+        self.leases.leader_changed();
+    }
+
+    fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
+        match codec::decode_request(query).map(|(_, request)| request) {
+            // One key: by far the most frequent query.
+            Ok(Request::Range(request)) if request.range_end.is_empty() => false,
+            Ok(Request::Range(request)) => {
+                is_too_expensive(Cost::new(self.view(state), Budget::SHORT).range(&request))
+            }
+            Ok(Request::Txn(request)) => {
+                match Plan::of(&request, self.view(state), Budget::SHORT) {
+                    Err(Failure::Refused(error)) => is_too_expensive(Err(error)),
+                    Ok(_) | Err(Failure::Broken(_)) => false,
+                }
+            }
+            Ok(Request::HashKv(_)) => true,
+            Ok(_) | Err(codec::Malformed) => false,
+        }
+    }
+}
+
+fn is_too_expensive(cost: Result<(), KvError>) -> bool {
+    matches!(cost, Err(KvError::TooManyKeys | KvError::AnswerTooLarge))
+}
+
+/// Separates what the client hears from what stops the group.
+fn answer(result: Result<Response, Failure>) -> Result<Answer, StateMachineError> {
+    match result {
+        Ok(response) => Ok(Ok(response)),
+        Err(Failure::Refused(error)) => Ok(Err(error)),
+        Err(Failure::Broken(error)) => Err(error),
+    }
+}
+
+/// The same for a [`NodeRequest`].
+fn node_answer(result: Result<Bytes, Failure>) -> Result<Bytes, StateMachineError> {
+    match result {
+        Ok(bytes) => Ok(bytes),
+        Err(Failure::Refused(error)) => Ok(Response::encode(&Err(error))),
+        Err(Failure::Broken(error)) => Err(error),
+    }
+}
+
+/// The bytes of the answer to a [`NodeRequest`] that was carried out.
+fn done(answer: impl serde::Serialize) -> Bytes {
+    codec::encode(&Ok::<_, KvError>(answer))
+}
+
+impl Kv {
+    /// Takes a stored item into memory; they come in the order of their revisions.
+    fn load(&mut self, revision: Revision, item: Item<'_>) {
+        let (value_bytes, generation) = match item.change {
+            Change::Put { create, version, lease, value } => {
+                self.leases.attach(item.key, lease);
+                (value.len() as u32, Some(Generation { create, version }))
+            }
+            Change::Tombstone => {
+                self.leases.detach(item.key);
+                (0, None)
+            }
+        };
+        self.index.load(item.key, revision, value_bytes, generation);
+        self.current = revision.main;
+    }
+
+    fn view<'a>(&'a self, state: &'a dyn StateRead) -> View<'a> {
+        View {
+            index: &self.index,
+            state,
+            leases: &self.leases,
+            current: self.current,
+            compacted: self.compaction.revision(),
+        }
+    }
+
+    /// Whether the request is well-formed, and the asker may ask it.
+    fn check(
+        &self,
+        asker: Option<Asker<&str>>,
+        request: &Request<&[u8]>,
+        rules: Rules,
+    ) -> Result<(), Failure> {
+        request.check()?;
+        self.auth.permit(asker.as_ref(), request, &self.leases, rules).map_err(KvError::from)?;
+        if !matches!(asker, Some(Asker::Node)) {
+            self.alarms.permit(request)?;
+        }
+        Ok(())
+    }
+}

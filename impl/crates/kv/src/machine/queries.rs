@@ -1,0 +1,144 @@
+//! Answers the requests that change nothing.
+
+use super::{Kv, done};
+use crate::{
+    alarms::{AlarmRequest, AlarmResponse},
+    auth::AuthResponse,
+    changes::Search,
+    codec,
+    command::{HashKvRequest, Request},
+    copy::{ExportRequest, ExportResponse},
+    cost::{Budget, Cost},
+    internal::NodeRequest,
+    item::{ITEMS_END, ITEMS_START, Item, Revision},
+    leases::{LeaseRequest, LeaseResponse},
+    response::{HashKvResponse, KvError, Response},
+    txn::{Target, txn},
+    view::Failure,
+};
+use bytes::Bytes;
+use roadstead_base::state_machine::StateRead;
+use std::ops::ControlFlow;
+
+impl Kv {
+    pub(super) fn read(
+        &self,
+        request: &Request<&[u8]>,
+        state: &dyn StateRead,
+        budget: Budget,
+    ) -> Result<Response, Failure> {
+        let view = self.view(state);
+        match request {
+            Request::Range(request) => {
+                Cost::new(view, budget).range(request)?;
+                Ok(Response::Range(view.range(request)?))
+            }
+            Request::Txn(request) if request.is_read_only() => {
+                txn(request, Target::Read(view), budget).map(Response::Txn)
+            }
+            Request::HashKv(request) => self.hash(*request, state, budget).map(Response::HashKv),
+            Request::Changes(request) => {
+                Ok(Response::Changes(view.changes(request, Search::Cheapest)?))
+            }
+            Request::Export(request) => self.export(request, state).map(Response::Export),
+            Request::Lease(LeaseRequest::Get { id, keys }) => Ok(Response::Lease(LeaseResponse {
+                revision: self.current,
+                ..self.leases.get(*id, *keys)
+            })),
+            Request::Lease(LeaseRequest::List) => Ok(Response::Lease(LeaseResponse {
+                revision: self.current,
+                ids: self.leases.ids(),
+                ..LeaseResponse::default()
+            })),
+            Request::Lease(LeaseRequest::MayRevoke { .. }) => Ok(Response::Lease(LeaseResponse {
+                revision: self.current,
+                ..LeaseResponse::default()
+            })),
+            Request::Auth(request) if request.is_read_only() => {
+                let answer = self.auth.read(request).map_err(KvError::from)?;
+                Ok(Response::Auth(AuthResponse { revision: self.current, ..answer }))
+            }
+            Request::Alarm(AlarmRequest::List) => Ok(Response::Alarm(AlarmResponse {
+                revision: self.current,
+                alarms: self.alarms.list(),
+            })),
+            Request::Lease(_)
+            | Request::Alarm(_)
+            | Request::Auth(_)
+            | Request::Txn(_)
+            | Request::Put(_)
+            | Request::DeleteRange(_)
+            | Request::Compact(_)
+            | Request::Import(_)
+            | Request::Sweep => Err(KvError::QueryWrites.into()),
+        }
+    }
+
+    pub(super) fn node_query(
+        &self,
+        request: Result<NodeRequest<&[u8]>, codec::Malformed>,
+        state: &dyn StateRead,
+    ) -> Result<Bytes, Failure> {
+        let version = self.auth.version();
+        Ok(match request.map_err(|_| KvError::Malformed)? {
+            NodeRequest::UsersVersion => done(version),
+            NodeRequest::Users => done((version, self.auth.users().unwrap_or_default())),
+            NodeRequest::Changes(request) => {
+                done((version.stamp(), self.view(state).changes(&request, Search::Cheapest)?))
+            }
+            NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
+            NodeRequest::BorrowedLeases => done(self.leases.borrowed()),
+            NodeRequest::ReplaceUsers { .. } | NodeRequest::BorrowLease { .. } => {
+                return Err(KvError::QueryWrites.into());
+            }
+        })
+    }
+
+    fn export(
+        &self,
+        request: &ExportRequest<&[u8]>,
+        state: &dyn StateRead,
+    ) -> Result<ExportResponse, Failure> {
+        let page = self.view(state).export(request)?;
+        if !request.after.is_empty() {
+            return Ok(page);
+        }
+        Ok(ExportResponse { leases: self.leases.ttls(), users: self.auth.users(), ..page })
+    }
+
+    /// Hashes what is visible, so that it matters not how far a member's sweep is. Reads every item
+    /// up to the revision.
+    fn hash(
+        &self,
+        request: HashKvRequest,
+        state: &dyn StateRead,
+        mut budget: Budget,
+    ) -> Result<HashKvResponse, Failure> {
+        let at = if request.revision <= 0 { self.current } else { request.revision };
+        let compacted = self.compaction.revision();
+        self.view(state).check_revision(at)?;
+        let mut hasher = crc32fast::Hasher::new();
+        let mut bearable = Ok(());
+        let end = at
+            .checked_add(1)
+            .map_or(ITEMS_END.to_vec(), |main| Revision { main, sub: 0 }.key().to_vec());
+        state.scan(ITEMS_START..&end, &mut |key, value| {
+            bearable = budget.touch(value.len() as u32);
+            if bearable.is_err() {
+                return Ok(ControlFlow::Break(()));
+            }
+            if self.index.is_visible(Item::decode(&value)?.key, Revision::of_key(key)?, compacted) {
+                hasher.update(key);
+                hasher.update(&value);
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        bearable?;
+        Ok(HashKvResponse {
+            revision: self.current,
+            hash: hasher.finalize(),
+            hash_revision: at,
+            compact_revision: compacted,
+        })
+    }
+}

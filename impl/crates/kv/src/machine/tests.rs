@@ -1,0 +1,119 @@
+
+use super::*;
+use crate::{
+    DeleteRangeRequest, HashKvRequest, LeaseRequest, PutRequest, RangeRequest, RequestOp,
+    TxnRequest,
+};
+use roadstead_spec::{EntryId, Index as LogIndex, Term};
+use std::{cell::Cell, collections::BTreeMap, ops::Range};
+
+#[derive(Default)]
+struct Memory {
+    items: BTreeMap<Bytes, Bytes>,
+    /// Items read.
+    reads: Cell<usize>,
+}
+
+impl StateRead for Memory {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateMachineError> {
+        self.reads.set(self.reads.get() + 1);
+        Ok(self.items.get(key).cloned())
+    }
+
+    fn scan(
+        &self,
+        range: Range<&[u8]>,
+        visit: &mut dyn FnMut(&[u8], Bytes) -> Result<ControlFlow<()>, StateMachineError>,
+    ) -> Result<(), StateMachineError> {
+        let range = Bytes::copy_from_slice(range.start)..Bytes::copy_from_slice(range.end);
+        self.items.range(range).try_for_each(|(key, value)| visit(key, value.clone()).map(drop))
+    }
+}
+
+impl StateWrite for Memory {
+    fn put(&mut self, key: Bytes, value: Bytes) {
+        self.items.insert(key, value);
+    }
+
+    fn delete(&mut self, key: Bytes) {
+        self.items.remove(&key);
+    }
+}
+
+#[test]
+fn time_matters_while_there_is_a_lease() {
+    let (mut machine, mut state) = (Kv::default(), Memory::default());
+    let requests = [LeaseRequest::Grant { id: 1, ttl: 60 }, LeaseRequest::Revoke { id: 1 }];
+    let waits = requests.map(|request| {
+        let command = Command {
+            id: EntryId::default(),
+            payload: Request::Lease(request).encode(),
+            awaited: false,
+        };
+        machine.apply(&[command], &mut state, &mut Vec::new()).unwrap();
+        machine.waits_for_time()
+    });
+    assert_eq!(waits, [true, false]);
+}
+
+#[test]
+fn no_clock_shows_in_the_answer_to_a_command() {
+    let [early, late] = [1, 30].map(|seconds| {
+        let (mut machine, mut state, mut answers) = (Kv::default(), Memory::default(), vec![]);
+        for request in [
+            LeaseRequest::Grant { id: 1, ttl: 60 },
+            LeaseRequest::Get { id: 1, keys: true },
+            LeaseRequest::List,
+        ] {
+            let payload = Request::Lease(request).encode();
+            let command = Command { id: EntryId::default(), payload, awaited: true };
+            machine.apply(&[command], &mut state, &mut answers).unwrap();
+            (0..seconds).for_each(|_| drop(machine.time_passed(Duration::from_secs(1))));
+        }
+        answers
+    });
+    assert_eq!(early, late);
+}
+
+/// Goal: a member on which nobody waits reads nothing for the answer, and comes to the same
+/// data. Method: the same commands on two members, with reads and previous values in all of
+/// them; the store counts what is read.
+#[test]
+fn what_nobody_waits_for_is_not_read() {
+    let all = || RangeRequest::prefix("");
+    let read = RequestOp::Range(all());
+    let put = |key, value| PutRequest { prev_kv: true, ..PutRequest::new(key, value) };
+    let keep = PutRequest { ignore_value: true, ..PutRequest::new("a", "") };
+    let nested = TxnRequest {
+        success: vec![read.clone(), RequestOp::Put(put("b", "2"))],
+        ..TxnRequest::default()
+    };
+    let txn = |success| Request::Txn(TxnRequest { success, ..TxnRequest::default() });
+    let commands = [
+        Request::Put(put("a", "1")),
+        txn(vec![read.clone(), RequestOp::Txn(nested), read]),
+        Request::Range(all()),
+        Request::HashKv(HashKvRequest::default()),
+        Request::DeleteRange(DeleteRangeRequest { prev_kv: true, ..DeleteRangeRequest::key("b") }),
+        txn(vec![RequestOp::Put(keep)]),
+    ];
+    let follow = |awaited| {
+        let (mut machine, mut state, mut answers) = (Kv::default(), Memory::default(), Vec::new());
+        for (request, index) in commands.iter().zip(1..) {
+            let id = EntryId { term: Term(1), index: LogIndex(index) };
+            machine
+                .apply(
+                    &[Command { id, payload: request.encode(), awaited }],
+                    &mut state,
+                    &mut answers,
+                )
+                .unwrap();
+        }
+        assert!(answers.iter().all(|answer| answer.is_empty() != awaited));
+        (state.items, state.reads.get())
+    };
+    let (awaited, ignored) = (follow(true), follow(false));
+    assert_eq!(awaited.0, ignored.0);
+    assert!(awaited.1 > 5, "{}", awaited.1);
+    assert_eq!(ignored.1, 1, "the value that a put keeps");
+}

@@ -1,0 +1,82 @@
+//! Hands each request to its group, and answers those that no group holds any more: queries that
+//! the applier has done, and forwarded writes whose answer will not come.
+
+use super::{
+    Rejection, ReplyTo, Request, Response, Shard, forwards::Forwarded, member::Origin,
+    queries::Asked,
+};
+use roadstead_applier::{GroupKey, QueryId};
+use roadstead_spec::GroupId;
+use roadstead_store::prefix::Local;
+
+impl Shard {
+    /// The requests of one turn are stepped together.
+    pub(super) fn request(&mut self, origin: Origin, group: GroupId, request: Request) {
+        let Ok(&local) = self.registry.route_any(group, self.ctx.now.0) else {
+            return self.ctx.reject(group, request.reply, Rejection::NoSuchGroup);
+        };
+        self.request_at(origin, group, local, request);
+    }
+
+    pub(super) fn request_at(
+        &mut self,
+        origin: Origin,
+        group: GroupId,
+        local: Local,
+        request: Request,
+    ) {
+        self.clients.asked(self.ctx.now);
+        if self.refuses() {
+            // A member asks the next leader, for its client.
+            let rejection = match request.reply {
+                ReplyTo::Peer { .. } => Rejection::NotLeader { leader: None },
+                _ => Rejection::ShuttingDown,
+            };
+            return self.ctx.reject(group, request.reply, rejection);
+        }
+        let is_gated = origin == Origin::Client && self.is_gated(group, local, request.reply);
+        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
+        match slot.running() {
+            // Every client waits for a leader, or tries another member.
+            Some(_) if is_gated => {
+                let rejection = Rejection::NotLeader { leader: None };
+                self.ctx.reject(group, request.reply, rejection);
+            }
+            Some(running) => {
+                running.member_mut().request(&mut self.ctx, origin, request);
+                self.dirty.push(local);
+            }
+            None => self.ctx.reject(group, request.reply, slot.rejection()),
+        }
+    }
+
+    pub(super) fn flush_dirty(&mut self) {
+        let mut dirty = std::mem::take(&mut self.dirty);
+        dirty.sort_unstable();
+        dirty.dedup();
+        for local in dirty.drain(..) {
+            self.with(local, |replica, ctx| replica.flush_arrived(ctx));
+        }
+        self.dirty = dirty;
+    }
+
+    pub(super) fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
+        let Some(Asked { reply, since, .. }) = self.ctx.queries.remove(id) else { return };
+        let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
+        let group = slot.map_or(GroupId::DEFAULT, |slot| slot.record.group);
+        self.ctx.counters.queries += 1;
+        self.ctx.latencies.reads.record(self.ctx.lasted(since));
+        self.ctx.reply(group, reply, response);
+    }
+
+    /// These forwarded writes, or their answers, may be lost on a connection that broke.
+    pub(super) fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
+        self.abandon_forwarded(is_lost, "the connection to the leader broke");
+    }
+
+    pub(super) fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool, why: &str) {
+        for number in self.ctx.forwarded.find(is_such) {
+            self.ctx.settle_forwarded(number, Response::Unknown { why: why.into() });
+        }
+    }
+}
