@@ -129,8 +129,8 @@ async fn compact(visitor: &Visitor, kv: &mut KvClient<Channel>, group: i32) -> O
 /// Whether the process that answers next is older than a moment.
 async fn has_run_since(member: &Member, moment: Instant) -> bool {
     // Longer than a node stalls or stays down.
-    const PATIENCE: Duration = Duration::from_secs(20);
-    while moment.elapsed() < PATIENCE {
+    const TIMEOUT: Duration = Duration::from_secs(20);
+    while moment.elapsed() < TIMEOUT {
         let passed = moment.elapsed();
         if let Ok(status) = admin::status(member.address).await {
             return status.uptime_seconds > passed.as_secs_f64();

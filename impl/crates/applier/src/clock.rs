@@ -12,8 +12,8 @@ use roadstead_store::prefix::Local;
 
 /// How often.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How often those that have chores.
-const CHORES_INTERVAL: Duration = Duration::from_millis(100);
+/// How often for those that have background work.
+const WORK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Who waits, and how far each was told.
 #[derive(Debug, Default)]
@@ -21,14 +21,14 @@ pub(super) struct Clock {
     /// The time, and the term of what was applied then; no term if there was an outage since.
     told: BTreeMap<Local, (Duration, Option<Term>)>,
     next: Duration,
-    /// When those with chores are told next, if there may be any.
-    next_chores: Option<Duration>,
+    /// When those with background work are called next, if there may be any.
+    next_work: Option<Duration>,
 }
 
 impl Clock {
     /// When the next ones are to be told.
     pub(super) fn due(&self) -> Option<Duration> {
-        (!self.told.is_empty()).then(|| self.next_chores.map_or(self.next, |it| it.min(self.next)))
+        (!self.told.is_empty()).then(|| self.next_work.map_or(self.next, |it| it.min(self.next)))
     }
 
     /// A group's machine will be told the same as after a change of the leader.
@@ -44,8 +44,8 @@ impl Applier {
             let told = self.clock.told.entry(local).or_insert((self.now, Some(group.applied.term)));
             // It was away when the others were told, and may soon be again.
             self.clock.next = self.clock.next.min(told.0 + INTERVAL);
-            if group.has_chores() {
-                self.clock.next_chores.get_or_insert(self.now + CHORES_INTERVAL);
+            if group.has_background_work() {
+                self.clock.next_work.get_or_insert(self.now + WORK_INTERVAL);
             }
         } else {
             self.clock.told.remove(&local);
@@ -61,12 +61,12 @@ impl Applier {
         if tells_all {
             self.clock.next = self.now + INTERVAL;
         }
-        self.clock.next_chores = None;
+        self.clock.next_work = None;
         for (local, told) in &mut self.clock.told {
             // A group that is lent out is told later.
             let Some(group) = self.groups.get_mut(local) else { continue };
-            if group.has_chores() {
-                self.clock.next_chores = Some(self.now + CHORES_INTERVAL);
+            if group.has_background_work() {
+                self.clock.next_work = Some(self.now + WORK_INTERVAL);
             } else if !tells_all {
                 continue;
             }

@@ -338,8 +338,8 @@ impl Group {
     }
 
     /// Whether it wants to know that more often.
-    pub(super) fn has_chores(&self) -> bool {
-        matches!(&self.machine, Machine::Running(machine) if machine.has_chores())
+    pub(super) fn has_background_work(&self) -> bool {
+        matches!(&self.machine, Machine::Running(machine) if machine.has_background_work())
     }
 
     /// Tells the machine how much time has passed; the commands that it has for the leader.

@@ -50,8 +50,8 @@ impl Fenced {
         catch_unwind(AssertUnwindSafe(|| self.0.waits_for_time())).unwrap_or(false)
     }
 
-    pub(super) fn has_chores(&self) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.has_chores())).unwrap_or(false)
+    pub(super) fn has_background_work(&self) -> bool {
+        catch_unwind(AssertUnwindSafe(|| self.0.has_background_work())).unwrap_or(false)
     }
 
     pub(super) fn time_passed(

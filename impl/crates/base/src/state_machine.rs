@@ -200,7 +200,7 @@ pub trait StateMachine: Send + 'static {
     /// For the built-in services: whether the machine has work that it proposes piece by piece.
     /// [`StateMachine::time_passed`] is then called ten times a second.
     #[doc(hidden)]
-    fn has_chores(&self) -> bool {
+    fn has_background_work(&self) -> bool {
         false
     }
 

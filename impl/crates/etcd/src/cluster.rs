@@ -64,7 +64,7 @@ impl cluster_server::Cluster for Etcd {
         let id = match known {
             Some(id) if !self.is_gone(&seen, id).await => id,
             gone => {
-                // Otherwise all nodes would dial it for ever, and find its successor.
+                // Otherwise all nodes would keep dialling it, and find its successor.
                 if let Some(id) = gone {
                     self.set_address(id, None).await?;
                 }

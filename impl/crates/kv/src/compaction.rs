@@ -36,7 +36,7 @@ const STEP: usize = 64 * REMOVAL_COST;
 pub const SWEEP_COMMAND_MAX: usize = 10_000;
 
 /// A sweep that was not applied for so long is proposed again: it may have been dropped.
-const SWEEP_PATIENCE: Duration = Duration::from_secs(1);
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Proposes one sweep at a time, so that writes never wait behind several. Members differ in this,
 /// and it is not stored.
@@ -49,7 +49,7 @@ pub(super) struct Sweeps {
 impl Sweeps {
     /// Time has passed while something is left to remove; the next sweep, if it is due.
     pub(super) fn time_passed(&mut self, elapsed: Duration) -> Option<Bytes> {
-        let awaited = self.awaited.map(|it| it + elapsed).filter(|it| *it < SWEEP_PATIENCE);
+        let awaited = self.awaited.map(|it| it + elapsed).filter(|it| *it < SWEEP_TIMEOUT);
         self.awaited = Some(awaited.unwrap_or_default());
         awaited.is_none().then(|| Request::<Bytes>::Sweep.encode_for(&Asker::Node))
     }

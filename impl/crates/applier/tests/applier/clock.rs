@@ -9,10 +9,10 @@ use roadstead_base::state_machine::{
 use roadstead_spec::Index;
 use std::time::Duration;
 
-/// Proposes a command whenever it hears of the time, and has so many chores.
-struct Chores(u32);
+/// Proposes a command whenever it hears of the time, and has so many pieces of work.
+struct Working(u32);
 
-impl StateMachine for Chores {
+impl StateMachine for Working {
     fn apply(
         &mut self,
         _: &[Command],
@@ -30,7 +30,7 @@ impl StateMachine for Chores {
         true
     }
 
-    fn has_chores(&self) -> bool {
+    fn has_background_work(&self) -> bool {
         self.0 > 0
     }
 
@@ -41,10 +41,10 @@ impl StateMachine for Chores {
 }
 
 #[test]
-fn only_a_machine_with_chores_hears_of_the_time_more_often() {
+fn only_a_machine_with_background_work_hears_of_the_time_more_often() {
     let mut node = Node::with_groups(&[]);
-    for (local, chores) in [(1, 0), (2, 3)] {
-        let machine = Box::new(Chores(chores));
+    for (local, pieces) in [(1, 0), (2, 3)] {
+        let machine = Box::new(Working(pieces));
         let open = Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) };
         node.turn(vec![roadstead_applier::Job::Group(group(local), open)]);
     }

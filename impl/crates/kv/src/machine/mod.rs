@@ -148,16 +148,16 @@ impl StateMachine for Kv {
     }
 
     fn waits_for_time(&self) -> bool {
-        !self.leases.is_empty() || self.has_chores()
+        !self.leases.is_empty() || self.has_background_work()
     }
 
-    fn has_chores(&self) -> bool {
+    fn has_background_work(&self) -> bool {
         self.compaction.is_pending()
     }
 
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
         let mut commands = self.leases.time_passed(elapsed);
-        if self.has_chores() {
+        if self.has_background_work() {
             commands.extend(self.sweeps.time_passed(elapsed));
         }
         commands

@@ -1,4 +1,3 @@
-
 use super::*;
 use crate::{
     DeleteRangeRequest, HashKvRequest, LeaseRequest, PutRequest, RangeRequest, RequestOp,

@@ -355,7 +355,7 @@ mod tests {
             assert!(used(folder.path()) > 11 * MIB);
             delete(&engine, 0..values - 1);
             assert!(tidy(&engine).is_some_and(|bytes| bytes < 4 * MIB));
-            assert_eq!(tidy(&engine), None, "it is told once");
+            assert_eq!(tidy(&engine), None, "it is reported once");
             assert!(used(folder.path()) < 5 * MIB, "{} bytes", used(folder.path()));
             assert_eq!(engine.spaces.all().next().unwrap().tree.version_free_list_len(), 0);
             drop(engine);
