@@ -2,7 +2,7 @@
 
 use crate::{
     protocols::on_both_protocols,
-    support::{Alone, connect, get, get_range, put, refusal},
+    support::{Alone, Cluster, connect, get, get_range, put, refusal, until, with},
 };
 use prost_reflect::prost::Message;
 use roadstead::config::Protocol;
@@ -112,4 +112,28 @@ async fn a_slow_reader_sees_one_revision_until_that_is_compacted() {
         "OutOfRange etcdserver: mvcc: required revision has been compacted"
     );
     ours.shutdown().await;
+}
+
+/// Goal: a stream that requires a leader reads no further page without one, although the member
+/// could answer it alone. Method: as above, the stream stands still within its first page.
+#[tokio::test]
+async fn a_stream_that_requires_a_leader_ends_without_one() {
+    let mut cluster = Cluster::of(Protocol::Raft).await;
+    let last = cluster.follower(1).await;
+    let mut kv = cluster.kv(last).await;
+    for key in 0..12 {
+        kv.put(put(&format!("k{key:02}"), &"v".repeat(1 << 20))).await.unwrap();
+    }
+    let request =
+        |range| with("hasleader", "true", pb::RangeRequest { serializable: true, ..range });
+    let mut chunks = kv.range_stream(request(get_range("k", "l"))).await.unwrap().into_inner();
+    chunks.message().await.unwrap().unwrap();
+
+    for id in cluster.ids().into_iter().filter(|id| *id != last) {
+        cluster.stop_node(id).await;
+    }
+    let other = cluster.kv(last).await;
+    until("no leader", || async { other.clone().range(request(get("none"))).await.err() }).await;
+    assert_eq!(refusal(merged(chunks).await.map(drop)), "Unavailable etcdserver: no leader");
+    cluster.shutdown().await;
 }

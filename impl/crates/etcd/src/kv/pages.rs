@@ -111,6 +111,7 @@ impl Pages {
 
     /// Reads the first page of `rest`, and notes what is left behind it.
     async fn read(&mut self, rest: RangeRequest) -> Result<(), Status> {
+        self.etcd.0.admit(&self.asked, self.group)?;
         let (answered, page) = loop {
             match self.ask(&rest).await {
                 // Values may be far larger than those before them.
