@@ -40,7 +40,10 @@ fn a_peer_is_connected_only_when_its_start_is_on_the_disk() {
     });
     assert_eq!(state, PeerState::Connecting);
     cluster.fault(1, "");
-    until("the link", || cluster.peer(1, 3).filter(|(state, _)| *state == PeerState::Connected));
+    let (_, reason) = until("the link", || {
+        cluster.peer(1, 3).filter(|(state, _)| *state == PeerState::Connected)
+    });
+    assert_eq!(reason, "");
 }
 
 #[test]

@@ -451,7 +451,8 @@ fn peer_status(
     peer: &roadstead_net::port::PeerStatus,
     introductions: &Introductions,
 ) -> PeerStatus {
-    let mut reason = peer.last_error.clone();
+    let is_connected = matches!(peer.state, LinkState::Connected { .. });
+    let mut reason = peer.last_error.clone().filter(|_| !is_connected);
     let (state, header_version) = match peer.state {
         LinkState::Connected { version: Version::Extended } if !introductions.is_up(peer.node) => {
             reason = Some("this node's disk has not stored the peer's start yet".to_owned());
