@@ -129,6 +129,8 @@ REFUSED = [
     ]
 ]
 COMPARE = f"ROADSTEAD=$PWD/{CHECKED}/roadstead ROUNDS=1 SECONDS_EACH=1 WARMUP=0 QUIET_WAIT=0 RATE=100"
+# Compiling jemalloc once more would take minutes.
+BUILT_JEMALLOC = f'JEMALLOC_OVERRIDE="$(find "$PWD/{DEBUG}/build" -name libjemalloc_pic.a -print -quit)"'
 BUILT, OPTIMIZED = ("tools", "build"), ("tools", "optimized")
 
 # Every run has these, in this order.
@@ -155,8 +157,9 @@ ALWAYS = [
     Step(
         "lints",
         "clippy finds nothing",
-        "cargo clippy --workspace --all-targets --target-dir target/lints -- -D warnings",
+        f"{BUILT_JEMALLOC} cargo clippy --workspace --all-targets --target-dir target/lints -- -D warnings",
         30,
+        ("build",),
         beside=True,
     ),
     Step(

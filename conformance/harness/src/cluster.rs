@@ -10,6 +10,7 @@ use serde_json::Value;
 use std::{
     env,
     fs::{self, File},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
@@ -528,6 +529,14 @@ pub fn from_env(name: &str) -> Option<u64> {
     env::var(name)
         .ok()
         .map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+}
+
+/// What the files below a folder take on the disk, in bytes.
+pub fn disk_usage(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(folder) => folder.flatten().map(|entry| disk_usage(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.blocks() * 512),
+    }
 }
 
 /// Waits for a condition, with a deadline.

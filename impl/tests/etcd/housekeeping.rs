@@ -9,13 +9,9 @@ use roadstead::{
     NodeId,
     config::{EtcdConfig, Protocol},
 };
-use roadstead_harness::embedded::DEADLINE;
+use roadstead_harness::{cluster::disk_usage, embedded::DEADLINE};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, request_op::Request};
-use std::{
-    os::unix::fs::MetadataExt,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 use tonic::transport::Channel;
 
 const MIB: u64 = 1 << 20;
@@ -33,14 +29,6 @@ async fn cluster(protocol: Protocol, history: Option<Duration>) -> Cluster {
 async fn is_compacted(kv: &KvClient<Channel>) -> bool {
     let first = pb::RangeRequest { revision: 2, serializable: true, ..get("a") };
     kv.clone().range(first).await.is_err_and(|why| why.message().ends_with("has been compacted"))
-}
-
-/// What the files below a folder take on the disk.
-fn used(path: &Path) -> u64 {
-    match std::fs::read_dir(path) {
-        Ok(folder) => folder.flatten().map(|entry| used(&entry.path())).sum(),
-        Err(_) => path.metadata().map_or(0, |file| file.blocks() * 512),
-    }
 }
 
 fn delete_all() -> pb::DeleteRangeRequest {
@@ -98,11 +86,11 @@ async fn folders_shrink_after_a_compaction(protocol: Protocol) {
     }
     let revision =
         kv.delete_range(delete_all()).await.unwrap().into_inner().header.unwrap().revision;
-    assert!(used(&cluster.data(NodeId(1))) > 20 * MIB);
+    assert!(disk_usage(&cluster.data(NodeId(1))) > 20 * MIB);
     kv.compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
     for node in cluster.ids() {
         let folder = cluster.data(node);
-        until("a small folder", || async { (used(&folder) < 5 * MIB).then_some(()) }).await;
+        until("a small folder", || async { (disk_usage(&folder) < 5 * MIB).then_some(()) }).await;
     }
     kv.put(put("k", "again")).await.unwrap();
     cluster.shutdown().await;

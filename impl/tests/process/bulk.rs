@@ -1,17 +1,20 @@
-//! Very many keys in one group: loading, ranges, and the start of a node that holds them.
+//! Very many keys in one group: loading, ranges, the start of a node that holds them, and their
+//! deletion.
 //!
 //! CI runs it small. The figures of `docs/performance.md`:
 //! `ROADSTEAD_KEYS=1000000 cargo test --release -p roadstead --test process many_keys
-//! -- --nocapture`
+//! -- --nocapture --include-ignored --test-threads 1`
 
 use crate::{
-    cluster::{Cluster, from_env, until},
+    cluster::{Cluster, disk_usage, from_env, until},
     usage::Usage,
     writers::{Load, kv},
 };
 use roadstead::{
     client::{Client, Consistency},
-    service::kv::{PutRequest, RangeRequest, RequestOp, TxnRequest},
+    service::kv::{
+        CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    },
 };
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -109,4 +112,42 @@ fn many_keys_load_range_and_survive_a_restart() {
         background.block_on(kv(&client, 1).range(count.clone(), Consistency::Linearizable)).ok()
     });
     assert_eq!(counted.count, keys as i64, "every key is there");
+}
+
+/// Goal: after a deletion and a compaction each node returns memory and disk space to the system by
+/// itself. The caches of the databases stay, and so do the allocator's own tables.
+#[test]
+#[ignore = "long tier"]
+fn many_keys_give_memory_and_disk_space_back() {
+    const MIB: u64 = 1 << 20;
+    const KEYS_PER_DELETION: u64 = 10_000;
+    let keys = from_env("ROADSTEAD_KEYS").unwrap_or(300_000);
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    let nodes = [1, 2, 3].map(|id| (cluster.node(id).process().pid(), cluster.node(id).data()));
+    let memory =
+        || nodes.iter().map(|(pid, _)| Usage::of(*pid).anonymous_bytes / MIB).max().unwrap();
+    let disk = || nodes.iter().map(|(_, folder)| disk_usage(folder) / MIB).max().unwrap();
+    let sizes = || format!("memory {} MiB, folder {} MiB", memory(), disk());
+    let (memory_max, disk_max) = (96, 16);
+
+    let background = Load::new(&cluster, &[1], 0, PATIENCE);
+    let client = cluster.client(PATIENCE);
+    background.block_on(async {
+        load_all(client.clone(), keys).await;
+        let (kv, mut revision) = (kv(&client, 1), 0);
+        for first in (0..keys).step_by(KEYS_PER_DELETION as usize) {
+            let range_end = key(first + KEYS_PER_DELETION).into();
+            let deletion = DeleteRangeRequest { range_end, ..DeleteRangeRequest::key(key(first)) };
+            revision = kv.delete(deletion).await.unwrap().revision;
+        }
+        eprintln!("{keys} keys are deleted: {}", sizes());
+        assert!(memory() > memory_max && disk() > disk_max, "too few keys to tell");
+        kv.compact(CompactRequest { revision }).await.unwrap();
+    });
+    let begun = Instant::now();
+    while memory() > memory_max || disk() > disk_max {
+        assert!(begun.elapsed() < 4 * PATIENCE, "still {}", sizes());
+        std::thread::sleep(Duration::from_millis(500));
+    }
+    eprintln!("{:.0?} after the compaction: {}", begun.elapsed(), sizes());
 }

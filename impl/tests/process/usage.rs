@@ -9,6 +9,8 @@ pub(crate) struct Usage {
     pub(crate) cpu_seconds: f64,
     /// Memory that is not swapped out.
     pub(crate) resident_bytes: u64,
+    /// Of that, what no file backs: the heap and the stacks.
+    pub(crate) anonymous_bytes: u64,
 }
 
 /// Linux counts CPU time of processes in hundredths of a second, whatever the kernel's own tick is
@@ -23,8 +25,14 @@ impl Usage {
         let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();
         let ticks = fields[11].parse::<f64>().unwrap() + fields[12].parse::<f64>().unwrap();
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
-        let kib: u64 = resident.trim().trim_end_matches(" kB").parse().unwrap();
-        Self { cpu_seconds: ticks / TICKS_PER_SECOND, resident_bytes: kib << 10 }
+        let bytes = |name| {
+            let size = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+            size.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
+        };
+        Self {
+            cpu_seconds: ticks / TICKS_PER_SECOND,
+            resident_bytes: bytes("VmRSS:"),
+            anonymous_bytes: bytes("RssAnon:"),
+        }
     }
 }
