@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 enum Stage {
     /// A write that only one client can have sent, so that its bytes tell where it goes.
     Arrived,
-    /// Any other write.
+    /// Any other write; or a read that the leader may answer, in an order of its own.
     Untraced,
     /// The node has appended it as leader.
     Proposed(Index),
@@ -176,6 +176,16 @@ impl Owed {
     fn sent(&mut self, node: NodeId, to: NodeId, mut frames: &[u8]) {
         while let Ok(Some(span)) = next_frame(Version::Extended, frames, &wire::Limits::default()) {
             if let Header::Extended(header) = span.header
+                && header.message_type == MessageType::Relay
+            {
+                // The bytes of a read do not tell whose it is.
+                let read = (node, header.group, Stage::Read);
+                let reads = self.waiters.values_mut();
+                reads
+                    .filter(|it| (it.node, it.group, it.stage) == read)
+                    .for_each(|it| it.stage = Stage::Untraced);
+            }
+            if let Header::Extended(header) = span.header
                 && header.message_type == MessageType::Forward
                 && let Ok((_, forward)) = Forward::decode(&header, &frames[span.body.clone()])
                 && let Some(waiter) = self.arrived(node, forward.command)
@@ -187,7 +197,7 @@ impl Owed {
     }
 
     fn answered(&mut self, token: u64, response: &Response) -> Result<(), String> {
-        let Some(Waiter { node, group, command, .. }) = self.waiters.remove(&token) else {
+        let Some(Waiter { node, group, command, stage }) = self.waiters.remove(&token) else {
             return Ok(());
         };
         match response {
@@ -200,7 +210,7 @@ impl Owed {
                 ));
             }
             // What confirms a read confirms all that came before it.
-            Response::Answered { .. } => {
+            Response::Answered { .. } if stage == Stage::Read => {
                 let earlier = self.waiters.range_mut(..token).map(|(_, waiter)| waiter);
                 earlier
                     .filter(|it| (it.node, it.group, it.stage) == (node, group, Stage::Read))

@@ -6,7 +6,7 @@ use super::{
     certified::Certified,
     condition::Condition,
     features::Features,
-    forwards::Forwards,
+    forwards::{Forwarded, Forwards},
     io::{Outputs, ReplyTo},
     large::LargeWrites,
     legacy::Links,
@@ -263,10 +263,19 @@ impl Context {
         self.rng.random_range(range)
     }
 
-    /// Answers a forwarded request, unless it has its outcome already.
-    pub(crate) fn settle_forwarded(&mut self, number: u64, response: Response) {
-        if let Some(forwarded) = self.forwarded.remove(number) {
-            self.reply(forwarded.group, forwarded.reply, response);
+    /// Stops waiting for the answers to such forwarded requests. The outcome of a write is then
+    /// unknown. A query has had no effect, so its client may ask again.
+    pub(crate) fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool, why: &str) {
+        for number in self.forwarded.find(is_such) {
+            let Some(asked) = self.forwarded.remove(number) else { continue };
+            let response = if !asked.is_query {
+                Response::Unknown { why: why.into() }
+            } else if asked.deadline <= self.now {
+                Response::Rejected(Rejection::DeadlineExceeded)
+            } else {
+                Response::Rejected(Rejection::NotLeader { leader: None })
+            };
+            self.reply(asked.group, asked.reply, response);
         }
     }
 

@@ -14,7 +14,7 @@ use roadstead_spec::{
 };
 use std::collections::BTreeMap;
 
-/// A write that waits for the leader's answer.
+/// A request that waits for a peer's answer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Forwarded {
     pub(crate) to: NodeId,
@@ -24,6 +24,7 @@ pub(crate) struct Forwarded {
     pub(crate) reply: ReplyTo,
     pub(crate) group: GroupId,
     pub(crate) deadline: Millis,
+    pub(crate) is_query: bool,
 }
 
 /// See the [module](self).

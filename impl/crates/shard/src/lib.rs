@@ -427,7 +427,7 @@ impl Shard {
         self.leading = leading;
         let now = self.ctx.now;
         let why = "the leader did not answer before the deadline";
-        self.abandon_forwarded(|write| write.deadline <= now, why);
+        self.ctx.abandon_forwarded(|write| write.deadline <= now, why);
         self.legacy_tick();
     }
 }

@@ -167,7 +167,9 @@ impl Context {
             Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
         let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
         encoded(relay.encode(&route, self.out.peer(to, lane)));
-        self.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
+        let is_query = matches!(request.operation, Operation::Query { .. });
+        self.forwarded
+            .insert(number, Forwarded { to, lane, bytes, reply, group, deadline, is_query });
         Ok(())
     }
 }

@@ -71,12 +71,6 @@ impl Shard {
 
     /// These forwarded writes, or their answers, may be lost on a connection that broke.
     pub(super) fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
-        self.abandon_forwarded(is_lost, "the connection to the leader broke");
-    }
-
-    pub(super) fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool, why: &str) {
-        for number in self.ctx.forwarded.find(is_such) {
-            self.ctx.settle_forwarded(number, Response::Unknown { why: why.into() });
-        }
+        self.ctx.abandon_forwarded(is_lost, "the connection to the leader broke");
     }
 }

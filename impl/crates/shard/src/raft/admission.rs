@@ -162,6 +162,7 @@ fn send_to_leader(
         encoded(forward.encode(&core.route(to), ctx.out.peer(to, lane)));
         lane
     };
-    ctx.forwarded.insert(number, Forwarded { to, lane, bytes, reply, group, deadline });
+    let write = Forwarded { to, lane, bytes, reply, group, deadline, is_query: false };
+    ctx.forwarded.insert(number, write);
     Ok(())
 }

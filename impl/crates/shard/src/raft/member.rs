@@ -3,8 +3,9 @@
 
 use super::{Replica, admission::reader, proposals::abandon, space, step::Payloads};
 use crate::{
-    condition::{Condition, Trouble},
+    condition::{Condition, Level, Trouble},
     context::Context,
+    forwards::Forwarded,
     intake::{EXPIRED, Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
     member::{Extent, Member, Origin},
@@ -299,13 +300,21 @@ impl Replica {
         self.step(ctx, Event::Read { id });
     }
 
-    /// Reads that wait here while the member falls behind are asked again, and go to the leader.
+    /// Reads that wait here are asked again, and go to the leader: when the member falls further
+    /// behind, and when a member that lags has found a leader. So are those that went to a
+    /// leader that it has lost.
     fn measure_lag(&mut self, ctx: &mut Context) {
         let (core, waits_for_disk) = (&self.core, self.waits_for_disk.is_some());
         let committed = core.state.commit.max(self.leader_commit);
-        if self.lag.tick(ctx, &self.apply, committed, waits_for_disk)
-            && let leader @ Some(_) = reader(ctx, core, &self.histories)
-        {
+        let has_risen = self.lag.tick(ctx, &self.apply, committed, waits_for_disk);
+        let lags = self.lag.level() != Level::KeepsUp;
+        let leader = lags.then(|| reader(ctx, core, &self.histories)).flatten();
+        let before = std::mem::replace(&mut self.reader, leader);
+        if let Some(old) = before.filter(|old| core.state.leader() != Some(*old)) {
+            let went_there = |it: &Forwarded| it.is_query && (it.group, it.to) == (core.group, old);
+            ctx.abandon_forwarded(went_there, "the leader has changed");
+        }
+        if leader.is_some() && (has_risen || leader != before) {
             self.intake.reject_reads(ctx, &Rejection::NotLeader { leader });
         }
     }

@@ -70,6 +70,8 @@ pub(crate) struct Replica {
     /// The commit index in the leader's last append, however far this member's log reaches.
     leader_commit: Index,
     lag: Lag,
+    /// Who answered reads in this member's place at the last tick.
+    reader: Option<NodeId>,
     /// Since when the disk owes an answer.
     waits_for_disk: Option<Millis>,
     /// Why the group must stop. The shard looks after each call.
@@ -108,6 +110,7 @@ impl Replica {
             slow_leader: SlowLeader::default(),
             leader_commit: Index(0),
             lag: Lag::default(),
+            reader: None,
             waits_for_disk: None,
             broken: None,
             core: Core::new(ctx, record.group, key, params, state),

@@ -38,12 +38,16 @@ impl Group {
     /// All nodes know that the others take relayed requests.
     fn with_relays(kind: Kind) -> Self {
         let mut group = Self::new(kind);
-        let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS | FEATURE_USERS;
-        for node in group.nodes() {
-            let peers = group.nodes().into_iter().filter(|peer| *peer != node);
-            group.host(node).inbox.extend(peers.map(|peer| Input::Introduced { peer, features }));
-        }
+        group.introduce_relays();
         group
+    }
+
+    fn introduce_relays(&mut self) {
+        let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS | FEATURE_USERS;
+        for node in self.nodes() {
+            let peers = self.nodes().into_iter().filter(|peer| *peer != node);
+            self.host(node).inbox.extend(peers.map(|peer| Input::Introduced { peer, features }));
+        }
     }
 
     /// A write through a node every 100 ms, whatever becomes of them.
@@ -182,6 +186,44 @@ fn reads_of_a_follower_that_lags_go_to_the_leader() {
         Request { operation, deadline: now.plus(1_000), reply: ReplyTo::Local(own as u64) };
     group.host(sick).shard.request_as_node(now, None, GROUP, request);
     assert_eq!(group.count(own, 200), 0);
+}
+
+#[test]
+fn a_read_that_waits_on_a_follower_that_lags_moves_on_when_the_leader_is_back() {
+    let mut group = Group::with_relays(Kind::Raft);
+    let (leader, sick) = (group.leader, group.third);
+    group.host(sick).disk_stalls = true;
+    let write = group.write(sick, "a");
+    group.count(write, 100);
+    group.pass(3_000);
+    group.disconnect(leader);
+    let waiting = group.read(sick, Stale);
+    group.pass(300);
+    assert_eq!(group.answers[waiting], None);
+    group.connect(leader);
+    group.introduce_relays();
+    let again = Response::Rejected(Rejection::NotLeader { leader: Some(leader) });
+    assert_eq!(group.answer(waiting, 300), again);
+}
+
+#[test]
+fn a_relayed_read_may_be_repeated_when_its_leader_is_lost() {
+    for (connection_breaks, within_ms) in [(true, 20), (false, 3_000)] {
+        let mut group = Group::with_relays(Kind::Raft);
+        let (leader, sick) = (group.leader, group.third);
+        group.host(sick).disk_stalls = true;
+        group.write(leader, "a");
+        group.pass(1_000);
+        group.lose(move |sent| sent.from == leader);
+        let read = group.read(sick, Linearizable);
+        group.pass(10);
+        if connection_breaks {
+            group.disconnect(leader);
+        }
+        let again = Response::Rejected(Rejection::NotLeader { leader: None });
+        assert_eq!(group.answer(read, within_ms), again);
+        assert_eq!(group.sent("Relay").len(), 1);
+    }
 }
 
 /// The asker is in a later term than the last entry that the follower has applied.

@@ -344,6 +344,7 @@ fn forwarded_bytes_are_bounded(kind: Kind) {
 fn what_other_groups_have_forwarded_refuses_no_write() {
     let mut group = Group::with(Kind::Raft, Limits { group_writes: 1, ..Limits::default() });
     let other = Forwarded {
+        is_query: false,
         to: group.leader,
         lane: Lane::Control,
         bytes: Limits::default().group_write_bytes,
