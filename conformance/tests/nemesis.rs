@@ -1,21 +1,31 @@
 //! Real nodes under faults: a run in which nothing is violated, and one in which something is.
 
+use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
 use roadstead_tools::{Tool, has};
 use serde_json::Value;
-use std::process::{Command, Output};
+use std::{
+    error::Error,
+    fs,
+    path::Path,
+    process::{Command, Output},
+    time::Duration,
+};
 use tempfile::TempDir;
+use tonic::{Request, transport::Channel};
 
 fn nemesis(args: &[&str]) -> (Output, Value) {
-    let folder = TempDir::new().unwrap();
-    let dir = folder.path().join("run");
+    nemesis_in(&TempDir::new().unwrap().path().join("run"), args)
+}
+
+fn nemesis_in(dir: &Path, args: &[&str]) -> (Output, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead-conformance"));
     let output = command
         .args(["nemesis", "--json", "--nodes", "3", "--dir"])
-        .arg(&dir)
+        .arg(dir)
         .args(args)
         .output()
         .unwrap();
-    if let Ok(page) = std::fs::read_to_string(dir.join("report.html")) {
+    if let Ok(page) = fs::read_to_string(dir.join("report.html")) {
         assert!(
             page.contains(if output.status.success() { "nothing is violated" } else { "VIOLATED" }),
             "the page says what the exit code says"
@@ -147,6 +157,52 @@ fn stale_reads_are_noticed() {
             .all(|violation| violation.as_str().unwrap().contains("is not linearizable")),
         "{violations:#?}"
     );
+}
+
+/// Revokes the leases of group 1, and deletes the keys of the lock of group 2.
+async fn take_leases_and_locks(dir: &Path) -> Result<(), Box<dyn Error>> {
+    fn to<T>(group: i32, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.metadata_mut().insert("roadstead-group", group.into());
+        request
+    }
+    let config = fs::read_to_string(dir.join("n1/node.toml"))?;
+    let address = config.lines().find_map(|line| line.strip_prefix("addr = ")).ok_or("no port")?;
+    let url = format!("http://{}", address.trim_matches('"'));
+    let channel = Channel::from_shared(url)?.connect().await?;
+    let mut leases = LeaseClient::new(channel.clone());
+    for lease in leases.lease_leases(to(1, pb::LeaseLeasesRequest {})).await?.into_inner().leases {
+        leases.lease_revoke(to(1, pb::LeaseRevokeRequest { id: lease.id })).await?;
+    }
+    let queue =
+        pb::DeleteRangeRequest { key: "lock/".into(), range_end: "lock0".into(), prev_kv: false };
+    KvClient::new(channel).delete_range(to(2, queue)).await?;
+    Ok(())
+}
+
+/// Goal: a lost lease and a lost lock are noticed. Method: another client takes them away.
+#[tokio::test]
+#[ignore = "long tier"]
+async fn lost_leases_and_locks_are_noticed() {
+    let folder = TempDir::new().unwrap();
+    let dir = folder.path().join("run");
+    let args = ["--ground", "loopback", "--minutes", "0.15", "--faults", "delay"];
+    let run = tokio::task::spawn_blocking({
+        let dir = dir.clone();
+        move || nemesis_in(&dir, &args)
+    });
+    let mut turns = tokio::time::interval(Duration::from_secs(1));
+    while !run.is_finished() {
+        turns.tick().await;
+        // It fails before the nodes have started, and after they have stopped.
+        let _ = take_leases_and_locks(&dir).await;
+    }
+    let (output, outcome) = run.await.unwrap();
+    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
+    let violations = outcome["violations"].to_string();
+    for what in ["loses a lease that it renews", "loses a lock while its lease lives"] {
+        assert!(violations.contains(what), "{what}: {violations}");
+    }
 }
 
 #[test]
