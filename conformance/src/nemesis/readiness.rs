@@ -10,7 +10,6 @@ use super::{
     clients::to,
     visitor::{Member, Visitor},
 };
-use roadstead::api::types::GroupStatus;
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use std::time::Duration;
 use tokio::{select, task::JoinSet, time::sleep};
@@ -28,9 +27,10 @@ pub(super) async fn run(visitor: Visitor, member: usize, groups: Vec<i32>) {
         let newest: Vec<_> = groups.iter().map(newest).collect();
         let mut probes: JoinSet<()> =
             newest.iter().map(|(group, at)| served(member.clone(), *group, *at)).collect();
+        probes.spawn(served_beside(member.clone(), groups.clone()));
         select! {
             _ = probes.join_next() => visitor.count(|kept| &mut kept.served),
-            is_ready = stays_ready(member, &groups) => if is_ready {
+            is_ready = stays_ready(member) => if is_ready {
                 let case = format!(
                     "node {} has been ready for {:?}, and has served none of these groups at these \
                      revisions: {newest:?}",
@@ -56,20 +56,30 @@ async fn served(member: Member, group: i32, revision: i64) {
     }
 }
 
-async fn stays_ready(member: &Member, groups: &[i32]) -> bool {
+/// A node is also ready for a group that has no clients here. Such groups get the second half of the
+/// time.
+async fn served_beside(member: Member, of_clients: Vec<i32>) {
+    sleep(POLL * (POLLS / 2)).await;
+    let (mut asked, mut probes) = (of_clients, JoinSet::new());
+    while probes.try_join_next().is_none() {
+        for group in admin::groups(member.address).await.unwrap_or_default() {
+            if !asked.contains(&group.id) {
+                asked.push(group.id);
+                probes.spawn(served(member.clone(), group.id, 0));
+            }
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// A node without any group is ready, and has nothing to serve.
+async fn stays_ready(member: &Member) -> bool {
     for _ in 0..POLLS {
         sleep(POLL).await;
         let Ok(present) = admin::groups(member.address).await else { return false };
-        if is_about_other_groups(&present, groups) || !admin::is_ready(member.address).await {
+        if present.is_empty() || !admin::is_ready(member.address).await {
             return false;
         }
     }
     true
-}
-
-/// A node is also ready without a group, or for one that has no clients here. That explains its
-/// answer only while none of the clients' groups knows a leader on it.
-fn is_about_other_groups(present: &[GroupStatus], groups: &[i32]) -> bool {
-    let (probed, others): (Vec<_>, Vec<_>) = present.iter().partition(|it| groups.contains(&it.id));
-    probed.is_empty() || (!others.is_empty() && probed.iter().all(|it| it.leader.is_none()))
 }

@@ -121,9 +121,11 @@ impl Visitor {
         });
     }
 
-    /// Notes a violation with its time, by which its faults are found.
+    /// Notes a violation with its time, by which its faults are found. The verdict names only the
+    /// first of each kind.
     pub(super) fn report(&self, what: &'static str, case: &str) {
         let case = format!("at {:.1} s {case}", self.begun.elapsed().as_secs_f64());
+        eprintln!("{what}: {case}");
         self.book.lock().tally.broken.entry(what).or_insert((case, 0)).1 += 1;
     }
 }

@@ -28,8 +28,8 @@ const GROUPS: u64 = 60;
 const WRITES_PER_GROUP: usize = 100;
 /// Groups that are written to at the same time.
 const WRITERS: usize = 64;
-/// How long the idle cluster is watched.
-const IDLE: Duration = Duration::from_secs(5);
+/// How long the idle cluster is watched. The allocator keeps freed memory for ten seconds.
+const IDLE: Duration = Duration::from_secs(15);
 /// Above what a node with one group needs. Generous: a debug build's allocations and the key-value
 /// service's own memory count, too.
 const BYTES_PER_GROUP_MAX: u64 = 200 << 10;

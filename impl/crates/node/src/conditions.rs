@@ -32,15 +32,18 @@ impl Conditions {
 
     /// Why clients should go to another node, if they should. etcd's clients ask any node for any
     /// key, so each routed group counts. Other groups count only if none of them serves: one that is
-    /// flooded on all its members must not take all nodes out.
+    /// flooded on all its members must not take all nodes out. A sick disk always counts, since a
+    /// group that is idle would meet it with its next write.
     pub fn unready(&self) -> Option<String> {
         let routed = self.routed.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
         let (removed, members): (Vec<_>, Vec<_>) =
             routed.partition(|(_, trouble)| *trouble == Some(Trouble::Removed));
         let deciding = if members.is_empty() { removed } else { members };
-        let is_none_served = self.troubles().count() == self.groups.len();
+        let serves = |it: &Condition| it.trouble.is_none() && it.leader.is_some();
+        let is_none_served = !self.groups.values().any(serves);
+        let is_of_disk = |trouble| matches!(trouble, Trouble::DiskStalled | Trouble::DiskFull);
         (deciding.into_iter().find_map(|(group, trouble)| Some((group, trouble?))))
-            .or_else(|| self.troubles().next().filter(|_| is_none_served))
+            .or_else(|| self.troubles().find(|(_, it)| is_none_served || is_of_disk(*it)))
             .map(|(group, trouble)| explain(group, trouble))
             .or_else(|| {
                 let group = self.routed.first().filter(|_| self.groups.is_empty())?;
@@ -166,15 +169,15 @@ impl EventLoop {
 mod tests {
     use super::*;
 
+    const LEADERLESS: i32 = 9;
+
     /// Groups 1 and 2 are routed.
     fn node(members: &[(i32, Option<Trouble>)]) -> Conditions {
         let id = |id| GroupId::new(id).unwrap();
         let mut node = Conditions { routed: vec![id(1), id(2)], ..Conditions::default() };
         for &(group, trouble) in members {
-            node.set(
-                id(group),
-                Some(Condition { leader: None, trouble, forwards: true, lineage: 0 }),
-            );
+            let leader = (group != LEADERLESS).then_some(NodeId(1));
+            node.set(id(group), Some(Condition { leader, trouble, forwards: true, lineage: 0 }));
         }
         node
     }
@@ -189,6 +192,9 @@ mod tests {
             (&[(1, removed), (3, None)], false),
             (&[(3, None), (4, lag)], true),
             (&[(3, lag)], false),
+            (&[(3, lag), (LEADERLESS, None)], false),
+            (&[(1, None), (3, Some(Trouble::DiskStalled))], false),
+            (&[(3, None), (4, Some(Trouble::DiskFull))], false),
             (&[], false),
         ] {
             assert_eq!(node(members).unready().is_none(), is_ready, "{members:?}");
