@@ -72,11 +72,19 @@ pub(super) struct ElectionTimer {
     deadline: Millis,
     /// The last term in which it knew a leader, or in which its backoff ended.
     led_in: Term,
+    /// The timeout has ended, and the member still follows: one that may not campaign, such as a
+    /// learner, keeps its leader in the core.
+    is_overdue: bool,
 }
 
 impl ElectionTimer {
     pub(super) const fn new(term: Term) -> Self {
-        Self { minimum: Millis::NEVER, deadline: Millis::NEVER, led_in: term }
+        Self { minimum: Millis::NEVER, deadline: Millis::NEVER, led_in: term, is_overdue: false }
+    }
+
+    /// Whether the leader that the core names has been silent for a whole timeout.
+    pub(super) const fn is_overdue(&self) -> bool {
+        self.is_overdue
     }
 
     pub(super) fn reset(&mut self, ctx: &mut Context, core: &Core) {
@@ -130,6 +138,7 @@ impl ElectionTimer {
         ctx.campaigns.end(core.key.local.0); // the last one has failed
         let is_reached = |id| id == ctx.options.node || ctx.reaches(core.group, id);
         let is_out = is_removed || !core.config().is_voter(core.state.id);
+        self.is_overdue = !is_removed;
         if core.leads() || is_out || !core.config().is_quorum(is_reached) {
             return true;
         }
@@ -152,6 +161,7 @@ impl ElectionTimer {
 
     /// Ends the backoff when a leader is known, and keeps or returns the permit with a new role.
     pub(super) fn after_step(&mut self, ctx: &mut Context, core: &Core, is_new_role: bool) {
+        self.is_overdue &= matches!(core.state.role, Role::Follower { heard: false, .. });
         if core.state.leader().is_some() {
             self.led_in = core.state.hard.term;
         }

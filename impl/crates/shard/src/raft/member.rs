@@ -244,7 +244,8 @@ impl Member for Replica {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        self.core.state.leader().filter(|_| self.histories.disputed_by(&self.core).is_none())
+        let is_disputed = self.histories.disputed_by(&self.core).is_some();
+        self.core.state.leader().filter(|_| !is_disputed && !self.election.is_overdue())
     }
 
     fn condition(&self) -> Condition {

@@ -1,7 +1,7 @@
 //! The status of a Raft group, for operators.
 
 use super::{Replica, histories::explain_dispute, space};
-use crate::{context::Context, legacy};
+use crate::{context::Context, legacy, member::Member};
 use roadstead_base::api_types::{
     Configuration, Flow, GroupState, GroupStatus, MemberProgress, Queues, Role,
 };
@@ -20,7 +20,7 @@ pub(super) fn fill(replica: &Replica, status: &mut GroupStatus, ctx: &Context) {
         raft::Role::Leader(_) => Role::Leader,
         raft::Role::Recovering(_) => Role::None,
     };
-    status.leader = state.leader().filter(|_| !is_disputed).map(|leader| leader.0);
+    status.leader = replica.leader().map(|leader| leader.0);
     status.epoch = state.hard.term.0;
     status.first = state.log.base().index.next().0;
     status.last = state.log.last().0;
@@ -81,7 +81,7 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
             silent.join(", ")
         ));
     }
-    if core.state.leader().is_some() {
+    if core.state.leader().is_some() && !replica.election.is_overdue() {
         let rejection = space::rejects_writes(ctx, core).filter(|_| core.leads());
         return rejection.map(|rejection| rejection.to_string());
     }

@@ -8,7 +8,8 @@ use roadstead_base::{
     settings::Limits,
 };
 use roadstead_spec::{
-    NodeId,
+    Index, NodeId,
+    raft::{Goal, NodeSet},
     wire::{
         FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER,
         body::{
@@ -224,6 +225,25 @@ fn a_relayed_read_may_be_repeated_when_its_leader_is_lost() {
         assert_eq!(group.answer(read, within_ms), again);
         assert_eq!(group.sent("Relay").len(), 1);
     }
+}
+
+#[test]
+fn a_learner_that_is_cut_off_knows_no_leader() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, learner, now) = (group.leader, group.third, group.now);
+    let mut voters = NodeSet::of(leader);
+    voters.insert(group.follower);
+    let goal = Goal { voters, learners: NodeSet::of(learner) };
+    group.host(leader).shard.change(now, GROUP, Index(0), goal).unwrap();
+    group.pass(500);
+    let knows = |group: &Group| {
+        (group.status(learner).leader, group.hosts[&learner].shard.counts().leaderless)
+    };
+    assert_eq!(knows(&group), (Some(leader.0), 0));
+    group.disconnect(learner);
+    between(800, group.within(2_100, |group| knows(group) == (None, 1)), 2_100);
+    group.connect(learner);
+    group.within(200, |group| knows(group) == (Some(leader.0), 0));
 }
 
 /// The asker is in a later term than the last entry that the follower has applied.
