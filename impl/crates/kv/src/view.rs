@@ -76,6 +76,18 @@ impl View<'_> {
         if request.lease == 0 || is_attached() { Ok(()) } else { self.leases.check(request.lease) }
     }
 
+    /// The same outside a transaction. There etcd 3.5 names a missing lease before a missing key.
+    pub(super) fn check_single_put(
+        &self,
+        request: &PutRequest<&[u8]>,
+        counting: Counting,
+    ) -> Result<(), KvError> {
+        if request.lease != 0 && self.leases.check(request.lease) == Err(KvError::LeaseNotFound) {
+            return Err(KvError::LeaseNotFound);
+        }
+        self.check_put(request, counting)
+    }
+
     /// Carries out a range request, whose [cost](super::cost) was found to be bearable. Source:
     /// etcd's `executeRange` (`server/etcdserver/txn`).
     pub(super) fn range(

@@ -32,7 +32,7 @@ impl Kv {
         let awaited = command.awaited;
         match request {
             Request::Put(request) => self.write(state, awaited, |writer| {
-                writer.view().check_put(request, budget.counting)?;
+                writer.view().check_single_put(request, budget.counting)?;
                 Ok(Response::Put(writer.put(request)?))
             }),
             Request::DeleteRange(request) => self.write(state, awaited, |writer| {

@@ -37,6 +37,9 @@ impl Naive {
             }
             Request::Put(request) => {
                 check_put(request)?;
+                if request.lease != 0 && !self.leases.contains_key(&request.lease) {
+                    return Err(KvError::LeaseNotFound);
+                }
                 self.can_put(request, &self.at(begin))?;
                 Response::Put(self.put(request, begin))
             }
