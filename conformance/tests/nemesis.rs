@@ -187,7 +187,7 @@ async fn lost_leases_and_locks_are_noticed() {
     let folder = TempDir::new().unwrap();
     let dir = folder.path().join("run");
     let args = ["--ground", "loopback", "--minutes", "0.15", "--faults", "delay"];
-    let run = tokio::task::spawn_blocking({
+    let run = std::thread::spawn({
         let dir = dir.clone();
         move || nemesis_in(&dir, &args)
     });
@@ -197,7 +197,7 @@ async fn lost_leases_and_locks_are_noticed() {
         // It fails before the nodes have started, and after they have stopped.
         let _ = take_leases_and_locks(&dir).await;
     }
-    let (output, outcome) = run.await.unwrap();
+    let (output, outcome) = run.join().unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
     let violations = outcome["violations"].to_string();
     for what in ["loses a lease that it renews", "loses a lock while its lease lives"] {
