@@ -10,7 +10,6 @@ use serde_json::Value;
 use std::{
     env,
     fs::{self, File},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
@@ -531,23 +530,21 @@ pub fn from_env(name: &str) -> Option<u64> {
         .map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
 }
 
-/// What the files below a folder take on the disk, in bytes.
-pub fn disk_usage(path: &Path) -> u64 {
-    match fs::read_dir(path) {
-        Ok(folder) => folder.flatten().map(|entry| disk_usage(&entry.path())).sum(),
-        Err(_) => path.metadata().map_or(0, |file| file.blocks() * 512),
-    }
-}
-
 /// Waits for a condition, with a deadline.
 #[track_caller]
-pub fn until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
+pub fn until<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
+    until_within(DEADLINE, what, condition)
+}
+
+/// [`until`], for what may take longer than [`DEADLINE`].
+#[track_caller]
+pub fn until_within<T>(limit: Duration, what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
         if let Some(value) = condition() {
             return value;
         }
-        assert!(begun.elapsed() < DEADLINE, "waited in vain for {what}");
+        assert!(begun.elapsed() < limit, "waited in vain for {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

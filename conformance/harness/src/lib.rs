@@ -7,3 +7,4 @@ pub mod cluster;
 pub mod embedded;
 pub mod mounts;
 pub mod protocols;
+pub mod usage;

@@ -9,7 +9,7 @@ use roadstead::{
     NodeId,
     config::{EtcdConfig, Protocol},
 };
-use roadstead_harness::{cluster::disk_usage, embedded::DEADLINE};
+use roadstead_harness::{embedded::DEADLINE, usage::disk_usage};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, request_op::Request};
 use std::time::{Duration, Instant};
 use tonic::transport::Channel;

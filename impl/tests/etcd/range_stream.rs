@@ -85,7 +85,7 @@ on_both_protocols! {
 
 /// Goal: pages are read as the client takes them, all at one revision, and sent in messages that a
 /// client takes by default. Method: the first page is more than flow control lets pass; the last key
-/// changes while two streams stand still, and history is compacted before the second goes on.
+/// changes while two streams are not read, and history is compacted before the second goes on.
 #[tokio::test]
 async fn a_slow_reader_sees_one_revision_until_that_is_compacted() {
     let ours = Alone::start(Protocol::Raft).await;
@@ -115,7 +115,7 @@ async fn a_slow_reader_sees_one_revision_until_that_is_compacted() {
 }
 
 /// Goal: a stream that requires a leader reads no further page without one, although the member
-/// could answer it alone. Method: as above, the stream stands still within its first page.
+/// could answer it alone. Method: as above, flow control stops the stream in its first page.
 #[tokio::test]
 async fn a_stream_that_requires_a_leader_ends_without_one() {
     let mut cluster = Cluster::of(Protocol::Raft).await;

@@ -6,8 +6,8 @@
 //! -- --nocapture --include-ignored --test-threads 1`
 
 use crate::{
-    cluster::{Cluster, disk_usage, from_env, until},
-    usage::Usage,
+    cluster::{Cluster, from_env, until, until_within},
+    usage::{Usage, disk_usage},
     writers::{Load, kv},
 };
 use roadstead::{
@@ -145,9 +145,7 @@ fn many_keys_give_memory_and_disk_space_back() {
         kv.compact(CompactRequest { revision }).await.unwrap();
     });
     let begun = Instant::now();
-    while memory() > memory_max || disk() > disk_max {
-        assert!(begun.elapsed() < 4 * PATIENCE, "still {}", sizes());
-        std::thread::sleep(Duration::from_millis(500));
-    }
+    until_within(4 * PATIENCE, "small folders", || (disk() <= disk_max).then_some(()));
+    until_within(4 * PATIENCE, "little memory", || (memory() <= memory_max).then_some(()));
     eprintln!("{:.0?} after the compaction: {}", begun.elapsed(), sizes());
 }

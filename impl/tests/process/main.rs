@@ -36,7 +36,6 @@ mod small_disk;
 mod snapshot;
 mod start;
 mod transcripts;
-mod usage;
 mod writers;
 
-use roadstead_harness::{admin, cluster, mounts};
+use roadstead_harness::{admin, cluster, mounts, usage};

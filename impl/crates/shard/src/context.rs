@@ -264,16 +264,17 @@ impl Context {
     }
 
     /// Stops waiting for the answers to such forwarded requests. The outcome of a write is then
-    /// unknown. A query has had no effect, so its client may ask again.
-    pub(crate) fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool, why: &str) {
+    /// unknown, so it is abandoned only at its deadline or with its connection. A query has had no
+    /// effect, so its client may ask again.
+    pub(crate) fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool) {
         for number in self.forwarded.find(is_such) {
             let Some(asked) = self.forwarded.remove(number) else { continue };
-            let response = if !asked.is_query {
-                Response::Unknown { why: why.into() }
-            } else if asked.deadline <= self.now {
-                Response::Rejected(Rejection::DeadlineExceeded)
-            } else {
-                Response::Rejected(Rejection::NotLeader { leader: None })
+            let unknown = |why: &str| Response::Unknown { why: why.into() };
+            let response = match (asked.is_query, asked.deadline <= self.now) {
+                (false, true) => unknown("the leader did not answer before the deadline"),
+                (false, false) => unknown("the connection to the leader broke"),
+                (true, true) => Response::Rejected(Rejection::DeadlineExceeded),
+                (true, false) => Response::Rejected(Rejection::NotLeader { leader: None }),
             };
             self.reply(asked.group, asked.reply, response);
         }

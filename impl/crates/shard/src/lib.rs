@@ -316,10 +316,10 @@ impl Shard {
                 self.ctx.targets.down(peer);
                 self.peer_down(peer);
             }
-            Input::AnswersLost(peer) => self.forwarded_unknown(|write| write.to == peer),
+            Input::AnswersLost(peer) => self.ctx.abandon_forwarded(|asked| asked.to == peer),
             Input::BulkDown(peer) => {
                 self.for_each(|replica, ctx| replica.bulk_lost(ctx, peer));
-                self.forwarded_unknown(|write| write.to == peer && write.lane == Lane::Bulk);
+                self.ctx.abandon_forwarded(|asked| asked.to == peer && asked.lane == Lane::Bulk);
             }
             Input::LegacyUp { peer, conn } => {
                 self.ctx.legacy.up(self.ctx.now, self.ctx.options.node, peer, conn)
@@ -405,7 +405,7 @@ impl Shard {
     /// What was sent to `peer` may be lost.
     fn peer_down(&mut self, peer: NodeId) {
         self.for_each(|replica, ctx| replica.unreachable(ctx, peer));
-        self.forwarded_unknown(|write| write.to == peer);
+        self.ctx.abandon_forwarded(|asked| asked.to == peer);
     }
 
     fn tick(&mut self) {
@@ -426,8 +426,7 @@ impl Shard {
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;
         let now = self.ctx.now;
-        let why = "the leader did not answer before the deadline";
-        self.ctx.abandon_forwarded(|write| write.deadline <= now, why);
+        self.ctx.abandon_forwarded(|asked| asked.deadline <= now);
         self.legacy_tick();
     }
 }

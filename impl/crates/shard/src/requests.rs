@@ -1,10 +1,7 @@
 //! Hands each request to its group, and answers those that no group holds any more: queries that
 //! the applier has done, and forwarded writes whose answer will not come.
 
-use super::{
-    Rejection, ReplyTo, Request, Response, Shard, forwards::Forwarded, member::Origin,
-    queries::Asked,
-};
+use super::{Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked};
 use roadstead_applier::{GroupKey, QueryId};
 use roadstead_spec::GroupId;
 use roadstead_store::prefix::Local;
@@ -67,10 +64,5 @@ impl Shard {
         self.ctx.counters.queries += 1;
         self.ctx.latencies.reads.record(self.ctx.lasted(since));
         self.ctx.reply(group, reply, response);
-    }
-
-    /// These forwarded writes, or their answers, may be lost on a connection that broke.
-    pub(super) fn forwarded_unknown(&mut self, is_lost: impl Fn(&Forwarded) -> bool) {
-        self.ctx.abandon_forwarded(is_lost, "the connection to the leader broke");
     }
 }

@@ -313,7 +313,7 @@ impl Replica {
         let before = std::mem::replace(&mut self.reader, leader);
         if let Some(old) = before.filter(|old| core.state.leader() != Some(*old)) {
             let went_there = |it: &Forwarded| it.is_query && (it.group, it.to) == (core.group, old);
-            ctx.abandon_forwarded(went_there, "the leader has changed");
+            ctx.abandon_forwarded(went_there);
         }
         if leader.is_some() && (has_risen || leader != before) {
             self.intake.reject_reads(ctx, &Rejection::NotLeader { leader });

@@ -1,16 +1,16 @@
-//! What a process uses, as Linux counts it.
+//! What a process and its folder use, as Linux counts it.
 
-use std::fs;
+use std::{fs, os::unix::fs::MetadataExt, path::Path};
 
 /// CPU time and memory of a process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Usage {
+pub struct Usage {
     /// User and system time of all threads so far.
-    pub(crate) cpu_seconds: f64,
+    pub cpu_seconds: f64,
     /// Memory that is not swapped out.
-    pub(crate) resident_bytes: u64,
+    pub resident_bytes: u64,
     /// Of that, what no file backs: the heap and the stacks.
-    pub(crate) anonymous_bytes: u64,
+    pub anonymous_bytes: u64,
 }
 
 /// Linux counts CPU time of processes in hundredths of a second, whatever the kernel's own tick is
@@ -18,7 +18,8 @@ pub(crate) struct Usage {
 const TICKS_PER_SECOND: f64 = 100.0;
 
 impl Usage {
-    pub(crate) fn of(pid: u32) -> Self {
+    /// Of a process that runs.
+    pub fn of(pid: u32) -> Self {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
         // The name is in parentheses and may hold anything; utime and stime are the 12th and 13th
         // fields after it.
@@ -34,5 +35,13 @@ impl Usage {
             resident_bytes: bytes("VmRSS:"),
             anonymous_bytes: bytes("RssAnon:"),
         }
+    }
+}
+
+/// What the files below a folder take on the disk, in bytes.
+pub fn disk_usage(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(folder) => folder.flatten().map(|entry| disk_usage(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.blocks() * 512),
     }
 }
