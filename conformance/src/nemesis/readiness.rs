@@ -48,12 +48,18 @@ pub(super) async fn run(visitor: Visitor, member: usize, groups: Vec<i32>) {
 async fn served(member: Member, group: i32, revision: i64) {
     let mut kv = KvClient::new(member.channel.clone());
     let read = pb::RangeRequest { key: "nothing".into(), ..Default::default() };
-    while kv.range(to(group, read.clone())).await.is_err() {
-        sleep(POLL).await;
-    }
-    while member.watch_from_now(group).await.is_none_or(|behind| behind < revision) {
-        sleep(POLL).await;
-    }
+    let reads = async {
+        while kv.range(to(group, read.clone())).await.is_err() {
+            sleep(POLL).await;
+        }
+    };
+    let watches = async {
+        while member.watch_from_now(group).await.is_none_or(|behind| behind < revision) {
+            sleep(POLL).await;
+        }
+    };
+    // Side by side, since each of the two may take the time of a request.
+    tokio::join!(reads, watches);
 }
 
 /// A node is also ready for a group that has no clients here. Such groups get the second half of the

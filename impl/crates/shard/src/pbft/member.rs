@@ -185,11 +185,11 @@ impl Member for Replica {
         let core = &self.core;
         self.checkpoints.check_overdue(ctx, core, &self.log);
 
-        self.timer.update(ctx, core, &self.peers, &self.batcher);
+        let oldest = self.clients.bundles.oldest(core.committed());
+        self.timer.update(ctx, core, &self.peers, &self.batcher, oldest);
         if self.timer.poll_retransmit(ctx, core) {
             self.sender.retransmit(ctx, core, &self.log);
         }
-        let oldest = self.clients.bundles.oldest(core.committed());
         // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.
         if core.leads() && (self.timer.is_cut_off || self.timer.is_stuck(ctx, core)) {
             self.clients.intake.report_outage(ctx);
@@ -261,7 +261,8 @@ impl Member for Replica {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        (self.core.state.hard.entered && !self.timer.is_cut_off).then(|| self.core.primary())
+        let is_served = !self.timer.is_cut_off && !self.timer.is_unserved;
+        (self.core.state.hard.entered && is_served).then(|| self.core.primary())
     }
 
     fn condition(&self) -> Condition {
@@ -345,8 +346,11 @@ impl Replica {
             Some(format!("{quorum} of {members} members are needed; not reachable: {away}"))
         } else if self.timer.is_cut_off {
             Some(format!("{quorum} members are needed, and fewer are heard"))
+        } else if !core.state.hard.entered {
+            Some(format!("view {} is about to begin", core.view()))
         } else {
-            (!core.state.hard.entered).then(|| format!("view {} is about to begin", core.view()))
+            let why = "this node's requests are not committed; check the disks and the network";
+            self.timer.is_unserved.then(|| why.to_owned())
         }
     }
 }

@@ -45,6 +45,9 @@ pub(super) struct ViewChangeTimer {
     /// No quorum has been heard for a while. The member stays in its view, since nobody leaves one
     /// alone, but for its clients there is no primary.
     pub(super) is_cut_off: bool,
+    /// A request of this node has waited for its commit for half of its time. Views may begin and
+    /// serve others meanwhile, but for this node's clients there is no primary.
+    pub(super) is_unserved: bool,
 }
 
 impl ViewChangeTimer {
@@ -77,7 +80,17 @@ impl ViewChangeTimer {
     }
 
     /// Stops waiting for bundles that have reached the log, and checks whether a quorum is heard.
-    pub(super) fn update(&mut self, ctx: &Context, core: &Core, peers: &Peers, batcher: &Batcher) {
+    /// `request`: since when this node's oldest bundle waits.
+    pub(super) fn update(
+        &mut self,
+        ctx: &Context,
+        core: &Core,
+        peers: &Peers,
+        batcher: &Batcher,
+        request: Option<Millis>,
+    ) {
+        let patience = ctx.options.timers.request_timeout.as_millis() as u64 / 2;
+        self.is_unserved = request.is_some_and(|since| ctx.now.since(since) >= patience);
         self.relayed.retain(|by, (bundle, _)| !batcher.is_logged(*by, *bundle));
         let is_recent = |at: &&Millis| ctx.now.since(**at) < REQUEST_TIMEOUTS * timeout_ms(ctx);
         let heard = peers.last_heard.values().filter(is_recent).count();

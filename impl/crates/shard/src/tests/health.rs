@@ -323,6 +323,20 @@ fn a_primary_without_a_quorum_stops_the_clock() {
     assert_eq!(group.commands(primary), 2);
 }
 
+/// Method: a backup's requests are lost, and all else arrives, so the view goes on.
+#[test]
+fn a_backup_whose_requests_are_not_committed_knows_no_leader() {
+    let mut group = Group::new(Kind::Pbft);
+    let (primary, backup) = (group.leader, group.third);
+    group.lose(move |sent| sent.from == backup && sent.name.ends_with("Requests"));
+    group.read(backup, Linearizable);
+    between(2_400, group.within(3_000, |group| group.status(backup).leader.is_none()), 2_700);
+    assert!(group.status(backup).unavailable.unwrap().contains("requests are not committed"));
+    assert_eq!(group.status(primary).leader, Some(primary.0));
+    group.lose(|_| false);
+    group.within(3_000, |group| group.status(backup).leader == Some(primary.0));
+}
+
 fn renewals_pass_a_tight_disk_and_a_full_queue(kind: Kind) {
     let mut group = Group::with(kind, Limits { group_writes: 2, ..Limits::default() });
     for node in [group.leader, group.follower] {
