@@ -30,10 +30,10 @@ pub(super) async fn run(visitor: Visitor, member: usize, groups: Vec<i32>) {
         probes.spawn(served_beside(member.clone(), groups.clone()));
         select! {
             _ = probes.join_next() => visitor.count(|kept| &mut kept.served),
-            is_ready = stays_ready(member) => if is_ready {
+            led = stays_ready(member) => if let Some(led) = led {
                 let case = format!(
                     "node {} has been ready for {:?}, and has served none of these groups at these \
-                     revisions: {newest:?}",
+                     revisions: {newest:?}; groups with a leader, poll by poll: {led:?}",
                     member.id,
                     POLL * POLLS
                 );
@@ -62,10 +62,11 @@ async fn served(member: Member, group: i32, revision: i64) {
     tokio::join!(reads, watches);
 }
 
-/// A node is also ready for a group that has no clients here. Such groups get the second half of the
-/// time.
+/// A node is also ready for a group that has no clients here. It may be removed at any time, so it
+/// is asked from the start.
 async fn served_beside(member: Member, of_clients: Vec<i32>) {
-    sleep(POLL * (POLLS / 2)).await;
+    // The groups of clients go first.
+    let first = sleep(POLL * (POLLS / 2));
     let (mut asked, mut probes) = (of_clients, JoinSet::new());
     while probes.try_join_next().is_none() {
         for group in admin::groups(member.address).await.unwrap_or_default() {
@@ -76,16 +77,20 @@ async fn served_beside(member: Member, of_clients: Vec<i32>) {
         }
         sleep(POLL).await;
     }
+    first.await;
 }
 
-/// A node without any group is ready, and has nothing to serve.
-async fn stays_ready(member: &Member) -> bool {
+/// A node without any group is ready, and has nothing to serve. Returns the groups that had a
+/// leader at each poll.
+async fn stays_ready(member: &Member) -> Option<Vec<Vec<i32>>> {
+    let mut led = Vec::new();
     for _ in 0..POLLS {
         sleep(POLL).await;
-        let Ok(present) = admin::groups(member.address).await else { return false };
+        let present = admin::groups(member.address).await.ok()?;
         if present.is_empty() || !admin::is_ready(member.address).await {
-            return false;
+            return None;
         }
+        led.push(present.iter().filter(|it| it.leader.is_some()).map(|it| it.id).collect());
     }
-    true
+    Some(led)
 }

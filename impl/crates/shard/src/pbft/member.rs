@@ -185,11 +185,12 @@ impl Member for Replica {
         let core = &self.core;
         self.checkpoints.check_overdue(ctx, core, &self.log);
 
-        let oldest = self.clients.bundles.oldest(core.committed());
-        self.timer.update(ctx, core, &self.peers, &self.batcher, oldest);
+        let unserved = self.clients.bundles.oldest(self.apply.released);
+        self.timer.update(ctx, core, &self.peers, &self.batcher, unserved);
         if self.timer.poll_retransmit(ctx, core) {
             self.sender.retransmit(ctx, core, &self.log);
         }
+        let oldest = self.clients.bundles.oldest(core.committed());
         // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.
         if core.leads() && (self.timer.is_cut_off || self.timer.is_stuck(ctx, core)) {
             self.clients.intake.report_outage(ctx);

@@ -45,8 +45,8 @@ pub(super) struct ViewChangeTimer {
     /// No quorum has been heard for a while. The member stays in its view, since nobody leaves one
     /// alone, but for its clients there is no primary.
     pub(super) is_cut_off: bool,
-    /// A request of this node has waited for its commit for half of its time. Views may begin and
-    /// serve others meanwhile, but for this node's clients there is no primary.
+    /// A request of this node has waited for half of its time, for its commit or this node's disk.
+    /// Views may serve others meanwhile, but for this node's clients there is no primary.
     pub(super) is_unserved: bool,
 }
 
@@ -80,7 +80,7 @@ impl ViewChangeTimer {
     }
 
     /// Stops waiting for bundles that have reached the log, and checks whether a quorum is heard.
-    /// `request`: since when this node's oldest bundle waits.
+    /// `request`: since when this node's oldest bundle waits to be executed.
     pub(super) fn update(
         &mut self,
         ctx: &Context,
