@@ -4,6 +4,8 @@ mod admin;
 mod bench;
 mod dev;
 mod etcd_server;
+mod from_etcd;
+mod input;
 mod node;
 mod old_nodes;
 mod silent;

@@ -66,7 +66,7 @@ fn keys_must_be_known() {
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         listen, peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log",
+         listen, peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup",
     );
     append(
         "[timers]\nheartbeat = 3\n",
@@ -121,8 +121,8 @@ fn values_must_be_of_their_type_and_in_range() {
     );
     check(
         "node = 1",
-        "node = \"1\"",
-        "folder/n1.toml:1: node: the string \"1\" is not allowed; write a whole number, 1 to \
+        "node = true",
+        "folder/n1.toml:1: node: true is not allowed; write a whole number, 1 to \
          2147483647",
     );
     check(
@@ -252,10 +252,8 @@ fn routes_must_make_sense() {
         &format!("folder/n1.toml:21: [[route]] 1: prefix: \"\" is not allowed; allowed: {prefix}"),
     );
     append(
-        "[[route]]\nprefix = 7\ngroup = 5\n",
-        &format!(
-            "folder/n1.toml:21: [[route]] 1: prefix: the number 7 is not allowed; write {prefix}"
-        ),
+        "[[route]]\nprefix = true\ngroup = 5\n",
+        &format!("folder/n1.toml:21: [[route]] 1: prefix: true is not allowed; write {prefix}"),
     );
     append(
         "[[route]]\nprefix = \"/a/\"\ngroup = 2147483648\n",

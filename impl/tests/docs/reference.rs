@@ -90,7 +90,13 @@ async fn scrape() -> String {
     let silent_peer = TcpListener::bind(listen).await.unwrap();
     let mut options = NodeOptions::in_memory(NodeId(1), listen);
     options.peers.insert(NodeId(2), silent_peer.local_addr().unwrap().to_string());
-    let node = Launcher::bind(listen, options).await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let schedule = roadstead::config::BackupSchedule::new(
+        folder.path(),
+        std::time::Duration::MAX,
+        1.try_into().unwrap(),
+    );
+    let node = Launcher::builder(options).back_up(schedule).bind(listen).await.unwrap();
     let group = GroupOptions::raft(GroupId::DEFAULT, "kv", &[NodeId(1)]);
     node.add_group_of_service(group).await.unwrap();
 

@@ -7,12 +7,13 @@ use crate::{
     support::{TOKEN, says, set_service},
 };
 use roadstead::{config::Protocol, keys::SecretKey, service};
+use roadstead_backup::file::{Reader, Record};
 use std::{
     fs,
     io::{self, Write},
     os::unix::fs::PermissionsExt,
     panic::{AssertUnwindSafe, catch_unwind},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Output},
     sync::mpsc,
     thread,
@@ -89,6 +90,7 @@ const COLUMNS: &[Column] = &[
     ("log", Life::read_the_log),
     ("digests", Life::compare_digests),
     ("refusal", Life::ask_what_is_wrong),
+    ("backup", Life::restore_after_a_disaster),
 ];
 
 /// Entries after which members compact their logs, and those that they keep.
@@ -256,6 +258,52 @@ impl Life {
         assert_ne!(before, after);
     }
 
+    /// Saves under load, destroys all folders, and restores: as it was, and as a Raft group 9.
+    fn restore_after_a_disaster(&mut self) {
+        let (mut saver, user) = (User { count: 0, ..self.user.clone() }, &mut self.user);
+        let listing = thread::scope(|scope| {
+            let saving = scope.spawn(|| saver.does("backup save all.backup --json"));
+            while !saving.is_finished() {
+                user.changes("");
+            }
+            serde_json::from_str::<serde_json::Value>(&saving.join().unwrap()).unwrap()
+        });
+        self.cluster.kill_all();
+        self.cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+        self.cluster.start_all();
+        saver.does("backup restore all.backup");
+        saver.does("backup restore all.backup --to 9 --consensus-protocol raft");
+        let digests = |user: &User| {
+            [GROUP, 9].map(|group| {
+                let equal = || {
+                    Some(user.runs(&format!("group digest {group} --json")))
+                        .filter(|it| it.status.success())
+                };
+                serde_json::from_slice::<serde_json::Value>(&until("equal digests", equal).stdout)
+                    .unwrap()["1"]["sha256"]
+                    .clone()
+            })
+        };
+        let (restored, has_clock) = (digests(&saver), saver.row.service == "contract");
+        if has_clock {
+            // The leader writes the time into the state, so its eight bytes may differ.
+            saver.does("backup save again.backup --group 9");
+            let [then, now] =
+                ["all.backup", "again.backup"].map(|it| items(&saver.folder.join(it)));
+            assert_eq!(then.len(), now.len());
+            assert!(then.iter().zip(&now).filter(|(then, now)| then != now).count() <= 8);
+        } else {
+            assert_eq!(restored, [(); 2].map(|()| listing["groups"][0]["sha256"].clone()));
+        }
+        for group in [GROUP, 9] {
+            saver.count = self.user.count;
+            saver.changes(&format!("--group {group}"));
+        }
+        // Both have taken the very same signed transaction.
+        let [same, other] = digests(&saver);
+        assert!(same == other || has_clock);
+    }
+
     fn ask_what_is_wrong(&mut self) {
         let other = if self.user.row.service == "kv" { "ledger list" } else { "kv put a b" };
         for (command, why) in [self.user.row.wrong, (other, "has another service")] {
@@ -267,7 +315,19 @@ impl Life {
     }
 }
 
+/// All keys and values in a backup.
+fn items(file: &Path) -> Vec<u8> {
+    let (mut reader, mut all) = (Reader::new(fs::File::open(file).unwrap()).unwrap(), Vec::new());
+    while let Some(record) = reader.record().unwrap() {
+        if let Record::Items(items) = record {
+            all.extend(items);
+        }
+    }
+    all
+}
+
 /// Somebody at a terminal.
+#[derive(Clone)]
 struct User {
     row: &'static Row,
     folder: PathBuf,

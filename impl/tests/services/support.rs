@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::{fmt::Debug, fs};
 
-pub(crate) const TOKEN: &str = include_str!("../../../docs/examples/services/Token.json");
+pub(crate) const TOKEN: &str = include_str!("../../crates/bench/data/Token.json");
 
 /// Whatever a test asks of it is also checked for determinism, at the test's end.
 pub(crate) struct Machine {

@@ -1,10 +1,11 @@
 //! Deduplication: records the client commands ([`roadstead_spec::sessions`]) and PBFT bundles that
-//! were executed. It changes in one batch with the data, and is part of a snapshot.
+//! were executed, and how far a [restore](super::restore) is. It changes in one batch with the
+//! data, and is part of a snapshot.
 //!
 //! A node's bundles are executed in the order of their numbers. One that is ordered after a later
 //! one is skipped: its node sees that, and submits the commands again under a new number.
 
-use super::{failure::Failure, job::StateEpoch};
+use super::{failure::Failure, job::StateEpoch, restore::Restore};
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Read, Space},
@@ -28,6 +29,7 @@ pub(super) struct Executed {
     /// Boot and number of each member's newest bundle.
     bundles: BTreeMap<NodeId, (u64, u64)>,
     clients: Table,
+    pub(super) restore: Restore,
     /// Records that are newer than what is stored.
     changed: BTreeSet<Record>,
     /// The newest answers to verifying clients that the table keeps only a digest of. Otherwise
@@ -43,12 +45,15 @@ const LARGE_BYTES_MAX: usize = 2 << 20;
 enum Record {
     Bundles,
     Horizon,
+    Restore,
     Session(Client),
 }
 
 // Their keys lie behind that of the applied entry.
 const BUNDLES: &[u8] = b"executed";
 const HORIZON: &[u8] = b"horizon";
+/// Release 0.2 knows no such key, and does not open the group either.
+const RESTORE: &[u8] = b"restore";
 const SESSION: u8 = b's';
 
 impl Executed {
@@ -56,10 +61,12 @@ impl Executed {
     pub(super) fn read(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Self, Failure> {
         let prefix = prefix::state_applied(local, epoch.0);
         let (mut bundles, mut horizon, mut sessions) = (BTreeMap::new(), Index(0), BTreeMap::new());
+        let mut restore = Restore::default();
         let mut take = |key: &[u8], value: &[u8]| {
             match key.strip_prefix(prefix.as_slice()) {
                 Some(BUNDLES) => bundles = record::decode(key, value)?,
                 Some(HORIZON) => horizon = record::decode(key, value)?,
+                Some(RESTORE) => restore = record::decode(key, value)?,
                 Some([SESSION, client @ ..]) => {
                     let client = postcard::from_bytes(client).map_err(|_| RecordError::Content)?;
                     sessions.insert(client, record::decode(key, value)?);
@@ -75,23 +82,34 @@ impl Executed {
         })
         .map_err(|error| Failure::Unreadable(error.to_string()))?;
         taken.map_err(|error| Failure::Unreadable(error.to_string()))?;
-        Ok(Self { bundles, clients: Table::new(horizon, sessions), ..Self::default() })
+        Ok(Self { bundles, clients: Table::new(horizon, sessions), restore, ..Self::default() })
     }
 
     /// As it travels with a snapshot, unless it is empty. Equal tables give equal bytes.
     pub(super) fn to_bytes(&self) -> Option<Vec<u8>> {
         let (horizon, sessions) = (self.clients.horizon(), self.clients.sessions());
-        let is_empty = self.bundles.is_empty() && sessions.is_empty();
-        postcard::to_stdvec(&(&self.bundles, horizon, sessions)).ok().filter(|_| !is_empty)
+        let table = postcard::to_stdvec(&(&self.bundles, horizon, sessions)).ok()?;
+        if self.restore != Restore::default() {
+            return postcard::to_extend(&self.restore, table).ok();
+        }
+        (!self.bundles.is_empty() || !sessions.is_empty()).then_some(table)
     }
 
     /// What came with a snapshot, to be written.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (bundles, horizon, sessions) = postcard::from_bytes(bytes).ok()?;
+        let ((bundles, horizon, sessions), rest) = postcard::take_from_bytes(bytes).ok()?;
+        let restore =
+            if rest.is_empty() { Restore::default() } else { postcard::from_bytes(rest).ok()? };
         let clients = Table::new(horizon, sessions);
         let sessions = clients.sessions().keys().copied().map(Record::Session);
-        let changed = sessions.chain([Record::Bundles, Record::Horizon]).collect();
-        Some(Self { bundles, clients, changed, large: VecDeque::new() })
+        let changed = sessions.chain([Record::Bundles, Record::Horizon, Record::Restore]).collect();
+        Some(Self { bundles, clients, restore, changed, large: VecDeque::new() })
+    }
+
+    /// The record of restores, to be changed.
+    pub(super) fn restore_mut(&mut self) -> &mut Restore {
+        self.changed.insert(Record::Restore);
+        &mut self.restore
     }
 
     /// Whether this bundle's commands are executed now; they are not a second time.
@@ -162,6 +180,7 @@ impl Executed {
             let key = match changed {
                 Record::Bundles => prefix.key(BUNDLES),
                 Record::Horizon => prefix.key(HORIZON),
+                Record::Restore => prefix.key(RESTORE),
                 Record::Session(of) => {
                     prefix.key(&postcard::to_stdvec(&(SESSION, of)).unwrap_or_default())
                 }
@@ -169,6 +188,8 @@ impl Executed {
             let value = match changed {
                 Record::Bundles => Some(record::encode(&key, &self.bundles)),
                 Record::Horizon => Some(record::encode(&key, &self.clients.horizon())),
+                Record::Restore => (self.restore != Restore::default())
+                    .then(|| record::encode(&key, &self.restore)),
                 Record::Session(of) => {
                     self.clients.sessions().get(&of).map(|it| record::encode(&key, it))
                 }

@@ -19,6 +19,7 @@ use super::{
 };
 use roadstead_base::{
     engine::{Batch, EngineError, Read},
+    restore,
     state_machine::StateMachine,
 };
 use roadstead_store::{entry::Entry, prefix};
@@ -35,6 +36,8 @@ pub(super) struct Group {
     pub(super) applied: EntryId,
     /// `applied` when a checkpoint last reported it.
     pub(super) reported: EntryId,
+    /// Whether it was last reported as closed by a restore.
+    pub(super) is_reported_closed: bool,
     pub(super) machine: Machine,
     /// After which entry the data was found to differ from that of a quorum.
     pub(super) corrupt_at: Option<Index>,
@@ -100,6 +103,7 @@ impl Group {
             has_older_epochs: false,
             applied: EntryId::default(),
             reported: EntryId::default(),
+            is_reported_closed: false,
             is_slow: machine.is_slow(),
             queries: VecDeque::new(),
             machine: Machine::Running(machine),
@@ -131,9 +135,19 @@ impl Group {
         if self.applied.index < log_base {
             return Err(Failure::StateLost { applied: self.applied, log_base });
         }
-        self.executed = Executed::read(read, local, self.epoch)?;
-        let Machine::Running(machine) = &mut self.machine else { return Ok(()) };
-        machine.open(&View::new(read, &self.keys), self.applied)
+        self.open_data(read)
+    }
+
+    /// The machine of a closed group gets the data when that is whole.
+    fn open_data(&mut self, read: &dyn Read) -> Result<(), Failure> {
+        self.executed = Executed::read(read, self.key.local, self.epoch)?;
+        let restore = &self.executed.restore;
+        match &mut self.machine {
+            Machine::Running(machine) if !restore.is_closed() => {
+                machine.open(restore.origin.as_ref(), &View::new(read, &self.keys), self.applied)
+            }
+            Machine::Running(_) | Machine::Failed(_) => Ok(()),
+        }
     }
 
     /// Uses the data of another epoch from now on; the machine rebuilds what it keeps in memory.
@@ -142,14 +156,7 @@ impl Group {
         self.applied = at;
         self.staging = None;
         self.keys = Keys::new(prefix::state_data(self.key.local, epoch.0));
-        let opened = Executed::read(read, self.key.local, epoch).and_then(|executed| {
-            self.executed = executed;
-            match &mut self.machine {
-                Machine::Running(machine) => machine.open(&View::new(read, &self.keys), at),
-                Machine::Failed(_) => Ok(()),
-            }
-        });
-        if let Err(failure) = opened {
+        if let Err(failure) = self.open_data(read) {
             self.fail(failure);
         }
     }
@@ -332,14 +339,20 @@ impl Group {
         Ok(ends)
     }
 
+    /// The machine, unless the group has failed or is being restored.
+    fn serving(&self) -> Option<&Fenced> {
+        let Machine::Running(machine) = &self.machine else { return None };
+        (!self.executed.restore.is_closed()).then_some(machine)
+    }
+
     /// Whether the machine wants to know how time passes.
     pub(super) fn waits_for_time(&self) -> bool {
-        matches!(&self.machine, Machine::Running(machine) if machine.waits_for_time())
+        self.serving().is_some_and(Fenced::waits_for_time)
     }
 
     /// Whether it wants to know that more often.
     pub(super) fn has_background_work(&self) -> bool {
-        matches!(&self.machine, Machine::Running(machine) if machine.has_background_work())
+        self.serving().is_some_and(Fenced::has_background_work)
     }
 
     /// Tells the machine how much time has passed; the commands that it has for the leader.
@@ -349,26 +362,29 @@ impl Group {
         new_leader: bool,
     ) -> Result<Vec<Bytes>, Failure> {
         let told = match &mut self.machine {
-            Machine::Running(machine) => machine.time_passed(elapsed, new_leader, self.applied),
-            Machine::Failed(_) => Ok(Vec::new()),
+            Machine::Running(machine) if !self.executed.restore.is_closed() => {
+                machine.time_passed(elapsed, new_leader, self.applied)
+            }
+            Machine::Running(_) | Machine::Failed(_) => Ok(Vec::new()),
         };
         told.inspect_err(|failure| self.fail(failure.clone()))
     }
 
     /// Whether the machine says that a query takes long.
     pub(super) fn takes_long(&self, query: &[u8], read: &dyn Read) -> bool {
-        match &self.machine {
-            Machine::Running(machine) => machine.takes_long(query, &View::new(read, &self.keys)),
-            Machine::Failed(_) => false,
-        }
+        let machine = self.serving().filter(|_| !restore::is_message(query));
+        machine.is_some_and(|machine| machine.takes_long(query, &View::new(read, &self.keys)))
     }
 
     /// Asks the machine, whose data must be committed.
     pub(super) fn query(&self, query: &[u8], read: &dyn Read) -> Result<Bytes, Failure> {
+        let (view, record) = (View::new(read, &self.keys), &self.executed.restore);
         match &self.machine {
-            Machine::Running(machine) => {
-                machine.query(query, &View::new(read, &self.keys), self.applied)
+            Machine::Running(machine) if restore::is_message(query) => {
+                record.query(query, machine, &view, self.applied)
             }
+            Machine::Running(_) if record.is_closed() => Ok(restore::refusal()),
+            Machine::Running(machine) => machine.query(query, &view, self.applied),
             Machine::Failed(failure) => Err(failure.clone()),
         }
     }

@@ -30,6 +30,7 @@ mod host;
 mod job;
 mod machine;
 mod queries;
+mod restore;
 mod run;
 mod sending;
 mod snapshots;
@@ -53,6 +54,8 @@ pub use job::{
 };
 #[doc(hidden)]
 pub use machine::panic_text;
+#[doc(hidden)]
+pub use restore::{Standing, standing};
 pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
 pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};

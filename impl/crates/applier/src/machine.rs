@@ -2,18 +2,18 @@
 //! [`Failure`] of that group only.
 
 use bytes::Bytes;
-use roadstead_spec::EntryId;
+use roadstead_spec::{EntryId, Incarnation};
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, catch_unwind},
     time::Duration,
 };
 
-use super::{
-    failure::Failure,
-    transaction::{Transaction, View},
+use super::{failure::Failure, transaction::Transaction};
+use roadstead_base::{
+    restore::Origin,
+    state_machine::{Command, Genesis, StateMachine, StateMachineError, StateRead},
 };
-use roadstead_base::state_machine::{Command, StateMachine, StateMachineError, StateRead};
 
 /// A machine behind a fence. After a failure it must not be called again: its memory may be half
 /// changed.
@@ -24,8 +24,28 @@ impl Fenced {
         Self(machine)
     }
 
-    pub(super) fn open(&mut self, view: &View<'_>, applied: EntryId) -> Result<(), Failure> {
-        fence("open its data", applied, || self.0.open(view))
+    /// `origin`: of the backup that the data comes from.
+    pub(super) fn open(
+        &mut self,
+        origin: Option<&Origin>,
+        view: &dyn StateRead,
+        applied: EntryId,
+    ) -> Result<(), Failure> {
+        fence("open its data", applied, || {
+            if let Some(Origin { incarnation, genesis }) = origin {
+                let genesis = Genesis { incarnation: Incarnation(*incarnation), text: genesis };
+                self.0.genesis(&genesis).map_err(StateMachineError::Corrupt)?;
+            }
+            self.0.open(view)
+        })
+    }
+
+    pub(super) fn changes(&self, view: &dyn StateRead, applied: EntryId) -> Result<u64, Failure> {
+        fence("count its changes", applied, || self.0.changes(view))
+    }
+
+    pub(super) fn outlasts_restore(&self, key: &[u8]) -> bool {
+        catch_unwind(AssertUnwindSafe(|| self.0.outlasts_restore(key))).unwrap_or(false)
     }
 
     pub(super) fn query(

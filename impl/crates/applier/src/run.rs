@@ -1,11 +1,13 @@
 //! Applies a run of entries in one transaction: picks the commands to execute, collects answers.
 
-use super::{executed::Executed, failure::Failure, machine::Fenced, transaction::Transaction};
+use super::{
+    executed::Executed, failure::Failure, machine::Fenced, restore::Place, transaction::Transaction,
+};
 use bytes::Bytes;
-use roadstead_base::state_machine::Command;
+use roadstead_base::{restore, state_machine::Command};
 use roadstead_spec::{
-    EntryId, Index,
-    wire::body::{Bundle, Receipt},
+    EntryId, Index, NodeId,
+    wire::body::{Bundle, Numbered, Receipt},
 };
 use roadstead_store::entry::{Entry, EntryKind};
 
@@ -19,6 +21,8 @@ pub(super) struct Scratch {
     pub(super) awaited: Vec<(Index, Bytes)>,
     /// Commands that are left of a bundle that was executed before.
     passed_over: u32,
+    /// Who has signed the last bundle.
+    signer: Option<NodeId>,
 }
 
 /// One transaction of one group.
@@ -35,7 +39,7 @@ pub(super) struct Run<'a> {
 impl Run<'_> {
     /// Begins a job, which consists of whole bundles if there are bundles.
     pub(super) fn begin(&mut self, got: Index) -> Result<(), Failure> {
-        self.scratch.passed_over = 0;
+        (self.scratch.passed_over, self.scratch.signer) = (0, None);
         let expected = self.last.index.next();
         match got.cmp(&expected) {
             std::cmp::Ordering::Equal => Ok(()),
@@ -60,8 +64,25 @@ impl Run<'_> {
                     let bundle = Bundle::from_payload(&payload)
                         .map_err(|error| Failure::Unreadable(error.to_string()))?;
                     *passed_over = if self.executed.admits(&bundle) { 0 } else { bundle.count };
+                    self.scratch.signer = Some(bundle.by);
                 }
                 EntryKind::Command | EntryKind::Numbered if *passed_over > 0 => *passed_over -= 1,
+                EntryKind::Command if restore::is_message(&payload) => {
+                    let answer = self.restore(&payload)?;
+                    self.answer(awaited, answer);
+                }
+                // A piece has its effect once without a number, too. No client may begin a restore.
+                EntryKind::Numbered
+                    if let Ok(Numbered { command, .. }) = Numbered::from_bytes(&payload)
+                        && restore::is_message(command) =>
+                {
+                    let command = if restore::is_begin(command) { &[] } else { command };
+                    let answer = self.restore(command)?;
+                    self.answer(awaited, Receipt::Answer(self.last, &answer).to_bytes().into());
+                }
+                EntryKind::Command | EntryKind::Numbered if self.executed.restore.is_closed() => {
+                    self.answer(awaited, restore::refusal());
+                }
                 EntryKind::Command => {
                     self.scratch.commands.push(Command { id: self.last, payload, awaited })
                 }
@@ -69,6 +90,17 @@ impl Run<'_> {
             }
         }
         Ok(())
+    }
+
+    fn answer(&mut self, is_awaited: bool, answer: Bytes) {
+        self.scratch.awaited.extend(is_awaited.then_some((self.last.index, answer)));
+    }
+
+    fn restore(&mut self, message: &[u8]) -> Result<Bytes, Failure> {
+        self.flush()?;
+        let (entry, by) = (self.last, self.scratch.signer);
+        let mut place = Place { machine: self.machine, state: &mut self.transaction, entry, by };
+        self.executed.restore_mut().command(message, &mut place)
     }
 
     /// Applies the commands that were gathered.

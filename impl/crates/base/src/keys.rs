@@ -23,6 +23,8 @@ const PUBLIC: &str = "ed25519:";
 const SECRET: &str = "ed25519-secret:";
 /// Everybody but the owner.
 const OTHERS: u32 = 0o077;
+/// Owner and group read it, and nobody writes: how Kubernetes mounts a secret for a pod's group.
+const MOUNTED: u32 = 0o440;
 
 /// What others check a node's signatures with.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -176,9 +178,9 @@ pub fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
 #[doc(hidden)]
 pub fn read_secret(file: &Path) -> Result<String, KeyError> {
     let unreadable = |source| KeyError::Unreadable { file: file.to_owned(), source };
-    let text = fs::read_to_string(file).map_err(unreadable)?;
+    let text = crate::input::read_text(file).map_err(unreadable)?;
     let mode = fs::metadata(file).map_err(unreadable)?.permissions().mode();
-    if mode & OTHERS != 0 {
+    if mode & OTHERS != 0 && mode & 0o777 != MOUNTED {
         return Err(KeyError::Open { file: file.to_owned(), mode: mode & 0o777 });
     }
     Ok(text)
@@ -246,8 +248,8 @@ pub enum KeyError {
     },
     /// Others may read it.
     #[error(
-        "{}: others may read this secret (mode {mode:03o}); run `chmod 600 {}`, and make a new key \
-         if somebody may have",
+        "{}: others may read this secret (mode {mode:03o}); run `chmod 600 {}`, or mount it with \
+         mode 440, and make a new key if somebody may have",
         file.display(), file.display()
     )]
     Open {

@@ -1,6 +1,6 @@
 //! The outcome of a client's request: committed, answered, rejected or unknown.
 
-use crate::settings::Limits;
+use crate::{restore, settings::Limits};
 use bytes::Bytes;
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -145,6 +145,19 @@ impl Rejection {
 }
 
 impl Response {
+    /// A group that is being restored has done nothing, although the request was in its log.
+    #[doc(hidden)]
+    pub fn unless_closed(self) -> Self {
+        match &self {
+            Self::Committed { answer, .. } | Self::Answered { answer, .. }
+                if restore::is_refusal(answer) =>
+            {
+                Self::Rejected(Rejection::GroupFailed(restore::CLOSED.to_owned()))
+            }
+            _ => self,
+        }
+    }
+
     /// What can travel: an answer that no frame carries costs its request, and not the connection
     /// with all that others wait for.
     #[doc(hidden)]

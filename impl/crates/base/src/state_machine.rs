@@ -124,8 +124,9 @@ impl Genesis<'_> {
 /// A deterministic state machine: the same commands in the same order give the same data and the
 /// same answers on every member.
 pub trait StateMachine: Send + 'static {
-    /// Called before [`StateMachine::open`], perhaps more than once, and always with the same. By
-    /// default a machine takes no genesis.
+    /// Called before [`StateMachine::open`], perhaps more than once, and always with the same text.
+    /// A group that is restored from a backup gets the incarnation of the saved group from then
+    /// on. By default a machine takes no genesis.
     ///
     /// # Errors
     /// What is wrong with the text, and what to write. The group is not created then.
@@ -138,6 +139,26 @@ pub trait StateMachine: Send + 'static {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         let _ = state;
         Ok(())
+    }
+
+    /// 0 as long as no client has changed anything, and higher after each change. A backup is
+    /// restored only into a group for which it is 0. By default it says whether any key is stored;
+    /// a machine that also stores something by itself, such as the time, must say more.
+    fn changes(&self, state: &dyn StateRead) -> Result<u64, StateMachineError> {
+        let mut found = 0;
+        state.scan(&[]..&[], &mut |_, _| {
+            found = 1;
+            Ok(ControlFlow::Break(()))
+        })?;
+        Ok(found)
+    }
+
+    /// For the built-in services: whether a key belongs to the cluster rather than to the data, so
+    /// that a restore leaves it.
+    #[doc(hidden)]
+    fn outlasts_restore(&self, key: &[u8]) -> bool {
+        let _ = key;
+        false
     }
 
     /// Returns a predicate for commands that free disk space: they delete more than they write.

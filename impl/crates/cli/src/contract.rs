@@ -7,7 +7,7 @@ use roadstead_client::ServiceClient;
 use roadstead_command::abi;
 use roadstead_services::contract::{Address, B256, Data, Message, Receipt, U256, Wallet, calls};
 use serde_json::json;
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -94,7 +94,7 @@ pub(crate) struct Sender {
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     match command {
         Command::Deploy { file, arguments, sender } => {
-            let compiled = fs::read_to_string(file)
+            let compiled = roadstead_base::input::read_text(file)
                 .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
             block_on(sender.send(None, abi::deployment(&compiled, arguments)?, output))
         }

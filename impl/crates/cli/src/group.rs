@@ -16,13 +16,13 @@ use roadstead_base::{
     },
     settings::{HostPort, Invalid, Problem},
 };
-use roadstead_config::{GroupDraft, read_genesis};
+use roadstead_config::{GroupDraft, Protocol, read_genesis};
 
 use super::{
     admin::{Admin, AdminError},
     block_on,
     copies::{Answers, ask_each, newest},
-    endpoints::{Endpoints, Writer},
+    endpoints::{self, Endpoints, Writer},
     failure::Failure,
     members,
     output::{Output, lines, list, table},
@@ -106,8 +106,8 @@ struct Add {
     #[arg(allow_negative_numbers = true)]
     id: i64,
     /// Its members, by node id
-    #[arg(long, value_delimiter = ',', value_name = "NODE,…", required = true)]
-    members: Vec<u32>,
+    #[arg(long, value_name = "NODE,…", required = true)]
+    members: Vec<endpoints::List<u32>>,
     /// "raft"; absent means "pbft", as in the configuration
     #[arg(long, value_name = "PROTOCOL")]
     consensus_protocol: Option<String>,
@@ -204,11 +204,11 @@ fn run_list(args: &List, output: Output) -> Result<(), Failure> {
 }
 
 fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
-    let mut spec = GroupSpec {
+    let spec = GroupSpec {
         id: args.id,
         generation: Some(args.generation),
         service: Some(args.service.clone()),
-        members: args.members.clone(),
+        members: endpoints::items(&args.members),
         consensus_protocol: args.consensus_protocol.clone(),
         genesis: args.genesis.clone().unwrap_or_default(),
         is_new: false,
@@ -222,26 +222,34 @@ fn run_add(args: &Add, output: Output) -> Result<(), Failure> {
         let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
         // The members of a pbft group never change, so it cannot have moved to a silent node.
         let may_move = spec.consensus_protocol.as_deref() == Some("raft");
-        spec.is_new = (is_nowhere || !may_move) && is_new(&admin, &members, spec.id).await;
-        let mut outcomes = Vec::new();
-        for (node, endpoint) in members {
-            let outcome = match add_on(&admin, &endpoint, &spec).await {
-                Ok(_) if waits(&admin, &endpoint, spec.id).await => Outcome::done(node, WAITS),
-                Ok(_) => Outcome::done(node, "added"),
-                Err(error) if is_there(&admin, &endpoint, &spec, &error).await => {
-                    Outcome::done(node, "was there already")
-                }
-                Err(error) => Outcome::failed(node, &error),
-            };
-            outcomes.push(outcome);
-        }
-        Ok(outcomes)
+        let is_new = (is_nowhere || !may_move) && is_new(&admin, &members, spec.id).await;
+        Ok(add(&admin, &members, &GroupSpec { is_new, ..spec.clone() }).await)
     })?;
     finish(output, &format!("group {}", spec.id), outcomes)
 }
 
-const WAITS: &str = "added; this node has lost data once and may have had the group, so it asks the \
-                     other members first; `roadstead status` says for whom it waits";
+/// Adds a group on each of its members.
+pub(super) async fn add(
+    admin: &Admin,
+    members: &[(u32, HostPort)],
+    spec: &GroupSpec,
+) -> Vec<Outcome> {
+    let mut outcomes = Vec::new();
+    for &(node, ref endpoint) in members {
+        outcomes.push(match add_on(admin, endpoint, spec).await {
+            Ok(_) if waits(admin, endpoint, spec.id).await => Outcome::done(node, WAITS),
+            Ok(_) => Outcome::done(node, "added"),
+            Err(error) if is_there(admin, endpoint, spec, &error).await => {
+                Outcome::done(node, "was there already")
+            }
+            Err(error) => Outcome::failed(node, &error),
+        });
+    }
+    outcomes
+}
+
+const WAITS: &str = "added; this node has lost data once and may have had the group, so it asks \
+                     the other members first; `roadstead status` says for whom it waits";
 
 /// Whether a member that was just added takes no part yet.
 async fn waits(admin: &Admin, endpoint: &HostPort, id: i64) -> bool {
@@ -306,7 +314,7 @@ async fn is_new(admin: &Admin, members: &[(u32, HostPort)], id: i64) -> bool {
 }
 
 /// The configuration's words with the option in place of the line.
-fn refuse(invalid: Invalid) -> Failure {
+pub(super) fn refuse(invalid: Invalid) -> Failure {
     Failure::Usage(match invalid.problem {
         Problem::Protocol { asked, because } => {
             format!(
@@ -422,10 +430,10 @@ async fn spare_healthy(
 
 /// What one member answered.
 #[derive(Debug, Serialize)]
-struct Outcome {
+pub(super) struct Outcome {
     node: u32,
-    done: bool,
-    message: String,
+    pub(super) done: bool,
+    pub(super) message: String,
 }
 
 impl Outcome {
@@ -520,10 +528,10 @@ async fn is_there(
     admin.get::<GroupStatus>(endpoint, &path).await.is_ok_and(|group| same(&group, spec))
 }
 
-fn same(group: &GroupStatus, spec: &GroupSpec) -> bool {
+pub(super) fn same(group: &GroupStatus, spec: &GroupSpec) -> bool {
     let mut members = spec.members.clone();
     members.sort_unstable();
-    let protocol = spec.consensus_protocol.as_deref().unwrap_or_default();
+    let protocol = spec.consensus_protocol.as_deref().unwrap_or(Protocol::Pbft.name());
     group.members == members
         && Some(group.generation) == spec.generation
         && Some(&group.service) == spec.service.as_ref()

@@ -4,16 +4,21 @@
 //! Answers go to stdout, aligned for people or as stable JSON with `--json`; errors go to stderr
 //! and nothing else does. Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.
 
+mod backup;
 mod certs;
 mod check;
 mod cluster;
 mod completions;
+mod config;
 #[cfg(feature = "evm")]
 mod contract;
 mod copies;
 mod dev;
 mod digest;
+#[cfg(feature = "etcd")]
+mod etcd;
 mod group;
+mod init;
 mod keys;
 mod kv;
 mod ledger;
@@ -42,6 +47,7 @@ Examples:
   roadstead status                             is there a leader, is a quorum alive, who is behind
   roadstead node --config node.toml            one node of a real cluster
   roadstead group list --endpoints 10.0.0.1:7400
+  roadstead backup save all.backup
 
 Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.";
 
@@ -65,6 +71,14 @@ struct Cli {
 enum Command {
     Dev(dev::Args),
     Node(node::Args),
+    #[cfg(feature = "etcd")]
+    Etcd(etcd::Args),
+    /// Prepare the nodes of a cluster
+    #[command(subcommand)]
+    Cluster(init::Command),
+    /// Check a node's configuration
+    #[command(subcommand)]
+    Config(config::Command),
     Status(status::Args),
     Group(group::Args),
     Kv(kv::Args),
@@ -78,6 +92,9 @@ enum Command {
     /// Create and transfer assets of a group
     #[command(subcommand)]
     Ledger(ledger::Ledger),
+    /// Save all groups of a cluster to a file, and restore them
+    #[command(subcommand)]
+    Backup(backup::Command),
     Log(log::Args),
     Check(check::Args),
     Repair(repair::Args),
@@ -85,16 +102,29 @@ enum Command {
     Keys(keys::Args),
     Bench(Box<bench::Args>),
     Completions(completions::Args),
+    #[command(hide = true)]
+    Man(completions::Man),
 }
 
 /// Runs the command of this process's arguments. `serve` is given from outside, so that the commands
 /// and the servers of a node are built apart.
 pub fn main(serve: node::Serve) -> ExitCode {
-    let Cli { json, command } = Cli::parse();
+    let mut arguments = Vec::from_iter(std::env::args_os());
+    // A link of that name serves a unit or a pod that was written for etcd.
+    if arguments.first().is_some_and(|program| std::path::Path::new(program).ends_with("etcd")) {
+        arguments.insert(1, "etcd".into());
+    }
+    let Cli { json, command } = Cli::parse_from(arguments);
     let output = Output { json };
     let done = match command {
         Command::Dev(args) => dev::run(&args, output),
         Command::Node(args) => node::run(&args, output, serve),
+        #[cfg(feature = "etcd")]
+        Command::Etcd(args) => etcd::run(&args, output, serve),
+        Command::Cluster(command) => init::run(&command, output),
+        Command::Config(command) => config::run(&command, output),
+        Command::Backup(command) => backup::run(&command, output),
+        Command::Man(args) => completions::man(&args),
         Command::Status(args) => status::run(&args, output),
         Command::Group(args) => group::run(&args, output),
         Command::Kv(args) => kv::run(&args, output),

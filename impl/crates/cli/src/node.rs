@@ -60,34 +60,44 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     if let Some(command) = &args.command {
         return members::node::run(command, output);
     }
-    let config = NodeConfig::load_all(&args.config.clone().unwrap_or_default());
+    let config = NodeConfig::load_all(&args.config.clone().unwrap_or_default(), variables());
     let log = config.as_ref().map(|(config, _)| config.log).unwrap_or_default();
     logging::init(LogConfig {
         format: args.log.unwrap_or(log.format),
         level: args.log_level.unwrap_or(log.level),
     });
     let (config, extras) = config.map_err(|error| Failure::logged(2, &error))?;
-    // What the node writes is for its own user alone, whatever creates the file.
-    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
-    if let Some(store) = args.replaces {
-        let expected = Expected { cluster: config.cluster.0, node: config.node };
-        Store::replace(&config.data, expected, store)
-            .map_err(|error| Failure::logged(error.exit_code(), &error))?;
-    }
-    raise_open_files();
+    prepare_process();
+    replace_folder(&config, args.replaces)?;
     serve(config, extras, args.trace.clone(), args.exit_with_stdin)
 }
 
+/// Begins an empty data folder in the place of the one with this id, if one is named.
+pub(super) fn replace_folder(config: &NodeConfig, store: Option<u128>) -> Result<(), Failure> {
+    let Some(store) = store else { return Ok(()) };
+    let expected = Expected { cluster: config.cluster.0, node: config.node };
+    let replaced = Store::replace(&config.data, expected, store);
+    replaced.map(drop).map_err(|error| Failure::logged(error.exit_code(), &error))
+}
+
 /// A store id as the `identity` file, the log and the status write it.
-fn store_id(text: &str) -> Result<u128, String> {
+pub(super) fn store_id(text: &str) -> Result<u128, String> {
     u128::from_str_radix(text, 16).map_err(|_| {
         "a store id is 32 hexadecimal digits, as in the folder's file `identity`".to_owned()
     })
 }
 
-/// This process is the node's alone, so it takes all open files that the system grants. (The usual
-/// soft limit is there for programs that call select.)
-fn raise_open_files() {
+/// The variables of this process.
+pub(super) fn variables() -> impl Iterator<Item = (String, String)> {
+    let text = |it: std::ffi::OsString| it.to_string_lossy().into_owned();
+    std::env::vars_os().map(move |(name, value)| (text(name), text(value)))
+}
+
+/// This process is the node's alone.
+pub(super) fn prepare_process() {
+    // What the node writes is for its own user alone, whatever creates the file.
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+    // The usual soft limit is there for programs that call select.
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use roadstead_kv::{
     Asker, AuthError, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse,
     ExportRequest, ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse,
-    KeyValue, KvError, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, Response,
-    SweepResponse, TxnRequest, TxnResponse, history,
+    KeyValue, KvError, LeaseRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, Request,
+    Response, SweepResponse, TxnRequest, TxnResponse, history,
 };
 use roadstead_net::access::Credentials;
 use std::sync::{Arc, OnceLock};
@@ -154,6 +154,12 @@ impl KvClient {
     /// Writes pages of [`Self::export`] into an empty group.
     pub async fn import(&self, request: ImportRequest) -> Result<ImportResponse, KvFailure> {
         expect!(self, self.change(&Request::Import(request)).await?, Import)
+    }
+
+    /// Renews leases.
+    #[doc(hidden)]
+    pub async fn renew(&self, ids: Vec<i64>) -> Result<(), KvFailure> {
+        self.change(&Request::Lease(LeaseRequest::Renew { ids })).await.map(drop)
     }
 
     /// Reads the value of one key, linearizably; `None` if there is no such key.

@@ -6,7 +6,8 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
-    Method, Request, StatusCode,
+    Method, Request, Response, StatusCode,
+    body::Incoming,
     header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT},
 };
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
@@ -103,7 +104,7 @@ impl Admin {
         let basic = options.user.credentials()?.map(|it| {
             format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
         });
-        let authorization = options.token.as_ref().map(|token| format!("Bearer {token}")).or(basic);
+        let authorization = options.token.read()?.map(|token| format!("Bearer {token}")).or(basic);
         Self::with(options.endpoints.timeout, authorization.as_deref(), options.endpoints.tls()?)
     }
 
@@ -191,6 +192,28 @@ impl Admin {
             .map_err(|_| unreachable(endpoint, format!("the answer to {path} is no text")))
     }
 
+    /// `GET path` of one node, whose answer is read as it comes.
+    pub async fn open(&self, endpoint: &HostPort, path: &str) -> Result<Download, AdminError> {
+        let opening = async {
+            let response = self.request(Method::GET, endpoint, path, Bytes::new()).await?;
+            if response.status().is_success() {
+                return Ok(Download { body: response.into_body(), timeout: self.timeout });
+            }
+            let (status, bytes) = whole(endpoint, response).await?;
+            Err(refusal(endpoint, path, status, &bytes))
+        };
+        self.in_time(endpoint, opening).await
+    }
+
+    async fn in_time<T>(
+        &self,
+        endpoint: &HostPort,
+        work: impl Future<Output = Result<T, AdminError>>,
+    ) -> Result<T, AdminError> {
+        let answer = tokio::time::timeout(self.timeout, work).await;
+        answer.map_err(|_| unreachable(endpoint, format!("no answer within {:?}", self.timeout)))?
+    }
+
     async fn answer(
         &self,
         method: Method,
@@ -198,9 +221,9 @@ impl Admin {
         path: &str,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), AdminError> {
-        let answer =
-            tokio::time::timeout(self.timeout, self.exchange(method, endpoint, path, body)).await;
-        answer.map_err(|_| unreachable(endpoint, format!("no answer within {:?}", self.timeout)))?
+        let exchange =
+            async { whole(endpoint, self.request(method, endpoint, path, body).await?).await };
+        self.in_time(endpoint, exchange).await
     }
 
     async fn send<T: DeserializeOwned>(
@@ -221,24 +244,16 @@ impl Admin {
                 )
             });
         }
-        let body = serde_json::from_slice(&bytes).unwrap_or_else(|_| ErrorBody {
-            error: format!("HTTP status {status} to {path}, and no reason"),
-            code: ErrorCode::Internal,
-            hint: Some(
-                "make sure that this is the port of a roadstead node of the same version"
-                    .to_owned(),
-            ),
-        });
-        Err(AdminError::Refused { endpoint: endpoint.clone(), body: explained(body, path) })
+        Err(refusal(endpoint, path, status, &bytes))
     }
 
-    async fn exchange(
+    async fn request(
         &self,
         method: Method,
         endpoint: &HostPort,
         path: &str,
         body: Bytes,
-    ) -> Result<(StatusCode, Bytes), AdminError> {
+    ) -> Result<Response<Incoming>, AdminError> {
         let uri = format!("{}://{endpoint}{path}", self.scheme);
         let mut request = Request::builder().method(method).uri(uri).header(USER_AGENT, AGENT);
         if !body.is_empty() {
@@ -250,17 +265,46 @@ impl Admin {
         let request = request
             .body(Full::new(body))
             .map_err(|error| unreachable(endpoint, error.to_string()))?;
-        let response = self
-            .client
-            .request(request)
-            .await
-            .map_err(|error| unreachable(endpoint, innermost(&error)))?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-        let body =
-            body.map_err(|error| unreachable(endpoint, format!("the answer broke off: {error}")))?;
-        Ok((status, body.to_bytes()))
+        self.client.request(request).await.map_err(|error| unreachable(endpoint, innermost(&error)))
     }
+}
+
+/// An answer that is still coming.
+#[derive(Debug)]
+pub struct Download {
+    body: Incoming,
+    timeout: Duration,
+}
+
+impl Download {
+    /// Its next bytes; `None` at its end.
+    pub async fn next(&mut self) -> std::io::Result<Option<Bytes>> {
+        let frame = tokio::time::timeout(self.timeout, self.body.frame()).await?.transpose();
+        let frame = frame.map_err(|error| std::io::Error::other(innermost(&error)))?;
+        Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+    }
+}
+
+async fn whole(
+    endpoint: &HostPort,
+    response: Response<Incoming>,
+) -> Result<(StatusCode, Bytes), AdminError> {
+    let status = response.status();
+    let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
+    let body =
+        body.map_err(|error| unreachable(endpoint, format!("the answer broke off: {error}")))?;
+    Ok((status, body.to_bytes()))
+}
+
+fn refusal(endpoint: &HostPort, path: &str, status: StatusCode, body: &[u8]) -> AdminError {
+    let body = serde_json::from_slice(body).unwrap_or_else(|_| ErrorBody {
+        error: format!("HTTP status {status} to {path}, and no reason"),
+        code: ErrorCode::Internal,
+        hint: Some(
+            "make sure that this is the port of a roadstead node of the same version".to_owned(),
+        ),
+    });
+    AdminError::Refused { endpoint: endpoint.clone(), body: explained(body, path) }
 }
 
 /// This command sends only paths and fields that its own release knows. So a node that does not

@@ -1,7 +1,6 @@
 //! The options that say which nodes a command connects to, and how.
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     str::FromStr,
     time::Duration,
@@ -9,7 +8,10 @@ use std::{
 
 use clap::Args;
 
-use roadstead_base::settings::{HostPort, NotHostPort};
+use roadstead_base::{
+    input,
+    settings::{HostPort, NotHostPort},
+};
 use roadstead_client::Members;
 use roadstead_net::{access::Credentials, tls::ClientTls};
 use roadstead_spec::GroupId;
@@ -26,12 +28,11 @@ pub struct Endpoints {
     #[arg(
         long,
         value_name = "HOST:PORT,…",
-        value_delimiter = ',',
         env = "ROADSTEAD_ENDPOINTS",
         default_value = DEFAULT_ENDPOINTS
     )]
-    endpoints: Vec<Endpoint>,
-    /// How long to wait for answers, in seconds
+    endpoints: Vec<List<Endpoint>>,
+    /// How long to wait for answers, in seconds or with a unit: 500ms, 2m
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = positive_seconds)]
     pub timeout: Duration,
     /// Speak TLS, with nodes whose certificates come from an authority in this PEM file
@@ -51,6 +52,25 @@ pub struct Endpoints {
     key: Option<PathBuf>,
 }
 
+/// The value of an option that takes one item or more, with commas or spaces between them.
+#[derive(Clone, Debug)]
+pub struct List<T>(pub Vec<T>);
+
+impl<T: FromStr<Err: std::fmt::Display>> FromStr for List<T> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let item = |it: &str| it.parse().map_err(|why| format!("{it:?}: {why}"));
+        let items = input::list(text).map(item).collect::<Result<Vec<T>, _>>()?;
+        if items.is_empty() { Err("the list is empty".to_owned()) } else { Ok(Self(items)) }
+    }
+}
+
+/// The items of an option that may be repeated.
+pub fn items<T: Clone>(lists: &[List<T>]) -> Vec<T> {
+    lists.iter().flat_map(|list| list.0.iter().cloned()).collect()
+}
+
 /// `HOST:PORT`, and whether the user asked for TLS or against it.
 #[derive(Clone, Debug)]
 struct Endpoint {
@@ -62,11 +82,7 @@ impl FromStr for Endpoint {
     type Err = NotHostPort;
 
     fn from_str(text: &str) -> Result<Self, NotHostPort> {
-        let (https, address) = match (text.strip_prefix("https://"), text.strip_prefix("http://")) {
-            (Some(address), _) => (Some(true), address),
-            (None, Some(address)) => (Some(false), address),
-            (None, None) => (None, text),
-        };
+        let (address, https) = input::url(text);
         Ok(Self { node: address.parse()?, https })
     }
 }
@@ -76,11 +92,43 @@ impl FromStr for Endpoint {
 pub struct Writer {
     #[command(flatten)]
     pub endpoints: Endpoints,
-    /// The admin token of the nodes' configuration; it goes before --user
-    #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
-    pub token: Option<String>,
+    #[command(flatten)]
+    pub token: AdminToken,
     #[command(flatten)]
     pub user: User,
+}
+
+/// What makes an operator where the nodes have `[admin] token`.
+#[derive(Args, Clone)]
+pub struct AdminToken {
+    /// The admin token of the nodes' configuration; it goes before --user
+    #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// A file with that token
+    #[arg(long, value_name = "FILE", env = "ROADSTEAD_TOKEN_FILE")]
+    token_file: Option<PathBuf>,
+}
+
+impl std::fmt::Debug for AdminToken {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AdminToken(..)")
+    }
+}
+
+impl AdminToken {
+    /// `None` if none is given.
+    pub fn read(&self) -> Result<Option<String>, Failure> {
+        let token = secret(self.token.as_ref(), self.token_file.as_deref())?;
+        Ok(token.map(|token| token.trim().to_owned()))
+    }
+}
+
+/// A secret that is given, or else the content of its file without the end of the line.
+fn secret(given: Option<&String>, file: Option<&Path>) -> Result<Option<String>, Failure> {
+    let (None, Some(file)) = (given, file) else { return Ok(given.cloned()) };
+    let text = input::read_text(file)
+        .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
+    Ok(Some(text.trim_end_matches('\n').to_owned()))
 }
 
 /// Who asks, where users are on.
@@ -92,6 +140,9 @@ pub struct User {
     /// The user's password; other users of this machine see arguments, but not the variable
     #[arg(long, env = "ROADSTEAD_PASSWORD", hide_env_values = true)]
     password: Option<String>,
+    /// A file with that password
+    #[arg(long, value_name = "FILE", env = "ROADSTEAD_PASSWORD_FILE")]
+    password_file: Option<PathBuf>,
 }
 
 impl std::fmt::Debug for User {
@@ -104,7 +155,8 @@ impl User {
     /// `None` if no user is named.
     pub fn credentials(&self) -> Result<Option<Credentials>, Failure> {
         let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
-        let (user, password) = match (&self.user, &self.password) {
+        let given = secret(self.password.as_ref(), self.password_file.as_deref())?;
+        let (user, password) = match (&self.user, &given) {
             (None, None) => return Ok(None),
             (None, Some(_)) => return usage("--password needs --user NAME"),
             (Some(user), password) => match (user.split_once(':'), password) {
@@ -120,23 +172,23 @@ impl User {
 }
 
 fn positive_seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse::<f64>().ok().filter(|seconds| *seconds > 0.0 && *seconds <= 86_400.0);
-    seconds
-        .map(Duration::from_secs_f64)
+    input::duration(text, Duration::from_secs(1))
+        .filter(|time| !time.is_zero() && *time <= Duration::from_secs(86_400))
         .ok_or_else(|| "write a number of seconds above 0, at most 86400".to_owned())
 }
 
 impl Endpoints {
     /// Their addresses.
     pub fn nodes(&self) -> Vec<HostPort> {
-        self.endpoints.iter().map(|endpoint| endpoint.node.clone()).collect()
+        items(&self.endpoints).into_iter().map(|endpoint| endpoint.node).collect()
     }
 
     /// How to speak TLS with them; `None`: plain text. Nothing that the user wrote about TLS is
     /// passed over: he would believe that it protects him.
     pub fn tls(&self) -> Result<Option<ClientTls>, Failure> {
         let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
-        let says = |https| self.endpoints.iter().any(|endpoint| endpoint.https == Some(https));
+        let says =
+            |https| items(&self.endpoints).iter().any(|endpoint| endpoint.https == Some(https));
         let identity = match (&self.cert, &self.key) {
             (Some(cert), Some(key)) => Some((cert.as_path(), key.as_path())),
             (None, None) => None,
@@ -169,7 +221,7 @@ impl Endpoints {
 
 /// The members of a group, from the file behind `--verify`.
 pub fn members(file: &Path, group: GroupId) -> Result<Members, Failure> {
-    let text = fs::read_to_string(file).map_err(|error| error.to_string());
+    let text = input::read_text(file).map_err(|error| error.to_string());
     let members =
         text.and_then(|text| Members::parse(&text, group).map_err(|error| error.to_string()));
     members.map_err(|why| Failure::Usage(format!("--verify {}: {why}", file.display())))

@@ -2,6 +2,7 @@
 
 use std::{io, process::ExitCode};
 
+use super::terminal::report;
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     keys::KeyError,
@@ -28,6 +29,11 @@ impl Failure {
     /// A failure of this process's own.
     pub fn failed(error: impl Into<String>) -> Self {
         Self::Failed(ErrorBody { error: error.into(), code: ErrorCode::Internal, hint: None })
+    }
+
+    /// A file that cannot be read or written.
+    pub fn of_file(path: &std::path::Path, error: &dyn std::fmt::Display) -> Self {
+        Self::failed(format!("{}: {error}", path.display()))
     }
 
     /// Errors of a node belong into its log, once.
@@ -84,11 +90,11 @@ impl Failure {
             Self::Usage(error) => (ErrorBody { error, code: ErrorCode::BadRequest, hint: None }, 2),
         };
         if json {
-            eprintln!("{}", serde_json::to_string(&body).unwrap_or(body.error));
+            report(&serde_json::to_string(&body).unwrap_or(body.error));
         } else {
-            eprintln!("error: {}", body.error);
+            report(&format!("error: {}", body.error));
             if let Some(hint) = body.hint {
-                eprintln!("hint: {hint}");
+                report(&format!("hint: {hint}"));
             }
         }
         ExitCode::from(code)

@@ -11,15 +11,20 @@ pub mod failure;
 pub mod output;
 pub mod service;
 pub mod signals;
+pub mod terminal;
 pub mod wallet;
 
 use self::failure::Failure;
 
+/// A runtime on this thread.
+pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failure::failed(format!("the runtime cannot start: {error}")))
+}
+
 /// Runs a command's requests to their end on this thread.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|error| Failure::failed(format!("the runtime cannot start: {error}")))?;
+    let runtime = runtime()?;
     let done = runtime.block_on(work);
     // A look-up of a name that nobody waits for any more would hold up the end of the command.
     runtime.shutdown_background();

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
 use serde::Serialize;
 
-use super::failure::Failure;
+use super::{failure::Failure, terminal};
 
 /// How this command prints.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ impl Output {
         }
     }
 
-    /// Prints bytes of a client as they are, or the JSON that describes them.
+    /// Prints bytes of a client, or the JSON that describes them.
     pub fn answer(
         self,
         json: impl FnOnce() -> serde_json::Value,
@@ -39,17 +39,15 @@ impl Output {
         if self.json {
             return self.line(&json().to_string());
         }
-        let mut stdout = io::stdout().lock();
-        stdout.write_all(&text())?;
-        Ok(stdout.flush()?)
+        print(&text())
     }
 
     /// Says on stderr what the user should know although the command succeeds.
     pub fn warn(self, warning: &str) {
         if self.json {
-            eprintln!("{}", serde_json::json!({ "warning": warning }));
+            terminal::report(&serde_json::json!({ "warning": warning }).to_string());
         } else {
-            eprintln!("warning: {warning}");
+            terminal::report(&format!("warning: {warning}"));
         }
     }
 
@@ -67,12 +65,17 @@ impl Output {
         }
     }
 
-    /// Prints a line as it is.
+    /// Prints a line.
     pub fn line(self, text: &str) -> Result<(), Failure> {
-        let mut stdout = io::stdout().lock();
-        writeln!(stdout, "{text}")?;
-        Ok(stdout.flush()?)
+        print(format!("{text}\n").as_bytes())
     }
+}
+
+fn print(bytes: &[u8]) -> Result<(), Failure> {
+    let mut stdout = io::stdout().lock();
+    let shown = terminal::text(&stdout, bytes);
+    stdout.write_all(&shown)?;
+    Ok(stdout.flush()?)
 }
 
 /// Node ids with commas between them.

@@ -94,7 +94,7 @@ pub(super) fn read(top: &Section<'_>) -> Result<Browsers, ConfigError> {
 fn list<T: FromStr>(listen: &Section<'_>, key: &str, of: &str) -> Result<Vec<T>, ConfigError> {
     let allowed = format!("a list of {of}");
     let parse = |text: &str| {
-        text.parse().map_err(|_| {
+        text.trim().trim_end_matches('/').parse().map_err(|_| {
             let (value, allowed) = (format!("{text:?}"), allowed.clone());
             listen.refuse(key, Problem::OutOfRange { value, allowed })
         })

@@ -1,6 +1,6 @@
 //! Settings of the etcd API: which group serves its clients, who know keys but no groups.
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use roadstead_spec::GroupId;
 
@@ -30,6 +30,23 @@ pub struct EtcdConfig {
     pub jwt: Option<Jwt>,
 }
 
+/// Settings of `roadstead etcd` that a configuration has no key for.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct EtcdExtras {
+    /// What the member list says of this node.
+    pub member: Option<roadstead_kv::Published>,
+    /// Bytes of keys and values, history included, above which the alarm `NOSPACE` is raised.
+    pub quota_bytes: Option<u64>,
+    /// So many of the newest revisions stay readable, and older ones are compacted.
+    pub history_revisions: Option<i64>,
+    /// A snapshot of etcd that is loaded before clients are let in, and then deleted.
+    pub import: Option<PathBuf>,
+    /// What that adds to the revision.
+    pub bump: i64,
+}
+
 /// All keys with a prefix belong to a group. The group need not be on this node: requests for it
 /// are then refused, never served from another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,13 +64,13 @@ impl EtcdConfig {
         self.progress.unwrap_or(Duration::from_secs(600))
     }
 
-    pub(super) fn read(top: &Section<'_>, folder: &Path) -> Result<Self, ConfigError> {
+    pub(super) fn read(top: &Section<'_>) -> Result<Self, ConfigError> {
         let etcd = top.table("etcd", &keys_of("etcd"))?;
         let default_group = etcd.integer("default_group", 0, GROUP_MAX)?.and_then(group_id);
         let history = etcd.integer("history_minutes", 1, HISTORY_MINUTES_MAX)?;
         let history = history.map(|minutes| Duration::from_secs(60 * minutes));
         let progress = etcd.integer("progress_seconds", 1, 3600)?.map(Duration::from_secs);
-        let jwt = jwt::read(top, folder)?;
+        let jwt = jwt::read(top)?;
         Ok(Self { default_group, routes: read_routes(top)?, history, progress, jwt })
     }
 }

@@ -2,7 +2,7 @@
 //! a copy that differs is refused before the port opens.
 
 use roadstead_base::{
-    hex,
+    hex, input,
     settings::{
         error::{ConfigError, Problem},
         section::Section,
@@ -23,20 +23,26 @@ pub fn genesis_sha256(text: &str) -> String {
     hex::encode(&Sha256::digest(text))
 }
 
-/// The text of a file; of one that is too large, enough to see that.
+/// The text of a file, byte for byte, since its hash counts; of one that is too large, enough to
+/// see that.
 #[doc(hidden)]
 pub fn read_genesis(file: &Path) -> io::Result<String> {
-    io::read_to_string(File::open(file)?.take(GENESIS_BYTES_MAX as u64 + 1))
+    let mut bytes = Vec::new();
+    File::open(file)?.take(GENESIS_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > GENESIS_BYTES_MAX {
+        return Ok(String::from_utf8_lossy(&bytes).into_owned());
+    }
+    input::utf_8(bytes)
 }
 
 /// The text that a `[[group]]` names; empty if it names none.
-pub(super) fn of_group(group: &Section<'_>, folder: &Path) -> Result<String, ConfigError> {
-    let file = group.string("genesis", "the path of a file")?;
+pub(super) fn of_group(group: &Section<'_>) -> Result<String, ConfigError> {
+    let file = group.path("genesis", "the path of a file")?;
     let expected = group.string("genesis_sha256", "64 hexadecimal digits")?;
     if file.is_none() && expected.is_none() {
         return Ok(String::new());
     }
-    let file = folder.join(group.required("genesis", "\"genesis.toml\"", file)?);
+    let file = group.required("genesis", "\"genesis.toml\"", file)?;
     let refuse = |rule| {
         group.refuse("genesis", Problem::Conflict { value: file.display().to_string(), rule })
     };
@@ -48,10 +54,10 @@ pub(super) fn of_group(group: &Section<'_>, folder: &Path) -> Result<String, Con
     let found = genesis_sha256(&text);
     let expected =
         group.required("genesis_sha256", format!("\"{found}\" on all members"), expected)?;
-    if !found.eq_ignore_ascii_case(expected) {
+    if !found.eq_ignore_ascii_case(expected.trim()) {
         return Err(refuse(format!(
             "its SHA-256 is {found}, and genesis_sha256 is {expected}; copy the file from another \
-             member"
+             member, byte for byte: an editor may change the ends of its lines"
         )));
     }
     Ok(text)

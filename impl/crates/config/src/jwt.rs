@@ -1,30 +1,30 @@
 //! `[jwt]`: the keys that sign and verify users' tokens.
 
 use super::keys_of;
-use roadstead_base::settings::{
-    error::{ConfigError, Problem},
-    section::Section,
+use roadstead_base::{
+    input,
+    settings::{
+        error::{ConfigError, Problem},
+        section::Section,
+    },
 };
 use roadstead_kv::jwt::{ALGORITHMS, Jwt, JwtError};
-use std::{fs::File, io, io::Read, path::Path, time::Duration};
+use std::time::Duration;
 
 /// As etcd's.
 const TTL_SECONDS: u64 = 300;
 /// Thirty days.
 const TTL_SECONDS_MAX: u64 = 30 * 24 * 3600;
-const FILE_BYTES_MAX: u64 = 64 << 10;
 
-/// `None` without the table. Files are relative to `folder`.
-pub(super) fn read(top: &Section<'_>, folder: &Path) -> Result<Option<Jwt>, ConfigError> {
+/// `None` without the table.
+pub(super) fn read(top: &Section<'_>) -> Result<Option<Jwt>, ConfigError> {
     let jwt = top.table("jwt", &keys_of("jwt"))?;
     if !jwt.is_there() {
         return Ok(None);
     }
     let pem = |key| {
-        let Some(path) = jwt.string(key, "the path of a PEM file")? else { return Ok(None) };
-        let file = folder.join(path);
-        let text = File::open(&file).and_then(|it| io::read_to_string(it.take(FILE_BYTES_MAX)));
-        text.map(|text| Some(text.into_bytes())).map_err(|error| {
+        let Some(file) = jwt.path(key, "the path of a PEM file")? else { return Ok(None) };
+        input::read_text(&file).map(|text| Some(text.into_bytes())).map_err(|error| {
             let why = format!("{} cannot be read: {error}", file.display());
             jwt.refuse(key, Problem::Key { why })
         })

@@ -1,6 +1,6 @@
 //! The nodes' signing keys: `key` at the top of the file, and in each `[[peer]]`.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use roadstead_spec::NodeId;
 
@@ -17,7 +17,7 @@ use roadstead_base::{
 /// The key of one `[[peer]]`.
 pub(super) fn of_peer(peer: &Section<'_>) -> Result<Option<PublicKey>, ConfigError> {
     let Some(text) = peer.string("key", PublicKey::ALLOWED)? else { return Ok(None) };
-    let key = text.parse::<PublicKey>();
+    let key = text.trim().parse::<PublicKey>();
     key.map(Some).map_err(|error| peer.refuse("key", Problem::Key { why: error.to_string() }))
 }
 
@@ -25,14 +25,12 @@ pub(super) fn of_peer(peer: &Section<'_>) -> Result<Option<PublicKey>, ConfigErr
 /// no pbft group.
 pub(super) fn read(
     top: &Section<'_>,
-    folder: &Path,
     (cluster, node): (ClusterId, NodeId),
     mut nodes: BTreeMap<NodeId, PublicKey>,
 ) -> Result<Option<Arc<Keyring>>, ConfigError> {
-    let Some(path) = top.string("key", "the path of a file that `roadstead keys new` made")? else {
+    let Some(file) = top.path("key", "the path of a file that `roadstead keys new` made")? else {
         return Ok(None);
     };
-    let file = folder.join(path);
     let own = SecretKey::load(&file)
         .map_err(|error| top.refuse("key", Problem::Key { why: error.to_string() }))?;
     let public = own.public();

@@ -4,7 +4,9 @@
 //! It is read whole before anything is opened: no unknown key is passed over, nothing is silently
 //! corrected. What a data folder records is compared later, by whoever opens it.
 
+mod backup;
 mod browsers;
+mod environment;
 mod etcd;
 mod genesis;
 mod group;
@@ -15,7 +17,6 @@ mod tls;
 
 use std::{
     collections::BTreeMap,
-    fs,
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::Arc,
@@ -24,19 +25,23 @@ use std::{
 use roadstead_spec::NodeId;
 use toml::de::DeTable;
 
-use roadstead_base::keys::{Keyring, PublicKey};
-use roadstead_net::tls::TlsOptions;
+use roadstead_base::{
+    input,
+    keys::{Keyring, PublicKey},
+};
+use roadstead_net::{port::Listeners, tls::TlsOptions};
 
 #[allow(deprecated, reason = "programs of release 0.1 name it")]
 pub use self::service::Service;
-#[doc(hidden)]
-pub use self::{browsers::Browsers, genesis::read_genesis};
 pub use self::{
+    backup::BackupSchedule,
     browsers::{BadName, HostName, Origin},
     etcd::{EtcdConfig, Route},
     genesis::{GENESIS_BYTES_MAX, genesis_sha256},
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, Protocol},
 };
+#[doc(hidden)]
+pub use self::{browsers::Browsers, etcd::EtcdExtras, genesis::read_genesis};
 use roadstead_base::settings::section::{Section, Source};
 pub use roadstead_base::settings::{
     ClusterId, ConfigError, HEARTBEATS_PER_ELECTION_TIMEOUT, HostPort, Invalid, Limits,
@@ -89,6 +94,12 @@ pub struct Extras {
     pub browsers: Browsers,
     /// Where others reach this node: the address of its own `[[peer]]`.
     pub advertised: Option<HostPort>,
+    /// When the node saves its groups.
+    pub backup: Option<BackupSchedule>,
+    /// Further addresses to listen on.
+    pub listeners: Listeners,
+    /// What only etcd's flags can ask for.
+    pub etcd: EtcdExtras,
 }
 
 /// Which frame header a node speaks with its peers; clients always get the extended one.
@@ -187,7 +198,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
         "",
         &[
             "node", "cluster", "data", "key", "header", "listen", "peer", "group", "etcd", "route",
-            "jwt", "timers", "limits", "storage", "tls", "admin", "log",
+            "jwt", "timers", "limits", "storage", "tls", "admin", "log", "backup",
         ],
     ),
     ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
@@ -211,8 +222,9 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("limits", &[]),
     ("storage", &["reserve_bytes"]),
     ("tls", &["cert", "key", "ca", "domain", "clients", "peers", "admin"]),
-    ("admin", &["token"]),
+    ("admin", &["token", "token_file"]),
     ("log", &["format", "level"]),
+    ("backup", &["folder", "interval_seconds", "keep"]),
 ];
 
 /// Every key that a table may have: what the documentation must explain.
@@ -230,43 +242,53 @@ pub fn keys_of(table: &str) -> Vec<&'static str> {
 impl NodeConfig {
     /// Reads and checks a file.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
-        Ok(Self::load_all(file)?.0)
+        Ok(Self::load_all(file, [])?.0)
     }
 
-    /// The same, with the settings that this struct has no field for.
+    /// The same, with the settings that this struct has no field for. Variables go before the keys
+    /// of the file.
     #[doc(hidden)]
-    pub fn load_all(file: &Path) -> Result<(Self, Extras), ConfigError> {
-        let text = fs::read_to_string(file)
+    pub fn load_all(
+        file: &Path,
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<(Self, Extras), ConfigError> {
+        let text = input::read_text(file)
             .map_err(|source| ConfigError::Unreadable { file: file.to_owned(), source })?;
-        Self::parse_all(file, &text)
+        Self::parse_all(file, &text, &environment::Overrides::new(text.len(), variables)?)
     }
 
     /// Checks a file's text. `file` is named in errors, and relative paths are relative to its
     /// folder.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
-        Ok(Self::parse_all(file, text)?.0)
+        Ok(Self::parse_all(file, text, &environment::Overrides::default())?.0)
     }
 
-    fn parse_all(file: &Path, text: &str) -> Result<(Self, Extras), ConfigError> {
-        let source = Source { file, text };
-        let table = DeTable::parse(text).map_err(|error| source.syntax(&error))?;
-        let top = Section::new(source, String::new(), table.get_ref(), 0, &keys_of(""))?;
+    fn parse_all(
+        file: &Path,
+        text: &str,
+        overrides: &environment::Overrides,
+    ) -> Result<(Self, Extras), ConfigError> {
+        let source = Source { file, text, variables: &overrides.variables };
+        let parse = |text| DeTable::parse(text).map_err(|error| source.syntax(&error));
+        let mut table = parse(text)?.into_inner();
+        environment::merge(&mut table, parse(&overrides.text)?.into_inner());
+        let top = Section::new(source, String::new(), &table, 0, &keys_of(""))?;
 
         let node = top.integer("node", 1, NODE_MAX)?;
         let node = node_id(top.required("node", 1, node)?);
         let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
         let cluster = top.required("cluster", "\"example\"", cluster)?;
-        let data = top.string("data", "the path of a folder")?.filter(|path| !path.is_empty());
+        let data = top.path("data", "the path of a folder")?;
         let data = top.required("data", "\"data\"", data)?;
         let header =
             top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
-        let listen = read_listen(&top)?;
-        let folder = file.parent().unwrap_or(Path::new(""));
-        let (mut peers, keys) = read_peers(&top)?;
+        let has_tls = top.table("tls", &keys_of("tls"))?.is_there();
+        let listen = read_listen(&top, has_tls)?;
+        let (mut peers, keys) = read_peers(&top, has_tls)?;
         let advertised = peers.remove(&node);
-        let keys = keys::read(&top, folder, (cluster, node), keys)?;
-        let groups = read_groups(&top, folder, node, &peers, keys.as_deref())?;
-        let etcd = EtcdConfig::read(&top, folder)?;
+        let keys = keys::read(&top, (cluster, node), keys)?;
+        let groups = read_groups(&top, node, &peers, keys.as_deref())?;
+        let etcd = EtcdConfig::read(&top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
         if groups.len() > limits.max_groups {
@@ -284,11 +306,10 @@ impl NodeConfig {
             RESERVE_MIN,
             RESERVE_MAX,
         )?;
-        let tls = tls::read(&top, folder)?;
+        let tls = tls::read(&top)?;
         let admin = top.table("admin", &keys_of("admin"))?;
         let admin_token = read_token(&admin)?;
         let log = read_log(&top)?;
-        let data = folder.join(data);
         let config = Self {
             node,
             cluster,
@@ -306,7 +327,8 @@ impl NodeConfig {
             admin_token,
             log,
         };
-        Ok((config, Extras { browsers: browsers::read(&top)?, advertised }))
+        let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
+        Ok((config, Extras { browsers, advertised, backup, ..Extras::default() }))
     }
 }
 
@@ -321,26 +343,51 @@ fn node_id(number: u64) -> NodeId {
     NodeId(u32::try_from(number).unwrap_or(u32::MAX))
 }
 
-fn read_listen(top: &Section<'_>) -> Result<SocketAddr, ConfigError> {
+/// The text of `addr` without a scheme. One that promises TLS needs `[tls]`.
+fn address<'s>(table: &Section<'s>, has_tls: bool) -> Result<Option<&'s str>, ConfigError> {
+    let Some(text) = table.string("addr", "HOST:PORT")? else { return Ok(None) };
+    let (address, is_https) = input::url(text);
+    if is_https == Some(true) && !has_tls {
+        let rule = "https:// needs a table [tls] (docs/operate/tls.md)".to_owned();
+        return Err(table.refuse("addr", Problem::Conflict { value: format!("{text:?}"), rule }));
+    }
+    Ok(Some(address))
+}
+
+/// What a process can listen on: an IP address, `localhost` or no host at all, and a port.
+#[doc(hidden)]
+pub fn socket_address(text: &str) -> Option<SocketAddr> {
+    let (host, port) = text.rsplit_once(':')?;
+    let host = match host {
+        "" => "0.0.0.0",
+        _ if host.eq_ignore_ascii_case("localhost") => "127.0.0.1",
+        _ => host,
+    };
+    format!("{host}:{port}").parse::<SocketAddr>().ok().filter(|addr| addr.port() != 0)
+}
+
+fn read_listen(top: &Section<'_>, has_tls: bool) -> Result<SocketAddr, ConfigError> {
     let listen = top.table("listen", &keys_of("listen"))?;
+    address(&listen, has_tls)?;
     let allowed = "IP:PORT, for example 0.0.0.0:7400, with a port of 1 to 65535";
-    let addr = listen.parsed("addr", allowed, |text| {
-        text.parse::<SocketAddr>().ok().filter(|addr| addr.port() != 0)
-    })?;
+    let addr = listen.parsed("addr", allowed, |text| socket_address(input::url(text).0))?;
     listen.required("addr", "\"0.0.0.0:7400\" under [listen]", addr)
 }
 
 type Keys = BTreeMap<NodeId, PublicKey>;
 
 /// The own id may be listed, so that all nodes can share one list.
-fn read_peers(top: &Section<'_>) -> Result<(BTreeMap<NodeId, HostPort>, Keys), ConfigError> {
+fn read_peers(
+    top: &Section<'_>,
+    has_tls: bool,
+) -> Result<(BTreeMap<NodeId, HostPort>, Keys), ConfigError> {
     let mut peers = BTreeMap::new();
     let mut keys = BTreeMap::new();
     for mut peer in top.tables("peer", &keys_of("peer"))? {
         let id = peer.integer("id", 1, NODE_MAX)?;
         let id = node_id(peer.required("id", 2, id)?);
         peer.relabel(format!("peer {id}: "));
-        let addr = peer.string("addr", "HOST:PORT")?;
+        let addr = address(&peer, has_tls)?;
         let addr = peer.required("addr", "\"10.0.0.2:7400\"", addr)?;
         let addr = addr.parse::<HostPort>().map_err(|error| {
             peer.refuse(
@@ -360,7 +407,6 @@ fn read_peers(top: &Section<'_>) -> Result<(BTreeMap<NodeId, HostPort>, Keys), C
 
 fn read_groups(
     top: &Section<'_>,
-    folder: &Path,
     node: NodeId,
     peers: &BTreeMap<NodeId, HostPort>,
     keys: Option<&Keyring>,
@@ -373,7 +419,7 @@ fn read_groups(
         let members = section.integers("members", 1, NODE_MAX)?;
         let members = section.required("members", format!("[{node}, 2, 3]"), members)?;
         let members: Vec<u32> = members.into_iter().map(|member| node_id(member).0).collect();
-        let genesis = genesis::of_group(&section, folder)?;
+        let genesis = genesis::of_group(&section)?;
         let draft = GroupDraft {
             id: i64::try_from(id).unwrap_or(i64::MAX),
             generation: section.integer("generation", 1, i64::MAX as u64)?,
@@ -382,7 +428,7 @@ fn read_groups(
                 &roadstead_services::allowed(),
                 roadstead_services::known,
             )?,
-            protocol: section.string("consensus_protocol", Protocol::ALLOWED)?,
+            protocol: section.string("consensus_protocol", Protocol::ALLOWED)?.map(str::trim),
             members: &members,
             genesis: &genesis,
         };
@@ -405,12 +451,27 @@ fn read_groups(
 
 /// Errors do not show the value: a secret that is one character short is still half a secret.
 fn read_token(admin: &Section<'_>) -> Result<Option<Token>, ConfigError> {
-    let Some(text) = admin.string("token", Token::ALLOWED)? else { return Ok(None) };
+    let file = admin.path("token_file", "the path of a file with the token")?;
+    let (key, text) = match (admin.string("token", Token::ALLOWED)?, file) {
+        (None, None) => return Ok(None),
+        (Some(text), None) => ("token", text.to_owned()),
+        (None, Some(file)) => {
+            let text = input::read_text(&file).map_err(|error| {
+                let why = format!("{} cannot be read: {error}", file.display());
+                admin.refuse("token_file", Problem::Key { why })
+            });
+            ("token_file", text?)
+        }
+        (Some(_), Some(_)) => {
+            let why = "`token` is set, too; keep one of the two".to_owned();
+            return Err(admin.refuse("token_file", Problem::Key { why }));
+        }
+    };
     let allowed = || Problem::OutOfRange {
         value: "this token".to_owned(),
         allowed: Token::ALLOWED.to_owned(),
     };
-    Token::parse(text).map(Some).ok_or_else(|| admin.refuse("token", allowed()))
+    Token::parse(text.trim()).map(Some).ok_or_else(|| admin.refuse(key, allowed()))
 }
 
 fn read_log(top: &Section<'_>) -> Result<LogConfig, ConfigError> {

@@ -1,7 +1,5 @@
 //! `[tls]`: certificates, and who must use TLS.
 
-use std::path::Path;
-
 use super::keys_of;
 use roadstead_base::settings::{
     error::{ConfigError, Problem},
@@ -13,17 +11,15 @@ const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
 const DEMANDS_ON_PEERS: &str = "\"plain\" (while a cluster turns TLS on) or \"certificate\"";
 const DOMAINS: &str = "a domain of lower-case letters, digits, dots and hyphens";
 
-/// `None` without the table. Files are relative to `folder`; whether they are there is seen at the
-/// start.
-pub(super) fn read(top: &Section<'_>, folder: &Path) -> Result<Option<TlsOptions>, ConfigError> {
+/// `None` without the table. Whether its files are there is seen at the start.
+pub(super) fn read(top: &Section<'_>) -> Result<Option<TlsOptions>, ConfigError> {
     let tls = top.table("tls", &keys_of("tls"))?;
     if !tls.is_there() {
         return Ok(None);
     }
     let file = |key: &str| {
-        let path = tls.string(key, "the path of a PEM file")?.filter(|path| !path.is_empty());
-        let path = tls.required(key, format!("\"tls/{key}.pem\""), path)?;
-        Ok::<_, ConfigError>(folder.join(path))
+        let path = tls.path(key, "the path of a PEM file")?;
+        tls.required(key, format!("\"tls/{key}.pem\""), path)
     };
     let mut options = TlsOptions::new(file("cert")?, file("key")?, file("ca")?);
     if let Some(domain) = tls.parsed("domain", DOMAINS, domain)? {

@@ -5,8 +5,10 @@ use super::{Etcd, asked::Asked, error, reach::SHORT_WAIT};
 use futures_util::future::join_all;
 use roadstead_base::{
     api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
+    input,
     settings::HostPort,
 };
+use roadstead_kv::Published;
 use roadstead_node::{GroupError, Remembered};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
 use roadstead_shard::NotChanged;
@@ -150,7 +152,7 @@ impl Etcd {
         };
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
         let scheme = if self.0.has_tls { "https://" } else { "http://" };
-        let client_scheme = if agent.is_some_and(is_old_go) { "" } else { scheme };
+        let takes_urls = !agent.is_some_and(is_old_go);
         let of_group = |it: &GroupStatus| Some(self.0.answerer(GroupId::new(it.id)?, it.epoch));
         let from = group.as_ref().and_then(of_group);
         let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
@@ -158,7 +160,13 @@ impl Etcd {
         let remembered = self.0.handle.remembered().await.ok_or_else(error::stopped)?;
         let named = remembered.own_address.as_ref().or(self.0.advertised.as_ref());
         let own_address = named.unwrap_or(&node.listen).clone();
-        Ok(Seen { node, group, remembered, own_address, scheme, client_scheme, header })
+        let mut published = None;
+        if let Some(own) = &self.0.published {
+            let mut all = self.published(self.0.first_group()?).await.unwrap_or_default();
+            all.insert(node.node, own.clone());
+            published = Some(all);
+        }
+        Ok(Seen { node, group, remembered, own_address, scheme, takes_urls, published, header })
     }
 
     /// Lets this node learn of the changes that other members have acknowledged. Members must be
@@ -269,8 +277,10 @@ struct Seen {
     remembered: Remembered,
     own_address: String,
     scheme: &'static str,
-    /// How the URLs begin that this client would dial.
-    client_scheme: &'static str,
+    /// Whether this client can dial an address that has a scheme.
+    takes_urls: bool,
+    /// Where nodes were started with etcd's flags, and clients have addresses of their own.
+    published: Option<BTreeMap<u32, Published>>,
     header: Option<pb::ResponseHeader>,
 }
 
@@ -327,12 +337,21 @@ impl Seen {
             |it: &str| it.parse::<std::net::SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
         let address = self.addresses().remove(&id).filter(|address| !is_any(address));
         let urls = |scheme| address.iter().map(|address| format!("{scheme}{address}")).collect();
-        let has_started = self.has_started(id);
+        let Published { name, mut client_urls } = match &self.published {
+            Some(all) => all.get(&id).cloned().unwrap_or_default(),
+            None if self.has_started(id) => {
+                Published { name: format!("node-{id}"), client_urls: urls(self.scheme) }
+            }
+            None => Published::default(),
+        };
+        if !self.takes_urls {
+            client_urls.iter_mut().for_each(|url| *url = input::url(url).0.to_owned());
+        }
         pb::Member {
             id: id.into(),
-            name: if has_started { format!("node-{id}") } else { String::new() },
+            name,
             peer_ur_ls: urls(self.scheme),
-            client_ur_ls: if has_started { urls(self.client_scheme) } else { Vec::new() },
+            client_ur_ls: client_urls,
             is_learner: self.group.as_ref().is_some_and(|group| group.is_learner(id)),
         }
     }

@@ -109,6 +109,9 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::NoSuchGroup => Status::unavailable(format!(
             "roadstead: group {group} is not on this node; ask one of its members; {ABSENT}"
         )),
+        Rejection::GroupFailed(reason) if reason == roadstead_base::restore::CLOSED => {
+            Status::unavailable(format!("roadstead: group {group}: {reason}"))
+        }
         Rejection::GroupFailed(reason) => Status::unavailable(format!(
             "roadstead: group {group} has stopped on this node ({reason}); ask another member"
         )),

@@ -15,6 +15,7 @@ mod copies;
 mod counters;
 mod election;
 mod error;
+mod flags;
 mod front;
 mod gateway;
 mod health;
@@ -44,6 +45,7 @@ use roadstead_base::{
     memory::{ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX},
     settings::HostPort,
 };
+use roadstead_config::EtcdExtras;
 use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
 
@@ -110,7 +112,12 @@ pub struct Etcd(Arc<Shared>);
 
 impl Etcd {
     /// For a node with these options, which others reach at `advertised`.
-    pub fn new(handle: Handle, options: &NodeOptions, advertised: Option<HostPort>) -> Self {
+    pub fn new(
+        handle: Handle,
+        options: &NodeOptions,
+        advertised: Option<HostPort>,
+        extras: EtcdExtras,
+    ) -> Self {
         let mut kv = options
             .groups
             .iter()
@@ -142,6 +149,7 @@ impl Etcd {
             member_id: options.node.0.into(),
             advertised: advertised.as_ref().map(HostPort::to_string),
             has_tls: options.tls.is_some(),
+            published: extras.member.clone(),
             progress_interval: options.etcd.progress_interval(),
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,
@@ -149,6 +157,7 @@ impl Etcd {
             },
         }));
         upkeep::start(&etcd);
+        flags::start(&etcd, extras);
         if let Some(kept) = options.etcd.history {
             history::keep(&etcd, kept, &options.data);
         }

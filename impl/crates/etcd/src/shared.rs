@@ -46,6 +46,8 @@ pub(super) struct Shared {
     /// Where others reach this node, if its configuration says so.
     pub(super) advertised: Option<String>,
     pub(super) has_tls: bool,
+    /// Of a node that was started with etcd's flags.
+    pub(super) published: Option<kv::Published>,
     /// Time between progress notifications of a watch.
     pub(super) progress_interval: Duration,
     pub(super) policy: Policy,

@@ -105,7 +105,7 @@ async fn sweep(shared: Weak<Shared>, routed: Vec<GroupId>) {
 }
 
 impl Etcd {
-    fn leads(&self, group: &GroupStatus) -> bool {
+    pub(super) fn leads(&self, group: &GroupStatus) -> bool {
         group.leader.map(u64::from) == Some(self.0.member_id)
     }
 

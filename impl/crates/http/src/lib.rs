@@ -2,6 +2,7 @@
 //!
 //! Connections and access control are in `roadstead-server`, which calls these routers.
 
+mod backup;
 pub mod error;
 mod health;
 mod members;

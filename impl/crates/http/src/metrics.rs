@@ -24,6 +24,7 @@ pub(super) fn encode(
     named_alarms: &[NamedAlarm],
     conditions: &Conditions,
     process: Option<Process>,
+    backup_age: Option<std::time::Duration>,
 ) -> Result<String, fmt::Error> {
     let mut all = Registry::default();
     process.iter().for_each(|process| of_process(&mut all, process));
@@ -34,6 +35,10 @@ pub(super) fn encode(
     peers(registry, observation);
     storage(registry, &observation.storage);
     groups(registry, &observation.groups);
+    if let Some(age) = backup_age {
+        let help = "Age of the schedule's last good backup; without one, time since the start";
+        one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());
+    }
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &all)?;
     Ok(text)

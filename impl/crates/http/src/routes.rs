@@ -1,7 +1,7 @@
 //! The admin API's router and handlers. Each path needs a row in
 //! [the access table](roadstead_net::access), which says who may call it.
 
-use super::{error::ApiError, health, members, metrics, old_commands, process::Process};
+use super::{backup, error::ApiError, health, members, metrics, old_commands, process::Process};
 use crate::refusal::Refusal;
 use axum::{
     Json, Router,
@@ -45,6 +45,8 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/log", get(log))
         .route("/v1/groups/{id}/snapshot", post(snapshot))
         .route("/v1/groups/{id}/digest", post(digest))
+        .route("/v1/groups/{id}/backup", get(backup::save))
+        .route("/v1/groups/{id}/restore", post(backup::restore))
         .route("/v1/groups/{id}/lead", post(lead))
         .route("/v1/groups/{id}/members", post(members::change))
         .route("/v1/groups/{id}/recover", post(members::recover))
@@ -176,8 +178,9 @@ async fn exposition(State(admin): State<Admin>) -> Result<impl IntoResponse, Api
     let observation = admin.handle.observe().await.ok_or_else(ApiError::ending)?;
     let process = Process::read(); // what /proc says comes from memory
     let (alarms, conditions) = (admin.handle.named_alarms().await, admin.handle.conditions());
-    let text = metrics::encode(&observation, &alarms, &conditions, process)
-        .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
+    let text =
+        metrics::encode(&observation, &alarms, &conditions, process, admin.handle.backup_age())
+            .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
     Ok((
         [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")],
         text,

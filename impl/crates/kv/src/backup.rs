@@ -75,7 +75,7 @@ pub enum BackupError {
     /// It begins with something else.
     #[error(
         "this is no file of `roadstead kv save` or of `etcdctl snapshot save` with a roadstead \
-         node; files of etcd itself cannot be restored"
+         node; `roadstead backup restore` reads those of etcd itself"
     )]
     Foreign,
     /// Its hash is another one.

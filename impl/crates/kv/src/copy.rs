@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 use super::{
     auth::Users,
     command::COMMAND_BYTES_MAX,
-    item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
+    item::{ITEMS_END, ITEMS_START, Item, Revision},
     response::KvError,
+    restore,
     view::{Failure, View},
 };
 use roadstead_base::state_machine::{StateMachineError, StateRead};
@@ -124,18 +125,7 @@ impl ImportRequest<&[u8]> {
         }
         let mut before = self.after;
         let items = self.items.iter().map(|(key, value)| {
-            let (revision, item) = (Revision::of_key(key).ok()?, Item::decode(value).ok()?);
-            let is_sound = *key > std::mem::replace(&mut before, key)
-                && !item.key.is_empty()
-                && match item.change {
-                    Change::Put { create, version, .. } => {
-                        (1..=revision.main).contains(&create)
-                            && (1..=revision.main).contains(&version)
-                    }
-                    Change::Tombstone => true,
-                };
-            // Far from where counting ends.
-            (is_sound && revision.main < i64::MAX / 2).then_some((revision, item))
+            restore::sound(key, value).filter(|_| *key > std::mem::replace(&mut before, key))
         });
         Ok(items.collect::<Option<Vec<_>>>().ok_or(KvError::Malformed))
     }

@@ -33,6 +33,9 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
 /// bytes are shown to nobody: users may be off today, and the secret may count again tomorrow.
 #[doc(hidden)]
 pub fn holds_secrets(command: &[u8]) -> bool {
+    if roadstead_base::restore::is_message(command) {
+        return true;
+    }
     match codec::decode_request(command) {
         Ok((Some(Asker::Token(_)), _) | (_, Request::Auth(_))) => true,
         Ok((_, Request::Import(import))) => import.users.is_some(),

@@ -114,7 +114,7 @@ impl History {
         let superseded =
             |stamp: &Stamp| stamp.revision.main <= compacted && Some(stamp.revision) != survivor;
         let Some(older) = &mut self.older else {
-            return superseded(&self.last).then_some(Popped::Last(self.last.revision));
+            return superseded(&self.last).then_some(Popped::Last(self.last));
         };
         let popped =
             older.0.front().copied().filter(superseded).and_then(|_| older.0.pop_front())?;
@@ -123,16 +123,16 @@ impl History {
         } else if older.0.len() < older.0.capacity() / 4 {
             older.0.shrink_to(older.0.len() * 2);
         }
-        Some(Popped::Older(popped.revision))
+        Some(Popped::Older(popped))
     }
 }
 
 /// A change that a sweep takes out of a history.
 enum Popped {
     /// One of several.
-    Older(Revision),
+    Older(Stamp),
     /// The only one: the key goes with it.
-    Last(Revision),
+    Last(Stamp),
 }
 
 /// A set of keys: one, or a half-open range. Built from a request's `key` and `range_end`.
@@ -170,11 +170,19 @@ impl<'a> Span<'a> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     keys: BTreeMap<Key, History>,
+    /// Of the key and the value of each change.
+    bytes: u64,
 }
 
 impl Index {
+    /// Bytes of the key and the value of each change that is not swept.
+    pub(super) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Adds a put and returns its generation: a new one if the key did not exist.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
+        self.bytes += key.len() as u64 + u64::from(value_bytes);
         let first = Generation { create: revision.main, version: 1 };
         if let Some(history) = self.keys.get_mut(key) {
             let next = |(_, it): (_, Generation)| Generation { version: it.version + 1, ..it };
@@ -197,6 +205,7 @@ impl Index {
         for (key, history) in self.keys.range_mut::<[u8], _>(bounds) {
             if history.live().is_some() {
                 history.push(next(key.as_bytes())?, 0, None);
+                self.bytes += key.as_bytes().len() as u64;
             }
         }
         Ok(())
@@ -211,6 +220,7 @@ impl Index {
         value_bytes: u32,
         generation: Option<Generation>,
     ) {
+        self.bytes += key.len() as u64 + u64::from(value_bytes);
         match self.keys.get_mut(key) {
             Some(history) => history.push(revision, value_bytes, generation),
             None => {
@@ -320,13 +330,12 @@ impl Index {
                 }
                 let Some(popped) = history.pop_superseded(compacted) else { break };
                 spent += REMOVAL_COST;
-                match popped {
-                    Popped::Older(revision) => removed(revision),
-                    Popped::Last(revision) => {
-                        removed(revision);
-                        emptied.push(key.clone());
-                        break;
-                    }
+                let (Popped::Older(stamp) | Popped::Last(stamp)) = popped;
+                self.bytes -= key.as_bytes().len() as u64 + u64::from(stamp.value_bytes);
+                removed(stamp.revision);
+                if matches!(popped, Popped::Last(_)) {
+                    emptied.push(key.clone());
+                    break;
                 }
             }
         }

@@ -10,6 +10,8 @@ use super::{
     auth::{Provenance, Users, UsersVersion},
     codec::{self, Malformed},
     command::ChangesRequest,
+    members::Published,
+    restore::Opening,
 };
 
 /// The answer is a `Result` of the type that the variant names, or of a [`super::KvError`].
@@ -35,6 +37,14 @@ pub enum NodeRequest<B = Bytes> {
     Leases(Vec<i64>),
     /// Query: a [`HeldLease`] for each borrowed lease.
     BorrowedLeases,
+    /// Command: the last step of a restore. Answers `()`.
+    Restored(Opening),
+    /// Command: what the member list says of a node from now on. Answers `()`.
+    Publish { node: u32, published: Published },
+    /// Query: what nodes have published, by their ids.
+    Members,
+    /// Query: the bytes of all keys and values, history included.
+    Size,
 }
 
 /// A lease in one group.
@@ -72,6 +82,7 @@ impl<'a> NodeRequest<&'a [u8]> {
 pub(super) fn describe(command: &[u8]) -> Option<String> {
     Some(match NodeRequest::decode(command)? {
         Ok(NodeRequest::BorrowLease { .. }) => "leases".to_owned(),
+        Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
         _ => "users and roles".to_owned(),
     })
 }

@@ -377,6 +377,18 @@ fn expire(leases: &mut Vec<(i64, u64)>) -> Bytes {
         .encode_for(&Asker::Node)
 }
 
+/// The records of a lease that no command of this log has granted.
+pub(super) fn stored(
+    id: i64,
+    ttl: i64,
+    lender: Option<i32>,
+) -> impl Iterator<Item = (Bytes, Bytes)> {
+    let record = Record { ttl: ttl.clamp(LEASE_TTL_MIN, LEASE_TTL_MAX), renewed: 0 };
+    let record = (record_key(id), postcard::to_allocvec(&record).unwrap_or_default().into());
+    let lender = lender.map(|group| (lender_key(id), Bytes::copy_from_slice(&group.to_be_bytes())));
+    std::iter::once(record).chain(lender)
+}
+
 fn record_key(id: i64) -> Bytes {
     [RECORDS, &id.to_be_bytes()].concat().into()
 }

@@ -27,7 +27,10 @@ pub mod jwt;
 mod key;
 mod leases;
 mod machine;
+mod members;
 mod response;
+#[doc(hidden)]
+pub mod restore;
 mod txn;
 mod versions;
 mod view;
@@ -58,6 +61,8 @@ pub use describe::holds_secrets;
 pub use internal::{HeldLease, NodeRequest};
 pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
 pub use machine::Kv;
+#[doc(hidden)]
+pub use members::Published;
 pub use response::{
     Answer, ChangesResponse, CompactResponse, DeleteRangeResponse, HashKvResponse, KeyChange,
     KeyValue, KvError, PutResponse, RangeResponse, Response, ResponseOp, SweepResponse,

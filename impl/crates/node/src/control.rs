@@ -94,6 +94,10 @@ impl EventLoop {
             Command::NamedAlarms { reply } => drop(reply.send(self.named_alarms())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),
             Command::Digest { group, reply } => self.digest(group, reply),
+            Command::View { group, reply } => self.view(group, reply),
+            Command::Fits { group, service, origin, reply } => {
+                let _ = reply.send(self.fits(group, &service, origin.as_ref()));
+            }
             Command::StoredUsers { group, query, reply } => self.stored_users(group, query, reply),
             Command::DataBytes { reply } => self.data_bytes(reply),
             Command::Reclaim { reply } => self.reclaim(reply),
@@ -162,6 +166,11 @@ impl EventLoop {
         machine: Option<Box<dyn StateMachine>>,
         reply: Added,
     ) {
+        if options.is_new
+            && let Err(error) = options.check_new_genesis()
+        {
+            return drop(reply.send(Err(error)));
+        }
         options.is_new &= options.protocol == Protocol::Pbft || self.can_know_that_a_group_is_new();
         let machine = machine.or_else(|| self.parts.options.services.make(&options.service));
         let Some(mut machine) = machine else {

@@ -1,9 +1,11 @@
 //! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
 use super::{
+    backup::{Backups, View},
     conditions::Published,
     options::{GroupError, GroupOptions},
 };
+use roadstead_backup::Fault;
 use roadstead_base::{
     api_types::{GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
     response::{Rejection, Response},
@@ -66,6 +68,16 @@ pub(crate) enum Command {
     Digest {
         group: GroupId,
         reply: oneshot::Sender<Result<StateDigest, GroupError>>,
+    },
+    View {
+        group: GroupId,
+        reply: oneshot::Sender<Result<View, Fault>>,
+    },
+    Fits {
+        group: GroupId,
+        service: String,
+        origin: Option<roadstead_base::restore::Origin>,
+        reply: oneshot::Sender<Result<(), Fault>>,
     },
     StoredUsers {
         group: GroupId,
@@ -141,11 +153,12 @@ pub struct Observation {
 pub struct Handle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) conditions: Published,
+    pub(super) backups: Arc<Backups>,
 }
 
 impl Handle {
     pub(crate) fn new(commands: mpsc::Sender<Command>) -> Self {
-        Self { commands, conditions: Published::default() }
+        Self { commands, conditions: Published::default(), backups: Arc::default() }
     }
 
     pub(super) async fn ask<T>(

@@ -6,6 +6,7 @@ use roadstead_applier as applier;
 use roadstead_applier::StateEpoch;
 use roadstead_base::{
     api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
+    engine::Read,
     hex,
     state_machine::{Describes, Predicate},
 };
@@ -71,25 +72,38 @@ impl EventLoop {
         group: GroupId,
         reply: oneshot::Sender<Result<StateDigest, GroupError>>,
     ) {
-        let Some(record) = self.parts.registry.group(group).cloned() else {
+        let Some(record) = self.parts.registry.group(group) else {
             return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
         };
-        let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
+        let (local, state) = (record.local, self.state_of(record));
         let digest = move || {
-            let failed = |reason| GroupError::Failed { group, reason };
-            let epoch = || reader.state_epoch(&record).map_err(|error| failed(error.to_string()));
-            // The data of an epoch is whole for as long as the log database names it.
-            let (before, view) = (epoch()?, state.snapshot());
-            if epoch()? != before {
-                return Err(GroupError::Busy);
-            }
-            let digest = applier::digest(&*view, record.local, StateEpoch(before));
-            let (applied, hash) = digest.map_err(|error| failed(error.to_string()))?;
+            let (view, epoch) = state()?;
+            let digest = applier::digest(&*view, local, epoch);
+            let (applied, hash) =
+                digest.map_err(|error| GroupError::Failed { group, reason: error.to_string() })?;
             Ok(StateDigest { applied: applied.0, sha256: hex::encode(&hash) })
         };
         let _ = self.parts.digests.run(move || drop(reply.send(digest())));
     }
+
+    /// What takes a view of the state database on another thread, and says where the group is in it.
+    pub(super) fn state_of(
+        &self,
+        record: &store::GroupRecord,
+    ) -> impl FnOnce() -> Result<State, GroupError> + use<> {
+        let (record, reader, state) =
+            (record.clone(), self.parts.reader.clone(), self.parts.state.clone());
+        move || {
+            let failed = |reason| GroupError::Failed { group: record.group, reason };
+            let epoch = || reader.state_epoch(&record).map_err(|error| failed(error.to_string()));
+            // The data of an epoch is whole for as long as the log database names it.
+            let (before, view) = (epoch()?, state.snapshot());
+            if epoch()? == before { Ok((view, StateEpoch(before))) } else { Err(GroupError::Busy) }
+        }
+    }
 }
+
+type State = (Box<dyn Read + Send + Sync>, StateEpoch);
 
 fn log_entry(
     entry: &store::Entry,

@@ -5,6 +5,7 @@
 //! a current-thread runtime; it never calls a database on disk and never waits for one.
 
 mod alarms;
+mod backup;
 mod changes;
 mod conditions;
 mod control;
@@ -28,6 +29,8 @@ mod stored_users;
 mod threads;
 mod workers;
 
+#[doc(hidden)]
+pub use backup::{Restoring, Saving, keep_schedule};
 #[doc(hidden)]
 pub use conditions::{Conditions, explain as explain_trouble};
 pub use fatal::Fatal;

@@ -14,11 +14,9 @@ use rand::{TryRng, rngs::SysRng};
 use roadstead_applier::{Applier, StateEpoch};
 use roadstead_base::state_machine::{Genesis, StateMachine};
 use roadstead_config::{HeaderPolicy, Protocol, genesis_sha256};
-use roadstead_net::{
-    port::{
-        HttpHandler, LoginHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
-    },
-    tls::NodeTls,
+use roadstead_net::port::{
+    HttpHandler, Listeners, LoginHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions,
+    PortTimers,
 };
 use roadstead_shard::{
     Millis, OpenGroup, Shard, ShardOptions, trace,
@@ -53,12 +51,13 @@ const BULK_EVENTS_MAX: usize = 4;
 #[doc(hidden)]
 pub async fn open(
     mut options: NodeOptions,
+    listeners: &Listeners,
     serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
 ) -> Result<(EventLoop, Handle), StartError> {
     options.limits = options.limits.bounded();
     options.limits.max_connections =
         files::connections_max(options.limits.max_connections, options.peers.len())?;
-    let tls = options.tls.as_ref().map(|tls| NodeTls::open(tls, options.node)).transpose()?;
+    let (tls, entrances) = listeners.open(options.tls.as_ref(), options.node)?;
     let room = measure(&options)?;
     let mut store = open_store(&options)?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
@@ -122,7 +121,7 @@ pub async fn open(
     let port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
     let (http, logins) = serve(&handle, &mut options).unzip();
-    let port = Port::bind(port_options, port_events, http)?;
+    let port = Port::bind_all(port_options, entrances, port_events, http)?;
     if let Some(logins) = logins {
         port.serve_logins(logins);
     }
@@ -252,9 +251,9 @@ fn plan_groups(
         if registry.is_removed(group.group, group.incarnation(options.cluster)) {
             tracing::warn!(
                 group = %group.group, generation = group.generation,
-                "this group was permanently removed from this node, but the configuration still names \
-                 it; delete its [[group]] from the files of all members, or raise its `generation` \
-                 there to make a new group"
+                "this group was permanently removed from this node, but the configuration still \
+                 names it; delete its [[group]] from the files of all members, or raise its \
+                 `generation` there to make a new group"
             );
             continue;
         }
@@ -264,6 +263,9 @@ fn plan_groups(
         }
         if let Some(mut machine) = options.services.make(&group.service) {
             group.check_genesis(options.cluster, &mut *machine)?;
+        }
+        if !registry.boots().may_have_held(store::Protocol::Raft) {
+            group.check_new_genesis()?;
         }
         planned.push(plan_group(options, registry, group)?);
     }
@@ -286,6 +288,9 @@ pub(crate) fn plan_group(
             group: group.group,
             who: "set `header = \"auto\"` on this node".into(),
         });
+    }
+    if let Err(error) = group.check_new_genesis() {
+        tracing::warn!(%error, "only one balance of this account counts");
     }
     let limit = options.limits.max_groups;
     if registry.groups().len() >= limit {
@@ -505,7 +510,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | FEATURE_DIGESTS
                 | wire::body::FEATURE_LOGIN
                 | wire::body::FEATURE_EXACT_LIMITS
-                | wire::body::FEATURE_USERS,
+                | wire::body::FEATURE_USERS
+                | wire::body::FEATURE_RESTORE,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

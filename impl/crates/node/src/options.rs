@@ -128,6 +128,12 @@ impl GroupOptions {
         founding(cluster, (self.group, self.generation), &self.members, &self.genesis)
     }
 
+    /// Whether a group that has never been should begin with its genesis.
+    pub(crate) fn check_new_genesis(&self) -> Result<(), GroupError> {
+        let checked = service::check_new_genesis(&self.service, &self.genesis);
+        checked.map_err(|why| GroupError::Genesis { group: self.group, why })
+    }
+
     /// Whether a machine of the group's service takes its genesis.
     pub(crate) fn check_genesis(
         &self,

@@ -59,8 +59,10 @@ pub(crate) fn serve(
     extras: Extras,
 ) -> (HttpHandler, LoginHandler) {
     let front = Front::new(handle, options, extras);
-    let Access { users, token, demands, .. } = &*front.access;
-    if demands.peers < Protection::Certificate {
+    let Access { users, token, .. } = &*front.access;
+    if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()
+        < Protection::Certificate
+    {
         tokio::task::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
     }
     let users = Arc::clone(users);
@@ -103,13 +105,13 @@ async fn serve_connection(
     connection: HttpConnection,
 ) {
     let HttpConnection { stream, remote, proof, slot, mut leaving } = connection;
-    let is_probe = slot.is_probe();
+    let (is_probe, terms) = (slot.is_probe(), slot.terms());
     #[cfg(feature = "etcd")]
     let share = front.grpc.share();
     let visited = Visited {
         visitor: Visitor::new(front.memory.account(), slot, leaving.clone()),
         front,
-        remote: Remote { address: remote, proof },
+        remote: Remote { address: remote, proof, terms },
         #[cfg(feature = "etcd")]
         share,
         #[cfg(feature = "etcd")]
@@ -170,7 +172,7 @@ type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>
 impl Front {
     fn new(handle: &Handle, options: &mut NodeOptions, extras: Extras) -> Self {
         #[cfg(feature = "etcd")]
-        let etcd = etcd::Etcd::new(handle.clone(), options, extras.advertised);
+        let etcd = etcd::Etcd::new(handle.clone(), options, extras.advertised, extras.etcd);
         let users = Arc::new(Users::new(
             handle,
             options,
@@ -187,10 +189,9 @@ impl Front {
                 .merge(services::router(handle, options, logins));
         #[cfg(feature = "etcd")]
         let routes = routes.merge(etcd::router(etcd.clone()));
-        let demands = options.tls.as_ref().map(|tls| tls.demands).unwrap_or_default();
         let browsers = extras.browsers;
         Self {
-            access: Rc::new(Access { token: options.admin_token.take(), demands, browsers, users }),
+            access: Rc::new(Access { token: options.admin_token.take(), browsers, users }),
             routes: TowerToHyperService::new(routes),
             memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
             #[cfg(feature = "etcd")]

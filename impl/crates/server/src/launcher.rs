@@ -8,7 +8,7 @@ use roadstead_base::{
     api_types::{GroupStatus, NodeStatus},
     state_machine::StateMachine,
 };
-use roadstead_config::{Extras, HostName, HostPort, Origin};
+use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError};
 use roadstead_spec::{GroupId, Incarnation};
@@ -204,6 +204,18 @@ impl LauncherBuilder {
         self
     }
 
+    /// Saves all groups of the node into a folder, again and again.
+    pub fn back_up(mut self, schedule: BackupSchedule) -> Self {
+        self.extras.backup = Some(schedule);
+        self
+    }
+
+    /// With all that a configuration can say.
+    #[cfg(feature = "process")]
+    pub(crate) fn with(self, extras: Extras) -> Self {
+        Self { extras, ..self }
+    }
+
     /// Opens the data folder and all groups that it holds or the options name, then listens on
     /// `addr`, which replaces [`NodeOptions::listen`].
     ///
@@ -241,23 +253,35 @@ fn run(options: NodeOptions, extras: Extras, opened: oneshot::Sender<Opened>) ->
         }
     };
     LocalSet::new().block_on(&runtime, async {
-        #[cfg(feature = "http")]
-        let serve =
-            |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras));
-        #[cfg(not(feature = "http"))]
-        let serve = |_: &_, _: &mut _| {
-            drop(extras);
-            None
-        };
-        match node::open(options, serve).await {
+        match open(options, extras).await {
             Err(error) => {
                 let _ = opened.send(Err(error));
                 Ok(())
             }
-            Ok((node, handle)) => {
-                let _ = opened.send(Ok((handle, node.local_addr())));
-                node.run().await
+            Ok((handle, address, running)) => {
+                let _ = opened.send(Ok((handle, address)));
+                running.await
             }
         }
     })
+}
+
+/// Returns the node's handle and address, and what runs it.
+async fn open(
+    options: NodeOptions,
+    mut extras: Extras,
+) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
+    let schedule = match extras.backup.take() {
+        Some(plan) => Some(node::keep_schedule(plan, &options)?),
+        None => None,
+    };
+    let listeners = std::mem::take(&mut extras.listeners);
+    #[cfg(feature = "http")]
+    let serve = |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras));
+    #[cfg(not(feature = "http"))]
+    let serve = |_: &_, _: &mut _| None;
+    let (node, handle) = node::open(options, &listeners, serve).await?;
+    let started = schedule.map(|start| start(handle.clone())).transpose();
+    started.map_err(|source| StartError::System { what: "the thread for backups", source })?;
+    Ok((handle, node.local_addr(), node.run()))
 }

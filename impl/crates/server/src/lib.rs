@@ -5,6 +5,8 @@
 mod access;
 #[cfg(feature = "http")]
 mod front;
+#[cfg(all(feature = "process", feature = "etcd"))]
+mod import;
 pub mod launcher;
 #[cfg(feature = "process")]
 pub mod process;

@@ -4,6 +4,7 @@ use crate::launcher::Launcher;
 use roadstead_command::{block_on, failure::Failure, signals::Stop};
 use roadstead_config::{Extras, NodeConfig};
 use roadstead_node::NodeOptions;
+use sd_notify::NotifyState;
 use std::{io::Read, path::PathBuf, thread, time::Duration};
 use tokio::sync::oneshot;
 use tracing::info;
@@ -22,22 +23,32 @@ pub fn serve(
 async fn run(options: NodeOptions, extras: Extras, exit_with_stdin: bool) -> Result<(), Failure> {
     let mut stop = Stop::listen()?;
     let (node, listen, deadline) = (options.node, options.listen, options.timers.shutdown);
-    let Extras { browsers, advertised, .. } = extras;
-    let mut builder =
-        Launcher::builder(options).allow_origins(browsers.origins).allow_hosts(browsers.hosts);
-    if let Some(address) = advertised {
-        builder = builder.advertise(address);
-    }
-    let started = builder.bind(listen).await;
+    #[cfg(feature = "etcd")]
+    let (import, extras) = crate::import::Import::of(extras)?;
+    let started = Launcher::builder(options).with(extras).bind(listen).await;
     let mut launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
+    notify(NotifyState::Ready);
     let mut stdin_end = end_of_stdin(exit_with_stdin);
+    #[cfg(feature = "etcd")]
+    let importing = import.run(launcher.handle().clone());
+    #[cfg(not(feature = "etcd"))]
+    let importing = std::future::ready(Ok(()));
     tokio::select! {
+        Err(failure) = importing => return Err(failure),
         ended = launcher.ended() => return ended.map_err(|error| Failure::logged(1, &error)),
         () = stop.asked() => {}
         Ok(()) = &mut stdin_end => {}
     }
+    notify(NotifyState::Stopping);
     shut_down(launcher, deadline, stop).await
+}
+
+/// Tells systemd, if that has started the process.
+fn notify(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "the service manager is not told of the node's state");
+    }
 }
 
 /// A second signal does not wait: everything acknowledged is on disk at any moment.

@@ -7,9 +7,12 @@ use roadstead_base::state_machine::StateMachine;
 
 #[cfg(feature = "evm")]
 pub mod contract;
+mod genesis;
 mod initial;
 pub mod ledger;
 
+#[doc(hidden)]
+pub use genesis::check_new_genesis;
 pub use roadstead_base::call::Call;
 #[doc(inline)]
 pub use roadstead_kv as kv;

@@ -1,6 +1,10 @@
 //! Classifies requests by their bytes, with the predicates that a group's state machine provides.
 
-use roadstead_base::state_machine::{Predicate, StateMachine};
+use roadstead_base::{
+    restore,
+    state_machine::{Predicate, StateMachine},
+};
+use roadstead_spec::wire::body::FEATURE_RESTORE;
 use std::panic::catch_unwind;
 
 /// The predicates are the embedder's code and run on the event loop. So that one group cannot stop
@@ -25,22 +29,33 @@ impl Classifier {
 
     /// Whether a command is taken on a disk that runs full: it makes room, or is a renewal.
     pub(crate) fn may_use_reserve(self, command: &[u8]) -> bool {
-        catch_unwind(move || (self.makes_room)(command)).unwrap_or(false)
-            || self.is_renewal(command)
+        ask(self.makes_room, command).unwrap_or(false) || self.is_renewal(command)
     }
 
     /// Whether a command keeps something alive that time would end.
     pub(crate) fn is_renewal(self, command: &[u8]) -> bool {
-        catch_unwind(move || (self.is_renewal)(command)).unwrap_or(false)
+        ask(self.is_renewal, command).unwrap_or(false)
     }
 
     /// Whether only nodes may ask this.
     pub(crate) fn is_for_nodes(self, request: &[u8]) -> bool {
-        catch_unwind(move || (self.is_for_nodes)(request)).unwrap_or(true)
+        restore::is_begin(request) || ask(self.is_for_nodes, request).unwrap_or(true)
     }
 
     /// The feature bits that all members need for a command.
     pub(crate) fn required_features(self, command: &[u8]) -> u64 {
-        catch_unwind(move || (self.required_features)(command)).unwrap_or(u64::MAX)
+        if restore::is_begin(command) {
+            return FEATURE_RESTORE;
+        }
+        ask(self.required_features, command).unwrap_or(u64::MAX)
+    }
+}
+
+/// `None` if the predicate panics. The messages of a restore are none of the state machine's.
+fn ask<T: Default>(predicate: fn(&[u8]) -> T, bytes: &[u8]) -> Option<T> {
+    if restore::is_message(bytes) {
+        Some(T::default())
+    } else {
+        catch_unwind(|| predicate(bytes)).ok()
     }
 }

@@ -40,6 +40,9 @@ pub enum Trouble {
     /// It opens its data, has just joined, has lost data, or has a disputed history.
     #[error("it is joining or recovering; wait, and see `roadstead status` if that lasts")]
     Recovering,
+    /// A restore has closed the group, on all members.
+    #[error("{}", roadstead_base::restore::CLOSED)]
+    Restoring,
     /// It is no member any more.
     #[error("it was removed; stop the node, or add it again")]
     Removed,
@@ -50,12 +53,13 @@ pub enum Trouble {
 
 impl Trouble {
     /// All of them.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::DiskStalled,
         Self::DiskFull,
         Self::StateMachine,
         Self::Lag,
         Self::Recovering,
+        Self::Restoring,
         Self::Removed,
         Self::Failed,
     ];
@@ -68,6 +72,7 @@ impl Trouble {
             Self::StateMachine => "state_machine",
             Self::Lag => "lag",
             Self::Recovering => "recovering",
+            Self::Restoring => "restoring",
             Self::Removed => "removed",
             Self::Failed => "failed",
         }
@@ -75,7 +80,7 @@ impl Trouble {
 
     /// Whether the member takes part in its group, and is only behind.
     pub const fn is_lag(self) -> bool {
-        !matches!(self, Self::Recovering | Self::Removed | Self::Failed)
+        !matches!(self, Self::Recovering | Self::Restoring | Self::Removed | Self::Failed)
     }
 }
 

@@ -288,6 +288,7 @@ impl Context {
     /// Answers a request.
     pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, response: Response) {
         let from = self.options.node;
+        let response = response.unless_closed();
         let response =
             if let ReplyTo::Local(_) = reply { response } else { response.that_travels() };
         match reply {

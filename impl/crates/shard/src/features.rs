@@ -7,7 +7,10 @@ use crate::{
     io::{Operation, Request},
 };
 use roadstead_base::response::Rejection;
-use roadstead_spec::{NodeId, wire::body::FEATURE_EXACT_LIMITS};
+use roadstead_spec::{
+    NodeId,
+    wire::body::{FEATURE_EXACT_LIMITS, FEATURE_RESTORE},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// See the [module](self).
@@ -57,14 +60,19 @@ impl Intake {
         if required == 0 {
             return None;
         }
-        // A member that was not met may run release 0.2. Nobody depends on this feature, so that is
-        // reason enough to do without it.
-        let is_doubtful = |member| {
-            required & FEATURE_EXACT_LIMITS != 0 && !ctx.features.has(member, FEATURE_EXACT_LIMITS)
-        };
+        // A member that was not met may run release 0.2. No client depends on these features, so
+        // that is reason enough to do without them.
+        let optional = required & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE);
+        let is_doubtful = |member| optional != 0 && !ctx.features.has(member, optional);
         let old = members
             .filter(|member| *member != ctx.options.node)
             .find(|member| ctx.features.may_lack(*member, required) || is_doubtful(*member))?;
+        if required & FEATURE_RESTORE != 0 && !ctx.features.may_lack(old, required) {
+            return Some(Rejection::Malformed(format!(
+                "node {old} has not been met, so its release is not known; a restore needs all \
+                 members to run"
+            )));
+        }
         Some(Rejection::Malformed(format!(
             "node {old} runs a release that does not know this command; upgrade it and start it, \
              then try again (docs/operate/upgrade.md)"

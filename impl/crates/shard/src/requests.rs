@@ -3,6 +3,7 @@
 
 use super::{Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked};
 use roadstead_applier::{GroupKey, QueryId};
+use roadstead_base::restore;
 use roadstead_spec::GroupId;
 use roadstead_store::prefix::Local;
 
@@ -31,7 +32,10 @@ impl Shard {
             };
             return self.ctx.reject(group, request.reply, rejection);
         }
-        let is_gated = origin == Origin::Client && self.is_gated(group, local, request.reply);
+        // A group that is being restored cannot get its users, for which the gate waits.
+        let is_gated = origin == Origin::Client
+            && self.is_gated(group, local, request.reply)
+            && !restore::is_message(request.operation.for_machine());
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         match slot.running() {
             // Every client waits for a leader, or tries another member.

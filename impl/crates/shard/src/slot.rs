@@ -99,6 +99,8 @@ pub(crate) struct Slot {
     pub(crate) record: GroupRecord,
     pub(crate) key: GroupKey,
     pub(crate) phase: Phase,
+    /// A restore has closed the group.
+    pub(crate) is_restoring: bool,
     /// The condition that was reported last.
     reported: Option<Condition>,
 }
@@ -116,7 +118,7 @@ impl Slot {
             }
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };
-        let mut slot = Self { record, key, phase, reported: None };
+        let mut slot = Self { record, key, phase, is_restoring: false, reported: None };
         slot.report(ctx);
         slot
     }
@@ -132,7 +134,11 @@ impl Slot {
             })
         };
         let condition = match &self.phase {
-            Phase::Running(running) => Some(running.member().condition()),
+            Phase::Running(running) => {
+                let condition = running.member().condition();
+                let trouble = condition.trouble.or(self.is_restoring.then_some(Trouble::Restoring));
+                Some(Condition { trouble, ..condition })
+            }
             Phase::Opening(_) => out(Trouble::Recovering),
             Phase::Failed(_) => out(Trouble::Failed),
             Phase::Removing => None,
@@ -145,6 +151,11 @@ impl Slot {
     /// The applier did something for this group.
     pub(crate) fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
         match (&mut self.phase, outcome) {
+            (_, Outcome::Restoring(is_restoring)) => {
+                let step = if is_restoring { "closes" } else { "opens" };
+                tracing::info!(group = %self.record.group, "a restore {step} the group");
+                self.is_restoring = is_restoring;
+            }
             (Phase::Opening(..), Outcome::Opened { applied }) => self.start(ctx, applied),
             (Phase::Opening(..) | Phase::Running(_), Outcome::Failed { reason, .. }) => {
                 self.fail(ctx, reason.to_string())

@@ -92,6 +92,9 @@ impl Shard {
             }
             Phase::Running(running) => running.member().fill(&mut status, &self.ctx),
         }
+        if slot.is_restoring && status.state == GroupState::Running {
+            status.unavailable = Some(roadstead_base::restore::CLOSED.to_owned());
+        }
         status
     }
 }

@@ -35,6 +35,16 @@ fn every_format_has_a_fixture() {
     assert!((1..=FORMAT).all(|format| RELEASES.iter().any(|(_, of)| *of == format)));
 }
 
+/// The file has a `kv` group with history, and a `ledger` group.
+#[test]
+fn a_backup_of_format_1_is_restored_whole() {
+    let (cluster, file) = (Cluster::start(&[1], ""), "tests/released/data/format-1.backup");
+    cluster.does(&format!("backup restore {file}"));
+    assert_eq!(cluster.does("kv get hello --value-only --rev 2"), "world\n");
+    assert_eq!(cluster.does("kv get hello --value-only"), "again\n");
+    assert!(cluster.does("ledger list --group 2").contains("ship"));
+}
+
 #[test]
 fn backups_of_0_2_are_restored_whole() {
     let mut fixture = Fixture::unpack("0.2.0");

@@ -43,7 +43,9 @@ fn fields_of_json_stay() {
     for (command, help) in commands::helps() {
         let is_run = lines.iter().any(|line| line.starts_with(&format!("{command} .")));
         let prints = !help.contains("\nCommands:\n") && !SILENT.contains(&&*command);
-        assert!(is_run || !prints || command == "node", "run `{command}` in this test");
+        // One needs a snapshot of etcd, and the other runs until it is stopped.
+        let is_excused = ["etcd import", "node"].contains(&&*command);
+        assert!(is_run || !prints || is_excused, "run `{command}` in this test");
     }
 }
 
@@ -153,6 +155,12 @@ fn one_node() -> (Cluster, Session) {
 fn services() -> Lines {
     let (_cluster, mut session) = one_node();
     session.run("certs init", "tls --nodes 1");
+    session.run("certs add", "tls --client ada");
+    session.run("cluster init", "--nodes 127.0.0.1");
+    session.run("config check", "cluster/n1/node.toml");
+    for command in ["save", "show", "verify", "restore"] {
+        session.run(&format!("backup {command}"), "all.backup");
+    }
     session.run("keys new", "node.key");
     session.run("keys show", "node.key");
     ledger(&mut session, "utxo", 2);
@@ -194,7 +202,7 @@ fn contract(session: &mut Session) -> Option<()> {
     let owner = session.run("contract keys", "contract.key --new")?;
     let genesis = format!("chain_id = 1\nhard_fork = \"osaka\"\n[balances]\n{owner} = \"1000\"\n");
     add_group(session, 4, "contract", &genesis);
-    session.file("token", include_str!("../../../../docs/examples/services/Token.json"));
+    session.file("token", include_str!("../../../crates/bench/data/Token.json"));
     let mut run = |command: &str, arguments: &str| {
         session.run(&format!("contract {command}"), &format!("{arguments} --group 4"))
     };

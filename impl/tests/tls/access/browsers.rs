@@ -115,7 +115,7 @@ fn what_no_browser_would_send_is_refused_in_the_file() {
     };
     parse("allowed_origins = ['*', 'http://[::1]:3000', 'http://[::1]', 'moz-extension://a-1']")
         .unwrap();
-    for value in ["'*'", "[1]", "['a.example']", "['https://a.example/']", "['https://a:443']"] {
+    for value in ["[1]", "['a.example']", "['https://a.example/page']", "['https://a:443']"] {
         let said = parse(&format!("allowed_origins = {value}")).unwrap_err();
         assert!(said.starts_with("n.toml:6") && said.contains("https://app.example"), "{said}");
     }

@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 pub const FEATURE_LOGIN: u64 = 256;
 /// Feature bit of a hello: this node knows the key-value commands whose keys are counted exactly.
 pub const FEATURE_EXACT_LIMITS: u64 = 1024;
+/// Feature bit of a hello: this node knows the commands that restore a group from a backup.
+pub const FEATURE_RESTORE: u64 = 2048;
 
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

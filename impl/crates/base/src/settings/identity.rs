@@ -66,6 +66,8 @@ impl FromStr for HostPort {
     type Err = NotHostPort;
 
     fn from_str(text: &str) -> Result<Self, NotHostPort> {
+        // `https://` promises something that an address cannot keep.
+        let (text, None | Some(false)) = crate::input::url(text) else { return Err(NotHostPort) };
         let (host, port) = text.rsplit_once(':').ok_or(NotHostPort)?;
         let port = port.parse().ok().filter(|&port| port != 0).ok_or(NotHostPort)?;
         let host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {

@@ -1,7 +1,11 @@
 //! Reads one table of a TOML file. Every key is looked up by name and type; an unknown key is an
 //! error.
 
-use std::{fmt::Display, path::Path};
+use std::{
+    fmt::Display,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use toml::{
     Spanned,
@@ -9,6 +13,7 @@ use toml::{
 };
 
 use super::error::{ConfigError, Invalid, Problem};
+use crate::input;
 
 /// The file that is being read: turns byte positions into lines.
 #[derive(Clone, Copy)]
@@ -17,30 +22,41 @@ pub struct Source<'s> {
     pub file: &'s Path,
     /// Its content.
     pub text: &'s str,
+    /// Variables that set keys, each with the position behind `text` at which its value begins.
+    pub variables: &'s [(usize, String)],
 }
 
 impl Source<'_> {
-    /// The line of a byte position, from 1.
-    pub fn line(&self, position: usize) -> usize {
-        1 + self.text.bytes().take(position).filter(|&byte| byte == b'\n').count()
+    /// The file or variable of a byte position, and its line from 1.
+    fn place(&self, position: usize) -> (PathBuf, usize) {
+        if let Some((_, name)) = self.variables.iter().rfind(|(start, _)| *start <= position) {
+            return (format!("${name}").into(), 1);
+        }
+        let before = self.text.bytes().take(position);
+        (self.file.to_owned(), 1 + before.filter(|&byte| byte == b'\n').count())
     }
 
     /// An error of the parser, with its line.
     pub fn syntax(&self, error: &toml::de::Error) -> ConfigError {
-        let line = self.line(error.span().map_or(0, |span| span.start));
-        ConfigError::Syntax {
-            file: self.file.to_owned(),
-            line,
-            message: error.message().to_owned(),
+        let (file, line) = self.place(error.span().map_or(0, |span| span.start));
+        let mut message = error.message().to_owned();
+        // What a web page or a word processor puts in the place of a space or a quote.
+        let is_odd =
+            |it: &char| "\u{a0}\u{200b}\u{feff}\u{2018}\u{2019}\u{201c}\u{201d}".contains(*it);
+        let written = self.text.lines().nth(line.saturating_sub(1)).filter(|_| file == self.file);
+        if let Some(odd) = written.and_then(|it| it.chars().find(is_odd)) {
+            message += &format!(
+                "; the line has the character U+{:04X}: type it again, with plain spaces and \
+                 quotes",
+                u32::from(odd)
+            );
         }
+        ConfigError::Syntax { file, line, message }
     }
 
     fn invalid(&self, position: usize, key: String, problem: Problem) -> ConfigError {
-        ConfigError::Invalid {
-            file: self.file.to_owned(),
-            line: self.line(position),
-            invalid: Invalid { key, problem },
-        }
+        let (file, line) = self.place(position);
+        ConfigError::Invalid { file, line, invalid: Invalid { key, problem } }
     }
 }
 
@@ -123,37 +139,66 @@ impl<'s> Section<'s> {
         self.label = label;
     }
 
-    /// A whole number within `min..=max`.
+    /// A whole number within `min..=max`. It may stand in quotes, and then have any unit of the
+    /// kind that the key ends with.
     pub fn integer(&self, key: &str, min: u64, max: u64) -> Result<Option<u64>, ConfigError> {
         let Some((start, value)) = self.entry(key) else { return Ok(None) };
         let allowed = format!("a whole number, {min} to {max}");
-        let DeValue::Integer(number) = value.get_ref() else {
-            return Err(self.wrong_type(key, start, value.get_ref(), &allowed));
-        };
-        match u64::from_str_radix(number.as_str(), number.radix()) {
-            Ok(value) if (min..=max).contains(&value) => Ok(Some(value)),
-            _ => Err(self.refuse(key, Problem::OutOfRange { value: number.to_string(), allowed })),
-        }
+        self.number(key, (start, value.get_ref()), min..=max, &allowed).map(Some)
     }
 
-    /// A string.
+    fn number(
+        &self,
+        key: &str,
+        (position, value): (usize, &DeValue<'_>),
+        range: std::ops::RangeInclusive<u64>,
+        allowed: &str,
+    ) -> Result<u64, ConfigError> {
+        let (number, value) = match value {
+            DeValue::Integer(it) => {
+                (u64::from_str_radix(it.as_str(), it.radix()).ok(), it.to_string())
+            }
+            DeValue::String(text) if let Some(it) = quantity(key, text) => {
+                (Some(it), format!("{text:?}"))
+            }
+            other => return Err(self.wrong_type(key, position, other, allowed)),
+        };
+        let refusal =
+            || self.refuse(key, Problem::OutOfRange { value, allowed: allowed.to_owned() });
+        number.filter(|it| range.contains(it)).ok_or_else(refusal)
+    }
+
+    /// The place that a path means; a relative one begins at the file's folder. An empty one is
+    /// absent.
+    pub fn path(&self, key: &str, allowed: &str) -> Result<Option<PathBuf>, ConfigError> {
+        let Some(text) = self.string(key, allowed)?.filter(|it| !it.trim().is_empty()) else {
+            return Ok(None);
+        };
+        let path = input::path(self.source.file.parent().unwrap_or(Path::new("")), text);
+        let refusal =
+            |rule| self.refuse(key, Problem::Conflict { value: format!("{text:?}"), rule });
+        path.map(Some).map_err(refusal)
+    }
+
+    /// A string; a decimal number stands for its digits.
     pub fn string(&self, key: &str, allowed: &str) -> Result<Option<&'s str>, ConfigError> {
         let Some((start, value)) = self.entry(key) else { return Ok(None) };
         match value.get_ref() {
             DeValue::String(text) => Ok(Some(text.as_ref())),
+            DeValue::Integer(number) if number.radix() == 10 => Ok(Some(number.as_str())),
             other => Err(self.wrong_type(key, start, other, allowed)),
         }
     }
 
-    /// A string that `parse` understands.
+    /// A word that `parse` understands, as it is or in lower case.
     pub fn parsed<T>(
         &self,
         key: &str,
         allowed: &str,
-        parse: impl FnOnce(&str) -> Option<T>,
+        parse: impl Fn(&str) -> Option<T>,
     ) -> Result<Option<T>, ConfigError> {
         let Some(text) = self.string(key, allowed)? else { return Ok(None) };
-        match parse(text) {
+        match parse(text.trim()).or_else(|| parse(&text.trim().to_lowercase())) {
             Some(value) => Ok(Some(value)),
             None => Err(self.refuse(
                 key,
@@ -162,11 +207,13 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// A list of strings; empty if the key is absent.
+    /// A list of strings, or one string with commas; empty if the key is absent.
     pub fn strings(&self, key: &str, allowed: &str) -> Result<Vec<&'s str>, ConfigError> {
         let Some((start, value)) = self.entry(key) else { return Ok(Vec::new()) };
-        let DeValue::Array(items) = value.get_ref() else {
-            return Err(self.wrong_type(key, start, value.get_ref(), allowed));
+        let items = match value.get_ref() {
+            DeValue::Array(items) => items,
+            DeValue::String(text) => return Ok(input::list(text).collect()),
+            other => return Err(self.wrong_type(key, start, other, allowed)),
         };
         let string = |item: &'s Spanned<DeValue<'s>>| match item.get_ref() {
             DeValue::String(text) => Ok(text.as_ref()),
@@ -175,27 +222,21 @@ impl<'s> Section<'s> {
         items.iter().map(string).collect()
     }
 
-    /// A list of whole numbers within `min..=max`.
+    /// A list of whole numbers within `min..=max`, or one string with commas.
     pub fn integers(&self, key: &str, min: u64, max: u64) -> Result<Option<Vec<u64>>, ConfigError> {
         let Some((start, value)) = self.entry(key) else { return Ok(None) };
         let allowed = format!("a list of whole numbers, {min} to {max}");
-        let DeValue::Array(items) = value.get_ref() else {
-            return Err(self.wrong_type(key, start, value.get_ref(), &allowed));
-        };
-        let mut numbers = Vec::with_capacity(items.len());
-        for item in items {
-            let DeValue::Integer(number) = item.get_ref() else {
-                return Err(self.wrong_type(key, item.span().start, item.get_ref(), &allowed));
-            };
-            match u64::from_str_radix(number.as_str(), number.radix()) {
-                Ok(value) if (min..=max).contains(&value) => numbers.push(value),
-                _ => {
-                    return Err(self
-                        .refuse(key, Problem::OutOfRange { value: number.to_string(), allowed }));
-                }
+        let number = |at, item: &DeValue<'_>| self.number(key, (at, item), min..=max, &allowed);
+        let numbers: Result<_, _> = match value.get_ref() {
+            DeValue::Array(items) => {
+                items.iter().map(|it| number(it.span().start, it.get_ref())).collect()
             }
-        }
-        Ok(Some(numbers))
+            DeValue::String(text) => {
+                input::list(text).map(|it| number(start, &DeValue::String(it.into()))).collect()
+            }
+            other => Err(self.wrong_type(key, start, other, &allowed)),
+        };
+        numbers.map(Some)
     }
 
     /// The value, or an error that shows a line which would be right.
@@ -247,4 +288,20 @@ impl<'s> Section<'s> {
             Problem::WrongType { found, allowed: allowed.to_owned() },
         )
     }
+}
+
+/// A text in the unit that ends the key's name. A time must be a whole number of that unit.
+fn quantity(key: &str, text: &str) -> Option<u64> {
+    if let Ok(number) = text.trim().parse() {
+        return Some(number);
+    }
+    let unit = match key.rsplit('_').next()? {
+        "bytes" => return input::size(text),
+        "ms" => Duration::from_millis(1),
+        "seconds" => Duration::from_secs(1),
+        "minutes" => Duration::from_secs(60),
+        _ => return None,
+    };
+    let (time, unit) = (input::duration(text, unit)?.as_nanos(), unit.as_nanos());
+    u64::try_from(time / unit).ok().filter(|_| time % unit == 0)
 }

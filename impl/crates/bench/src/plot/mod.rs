@@ -47,7 +47,7 @@ struct Drawn {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let mut results = Vec::new();
     for file in &args.files {
-        let text = fs::read_to_string(file)
+        let text = roadstead_base::input::read_text(file)
             .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
         for value in serde_json::Deserializer::from_str(&text).into_iter::<Results>() {
             let value = value.map_err(|error| {

@@ -7,7 +7,7 @@ use roadstead_command::{abi, failure::Failure};
 use roadstead_services::contract::{About, Address, Message, Wallet, calls};
 use std::{cell::Cell, rc::Rc};
 
-const TOKEN: &str = include_str!("../../../../../docs/examples/services/Token.json");
+const TOKEN: &str = include_str!("../../data/Token.json");
 
 pub(in super::super) struct Holder {
     client: ServiceClient,

@@ -69,7 +69,7 @@ pub(crate) struct Args {
     fresh: bool,
 }
 
-fn protocol(word: &str) -> Result<Protocol, String> {
+pub(super) fn protocol(word: &str) -> Result<Protocol, String> {
     Protocol::parse(word).ok_or_else(|| format!("write {}", Protocol::ALLOWED))
 }
 

@@ -3,6 +3,7 @@
 mod compact;
 mod del;
 mod get;
+mod import;
 mod print;
 mod put;
 mod range;
@@ -25,6 +26,7 @@ use clap::{Args as ClapArgs, Subcommand};
 use roadstead_client::KvClient;
 use roadstead_spec::GroupId;
 
+pub(crate) use self::read::Freshness;
 use self::{route::At, text::Encoding};
 use super::{
     endpoints::{Endpoints, User},

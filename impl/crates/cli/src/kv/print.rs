@@ -46,6 +46,10 @@ pub(super) fn range_text(response: &RangeResponse, show: Show, encoding: Encodin
     let mut text = Vec::new();
     match show {
         Show::Count => line(&mut text, response.count.to_string().as_bytes(), Encoding::Text),
+        // One value can forge no other, so on a terminal its lines stay lines.
+        Show::Values if let ([only], Encoding::Text) = (&response.kvs[..], encoding) => {
+            text.extend([&only.value[..], b"\n"].concat());
+        }
         Show::Both | Show::Keys | Show::Values => items(&mut text, &response.kvs, show, encoding),
     }
     text

@@ -53,7 +53,7 @@ enum SortBy {
 
 /// What an answer must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Freshness {
+pub(crate) enum Freshness {
     Linearizable,
     Stale,
 }

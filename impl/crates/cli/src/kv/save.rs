@@ -1,12 +1,12 @@
 //! `roadstead kv save`: a backup of a group.
 
 use std::{
-    fs::{self, File},
-    io::{self, BufWriter, Write as _},
-    os::unix::fs::OpenOptionsExt,
+    collections::BTreeSet,
+    io::{self, BufWriter},
     path::{Path, PathBuf},
 };
 
+use bytes::Bytes;
 use clap::Args as ClapArgs;
 use serde_json::json;
 
@@ -15,6 +15,8 @@ use super::{
     Target,
     read::Freshness,
 };
+use roadstead_backup::Destination;
+use roadstead_base::api_types::RoutedParts;
 use roadstead_client::{Consistency, KvClient};
 use roadstead_kv::{BackupWriter, ExportRequest, Response};
 
@@ -22,6 +24,7 @@ const AFTER_HELP: &str = "\
 The file holds the keys as they are when the command begins, without their history, and leases, \
 users and roles. Writes may
 go on meanwhile. FILE is replaced when the new one is whole, and only its owner may read it.
+`roadstead backup save` saves all groups, of any service.
 
 Examples:
   roadstead kv save keys.backup
@@ -34,7 +37,7 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The file
+    /// The file; - is standard output
     file: PathBuf,
     /// Whether the file must hold every write that was acknowledged before, or may be what the node
     /// at the endpoint has
@@ -51,32 +54,54 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
                 .to_owned(),
         ));
     }
-    let part = {
-        let mut name = args.file.clone().into_os_string();
-        name.push(".part");
-        PathBuf::from(name)
-    };
-    let consistency = args.consistency.into();
-    let written = args.target.at(&[], output).ask(async |kv| save(&kv, &part, consistency).await);
-    let (group, items) = written.inspect_err(|_| drop(fs::remove_file(&part)))?;
-    fs::rename(&part, &args.file).map_err(|error| of_file(&args.file, &error))?;
-    output.answer(
-        || json!({ "group": group, "items": items }),
-        || format!("saved group {group}: {items} items\n").into_bytes(),
-    )
+    let failed = |error: io::Error| Failure::of_file(&args.file, &error);
+    let destination = Destination::create(&args.file).map_err(failed)?;
+    if destination.is_terminal() {
+        return Err(Failure::Usage(
+            "a backup is no text; name a file, or redirect the output".to_owned(),
+        ));
+    }
+    let (is_stream, mut file) = (destination.is_stream(), BufWriter::new(destination));
+    let (group, items) = args.target.at(&[], output).ask(async |kv| {
+        let items = save(&kv, (&mut file, &args.file), args.consistency.into()).await?;
+        warn_of_others(args, kv.group().get(), output).await;
+        Ok::<_, Failure>((kv.group().get(), items))
+    })?;
+    file.into_inner().map_err(|error| failed(error.into_error()))?.keep().map_err(failed)?;
+    let said = format!("saved group {group}: {items} items\n");
+    if is_stream {
+        eprint!("{said}");
+        return Ok(());
+    }
+    output.answer(|| json!({ "group": group, "items": items }), || said.into_bytes())
 }
 
-/// Returns the group and the number of its items.
+/// Whoever names no group may believe that the file has all keys.
+async fn warn_of_others(args: &Args, saved: i32, output: Output) {
+    let all = Bytes::from_static(&[0]);
+    let at = args.target.at(&[(&all, &all)], output);
+    if args.target.group.is_none()
+        && let Ok(Ok(RoutedParts { parts, .. })) = at.question("/v1/routes").await
+    {
+        let others =
+            BTreeSet::from_iter(parts.iter().filter_map(|it| it.group).filter(|it| *it != saved));
+        let others = Vec::from_iter(others.iter().map(|group| format!("group {group}"))).join(", ");
+        if !others.is_empty() {
+            output.warn(&format!(
+                "the file lacks the keys that are routed to {others}; `roadstead \
+                                  backup save` saves all groups"
+            ));
+        }
+    }
+}
+
+/// Returns the number of items.
 async fn save(
     kv: &KvClient,
-    path: &Path,
+    (file, path): (&mut impl io::Write, &Path),
     consistency: Consistency,
-) -> Result<(i32, usize), Failure> {
-    let failed = |error: io::Error| of_file(path, &error);
-    // It holds the key that signs tokens. A file that an earlier run has left may be open to others.
-    let _ = fs::remove_file(path);
-    let file = File::options().write(true).create_new(true).mode(0o600).open(path);
-    let mut file = BufWriter::new(file.map_err(failed)?);
+) -> Result<usize, Failure> {
+    let failed = |error: io::Error| Failure::of_file(path, &error);
     let (mut writer, mut request, mut items) =
         (BackupWriter::default(), ExportRequest::default(), 0);
     file.write_all(&writer.begin()).map_err(failed)?;
@@ -92,11 +117,5 @@ async fn save(
         }
     }
     file.write_all(&writer.end()).map_err(failed)?;
-    file.into_inner().map_err(|error| failed(error.into()))?.sync_all().map_err(failed)?;
-    Ok((kv.group().get(), items))
-}
-
-/// A file that cannot be read or written.
-pub(super) fn of_file(path: &Path, error: &dyn std::fmt::Display) -> Failure {
-    Failure::failed(format!("{}: {error}", path.display()))
+    Ok(items)
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::super::failure::Failure;
 use roadstead_base::hex;
+use roadstead_command::terminal;
 
 /// How bytes are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ impl Encoding {
     /// The bytes as text output has them.
     pub(super) fn write(self, bytes: &[u8]) -> Vec<u8> {
         match self {
-            Self::Text => bytes.to_vec(),
+            Self::Text => terminal::field(&std::io::stdout(), bytes).into_owned(),
             Self::Hex => hex::encode(bytes).into_bytes(),
         }
     }

@@ -1,13 +1,10 @@
 //! `roadstead kv txn`: several operations, atomically.
 
-use std::{
-    fs,
-    io::{self, Read},
-    path::PathBuf,
-};
+use std::{io, path::PathBuf};
 
 use clap::Args as ClapArgs;
 
+use roadstead_base::input;
 use roadstead_kv::TxnRequest;
 
 use super::{
@@ -53,14 +50,10 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
     let text = match &args.file {
-        Some(file) => fs::read_to_string(file)
+        Some(file) => input::read_text(file)
             .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?,
         None => {
-            let mut text = String::new();
-            io::stdin()
-                .read_to_string(&mut text)
-                .map_err(|error| Failure::failed(format!("stdin: {error}")))?;
-            text
+            input::text(io::stdin()).map_err(|error| Failure::failed(format!("stdin: {error}")))?
         }
     };
     let request = parse(&text, encoding)?;

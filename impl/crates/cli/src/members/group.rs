@@ -27,8 +27,8 @@ pub(crate) struct Args {
     /// What to do
     verb: Option<Verb>,
     /// To which nodes
-    #[arg(value_name = "NODE", value_delimiter = ',')]
-    nodes: Vec<u32>,
+    #[arg(value_name = "NODE")]
+    nodes: Vec<crate::endpoints::List<u32>>,
     /// With `add`: the nodes get the data, and no vote
     #[arg(long)]
     learner: bool,
@@ -61,7 +61,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let seen = nodes.group(args.id).await?;
         let mut change = seen.configuration()?.unchanged();
         if let Some(verb) = args.verb {
-            change = edit(&seen, verb, &args.nodes, args.learner)?;
+            change = edit(&seen, verb, &crate::endpoints::items(&args.nodes), args.learner)?;
             nodes.post(&seen, "members", &change).await?;
         }
         if args.wait { nodes.wait(args.id, &change).await } else { nodes.group(args.id).await }

@@ -29,8 +29,8 @@ pub(crate) struct Args {
     #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     id: i32,
     /// All members that are lost
-    #[arg(long, value_delimiter = ',', value_name = "NODE,…")]
-    lost: Vec<u32>,
+    #[arg(long, value_name = "NODE,…")]
+    lost: Vec<crate::endpoints::List<u32>>,
     /// Yes, do it
     #[arg(long)]
     yes: bool,
@@ -88,7 +88,9 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 fn plan(args: &Args, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
     let refuse = |why: String| Err(Failure::refused(format!("group {}: {why}", args.id)));
     views.retain(|seen| seen.status.configuration.is_some());
-    if let Some(alive) = views.iter().find(|seen| args.lost.contains(&seen.node)) {
+    if let Some(alive) =
+        views.iter().find(|seen| crate::endpoints::items(&args.lost).contains(&seen.node))
+    {
         return refuse(format!("node {} runs it, so it is not lost", alive.node));
     }
     let Some(best) = Seen::newest(views.iter().cloned()) else {
@@ -97,7 +99,9 @@ fn plan(args: &Args, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
     let runs = |node: &u32| views.iter().any(|seen| seen.node == *node);
     let (survivors, silent): (Vec<u32>, Vec<u32>) =
         best.status.everybody().into_iter().partition(runs);
-    if let Some(node) = silent.iter().find(|node| !args.lost.contains(node)) {
+    if let Some(node) =
+        silent.iter().find(|node| !crate::endpoints::items(&args.lost).contains(node))
+    {
         return refuse(format!(
             "member {node} does not answer, and may hold more; start it, or add it to --lost"
         ));

@@ -18,7 +18,7 @@ mod users;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::permits::{Auth, Rules};
+pub(super) use self::permits::{Auth, PROVENANCE, RECORD, Rules};
 #[doc(hidden)]
 pub use self::provenance::{Decider, Origin, Provenance, UsersVersion};
 pub use self::users::Users;

@@ -20,10 +20,10 @@ use crate::{
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 
 /// Where users and roles are stored; it sorts before all items.
-const RECORD: &[u8] = b"\0auth";
+pub(in super::super) const RECORD: &[u8] = b"\0auth";
 /// The same for their [`Provenance`]. Release 0.2 takes it for a lease that it cannot read, and so
 /// stops the group instead of applying its log by other rules.
-const PROVENANCE: &[u8] = b"\0lease";
+pub(in super::super) const PROVENANCE: &[u8] = b"\0lease";
 
 /// The users of a group, and what their roles open.
 #[derive(Debug, Default)]
@@ -162,6 +162,21 @@ impl Auth {
             self.replace(users, provenance, state)?;
         }
         self.read(request)
+    }
+
+    /// Takes the users of a backup, whose key for tokens is known to whoever has the file. They
+    /// turn none off that are on, and a copy that is on stays that of its cluster.
+    pub(in super::super) fn restore(
+        &mut self,
+        users: Users,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), AuthError> {
+        if self.version.enabled && (!users.enabled || self.version.is_copy()) {
+            return Ok(());
+        }
+        let provenance =
+            self.version.provenance.map(|it| Provenance { has_private_key: false, ..it });
+        self.replace(users, provenance, state)
     }
 
     /// Stores other users.

@@ -60,6 +60,27 @@ impl Users {
         Self { revision: self.revision + 1, secret, ..self }
     }
 
+    /// See [`crate::restore::users`].
+    pub(in super::super) fn imported(
+        users: Vec<crate::restore::User>,
+        roles: impl Iterator<Item = (String, BTreeMap<(Bytes, Bytes), Access>)>,
+        revision: u64,
+        secret: Option<[u8; 32]>,
+    ) -> Result<Self, AuthError> {
+        let revision = revision.max(1);
+        let user = |(name, password, roles)| {
+            (name, User { password, since: revision, roles: BTreeSet::from_iter::<Vec<_>>(roles) })
+        };
+        let imported = Self {
+            revision,
+            enabled: secret.is_some(),
+            secret: secret.unwrap_or_default(),
+            users: users.into_iter().map(user).collect(),
+            roles: roles.map(|(name, opens)| (name, Role(opens))).collect(),
+        };
+        imported.encode().map(|_| imported)
+    }
+
     pub(super) fn user(&self, name: &str) -> Result<&User, AuthError> {
         self.users.get(name).ok_or(AuthError::UserNotFound)
     }

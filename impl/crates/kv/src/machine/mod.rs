@@ -20,6 +20,7 @@ use super::{
     item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
     leases::Leases,
     response::{Answer, KvError, Response},
+    restore,
     txn::Plan,
     view::{Failure, View},
 };
@@ -34,8 +35,8 @@ const FIRST_REVISION: i64 = 1;
 #[derive(Debug)]
 pub struct Kv {
     index: Index,
-    /// Newest revision. It is stored nowhere: the newest item has it, and a compaction leaves that
-    /// one, even if it is a tombstone.
+    /// Newest revision. The newest item has it, and a compaction leaves that one, even if it is a
+    /// tombstone. It is stored only if a restore has raised it.
     current: i64,
     compaction: Compaction,
     sweeps: Sweeps,
@@ -64,7 +65,9 @@ impl Default for Kv {
 
 impl StateMachine for Kv {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
+        let raised = state.get(restore::REVISION)?.and_then(|it| it.first_chunk().copied());
         *self = Self {
+            current: raised.map_or(FIRST_REVISION, i64::from_be_bytes),
             compaction: Compaction::load(state)?,
             leases: Leases::load(state)?,
             auth: Auth::load(state)?,
@@ -75,6 +78,14 @@ impl StateMachine for Kv {
             self.load(Revision::of_key(key)?, Item::decode(&value)?);
             Ok(ControlFlow::Continue(()))
         })
+    }
+
+    fn changes(&self, _: &dyn StateRead) -> Result<u64, StateMachineError> {
+        Ok(((self.current - FIRST_REVISION) as u64).max((!self.leases.is_empty()).into()))
+    }
+
+    fn outlasts_restore(&self, key: &[u8]) -> bool {
+        restore::is_of_cluster(key)
     }
 
     fn makes_room(&self) -> Predicate {
@@ -227,7 +238,7 @@ impl Kv {
             }
         };
         self.index.load(item.key, revision, value_bytes, generation);
-        self.current = revision.main;
+        self.current = self.current.max(revision.main);
     }
 
     fn view<'a>(&'a self, state: &'a dyn StateRead) -> View<'a> {

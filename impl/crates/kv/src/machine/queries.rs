@@ -12,6 +12,7 @@ use crate::{
     internal::NodeRequest,
     item::{ITEMS_END, ITEMS_START, Item, Revision},
     leases::{LeaseRequest, LeaseResponse},
+    members,
     response::{HashKvResponse, KvError, Response},
     txn::{Target, txn},
     view::Failure,
@@ -88,7 +89,12 @@ impl Kv {
             }
             NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
             NodeRequest::BorrowedLeases => done(self.leases.borrowed()),
-            NodeRequest::ReplaceUsers { .. } | NodeRequest::BorrowLease { .. } => {
+            NodeRequest::Members => done(members::all(state)?),
+            NodeRequest::Size => done(self.index.bytes()),
+            NodeRequest::ReplaceUsers { .. }
+            | NodeRequest::BorrowLease { .. }
+            | NodeRequest::Restored(_)
+            | NodeRequest::Publish { .. } => {
                 return Err(KvError::QueryWrites.into());
             }
         })

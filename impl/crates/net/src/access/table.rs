@@ -10,6 +10,7 @@ pub enum Rule {
     Status,
     Log,
     Operator,
+    Backup,
     Members,
     Client,
     /// This one and the next two are checked by the service, in the state that answers.
@@ -34,6 +35,8 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("DELETE", "/v1/groups/{id}", Rule::Operator),
     ("POST", "/v1/groups/{id}/snapshot", Rule::Operator),
     ("POST", "/v1/groups/{id}/digest", Rule::Operator),
+    ("GET", "/v1/groups/{id}/backup", Rule::Backup),
+    ("POST", "/v1/groups/{id}/restore", Rule::Backup),
     ("POST", "/v1/groups/{id}/lead", Rule::Operator),
     ("POST", "/v1/groups/{id}/members", Rule::Operator),
     ("POST", "/v1/groups/{id}/recover", Rule::Operator),

@@ -108,7 +108,7 @@ async fn secure(
     if refused.take() && tls.demands().peers == Protection::Plain {
         return Ok(tcp.into());
     }
-    let shaken = timeout(inner.timers.handshake, tls.connect(peer.node, &tcp)).await;
+    let shaken = timeout(inner.timers.handshake, tls.connect(peer.node, &peer.address, &tcp)).await;
     let shaken = shaken.unwrap_or(Err(CloseReason::HandshakeTimeout));
     refused.set(matches!(shaken, Err(CloseReason::TlsRefused)));
     Ok(Stream::from(tcp).encrypted(shaken?))

@@ -31,7 +31,7 @@ pub(super) fn of_offer(
     inner: &Inner,
     session: &mut Session,
     buffer: &[u8],
-    proof: &Proof,
+    (proof, demanded): (&Proof, Protection),
     remote: IpAddr,
 ) -> Vec<PortEvent> {
     let Some(Offer { node: peer, recollection }) = Offer::peek(buffer, &inner.local.get()) else {
@@ -39,7 +39,7 @@ pub(super) fn of_offer(
     };
     let local = inner.local_for(peer);
     session.answer_as(local);
-    let may_be = proof.may_be(peer, inner.demands().peers).is_ok();
+    let may_be = proof.may_be(peer, demanded).is_ok();
     let Some(recollection) = recollection.filter(|_| may_be) else { return Vec::new() };
     let boot = local.boot;
     let loss = recollection.loss(&local);

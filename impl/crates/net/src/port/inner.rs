@@ -12,7 +12,7 @@ use super::{
     throttle::Throttle,
     uploads::Uploads,
 };
-use crate::tls::{Demands, NodeTls};
+use crate::tls::NodeTls;
 use rand::rngs::StdRng;
 use roadstead_base::close::CloseReason;
 use roadstead_spec::{
@@ -128,11 +128,6 @@ impl Inner {
             starts,
             ..local
         })
-    }
-
-    /// What is asked of each kind of connection.
-    pub(crate) fn demands(&self) -> Demands {
-        self.tls.as_ref().map(NodeTls::demands).unwrap_or_default()
     }
 
     /// Whether a node is a peer, and the data folder it had before.

@@ -139,7 +139,8 @@ impl Task {
             if self.is_answered_in_tls(&buffer) {
                 return CloseReason::TlsOnly;
             }
-            if let State::Negotiating(Origin::Accepted { proof, remote, .. }) = &self.state {
+            if let State::Negotiating(Origin::Accepted { proof, remote, slot, .. }) = &self.state {
+                let proof = (proof, slot.terms.demands.peers);
                 for event in evidence::of_offer(&inner, &mut self.session, &buffer, proof, *remote)
                 {
                     if let Err(reason) = self.tell(event).await {
@@ -201,10 +202,10 @@ impl Task {
 
     /// Whether the other end has proven what it says it is.
     fn check(&self, remote: &Remote) -> Result<(), CloseReason> {
-        let State::Negotiating(Origin::Accepted { proof, .. }) = &self.state else {
+        let State::Negotiating(Origin::Accepted { proof, slot, .. }) = &self.state else {
             return Ok(()); // the handshake has proven it to whoever dialled
         };
-        let demands = self.inner.demands();
+        let demands = slot.terms.demands;
         match remote {
             Remote::Client => proof.suffices("clients", demands.clients),
             Remote::Node { peer, .. } => proof.may_be(*peer, demands.peers),

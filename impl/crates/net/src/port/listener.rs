@@ -4,6 +4,7 @@
 use super::BindError;
 use super::{
     HttpConnection,
+    entrances::Entrance,
     inner::Inner,
     link::{Origin, TLS_ALERT, Task, tune},
     session::{Session, Turn},
@@ -14,7 +15,7 @@ use super::{
 use crate::tls::{Proof, Protection};
 use roadstead_base::close::CloseReason;
 use roadstead_spec::wire::{TLS_HANDSHAKE, Traffic, sniff};
-use std::{io, net::SocketAddr, rc::Rc, time::Duration};
+use std::{future::poll_fn, io, net::SocketAddr, rc::Rc, task::Poll, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpSocket, TcpStream},
@@ -48,12 +49,15 @@ pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
 }
 
 /// Accepts until the port lets nobody in any more.
-pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
+pub(crate) async fn accept(inner: Rc<Inner>, listeners: Vec<(TcpListener, Entrance)>) {
+    let mut listeners = Vec::from_iter(listeners.into_iter().map(|(tcp, it)| (tcp, Rc::new(it))));
     let (mut stopping, mut leaving) = (inner.stopping.subscribe(), inner.leaving.subscribe());
     let mut unidentified = Unidentified::default();
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+        // They take turns, so that clients do not keep peers out.
+        listeners.rotate_left(1);
+        let (accepted, entrance) = tokio::select! {
+            accepted = next(&listeners) => accepted,
             _ = stopping.wait_for(|stopping| *stopping) => return,
             _ = leaving.wait_for(|leaving| *leaving) => return,
         };
@@ -61,7 +65,7 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
             Ok((stream, remote)) => {
                 match slot_for_unidentified(&inner, &mut unidentified, remote).await {
                     Some(slot) => unidentified.admit(slot, |slot| {
-                        inner.spawn(serve(Rc::clone(&inner), stream, remote, slot))
+                        inner.spawn(serve(Rc::clone(&inner), entrance, stream, remote, slot))
                     }),
                     None => refuse(&inner, remote, &CloseReason::TooManyConnections),
                 }
@@ -76,6 +80,28 @@ pub(crate) async fn accept(inner: Rc<Inner>, listener: TcpListener) {
                 }
                 sleep(ACCEPT_RETRY).await;
             }
+        }
+    }
+}
+
+type Accepted = (io::Result<(TcpStream, SocketAddr)>, Rc<Entrance>);
+
+/// The next connection at an address that is open.
+async fn next(listeners: &[(TcpListener, Rc<Entrance>)]) -> Accepted {
+    loop {
+        let gate = |it: &Entrance| it.is_open.clone().filter(|is_open| !*is_open.borrow());
+        let mut shut = listeners.iter().find_map(|(_, entrance)| gate(entrance));
+        let accepting = poll_fn(|cx| {
+            let mut open = listeners.iter().filter(|(_, entrance)| gate(entrance).is_none());
+            let found = open.find_map(|(tcp, entrance)| match tcp.poll_accept(cx) {
+                Poll::Ready(accepted) => Some((accepted, Rc::clone(entrance))),
+                Poll::Pending => None,
+            });
+            found.map_or(Poll::Pending, Poll::Ready)
+        });
+        tokio::select! {
+            accepted = accepting => return accepted,
+            Some(()) = async { shut.as_mut()?.wait_for(|is_open| *is_open).await.ok().map(drop) } => {}
         }
     }
 }
@@ -101,7 +127,14 @@ struct Visitor {
     proof: Proof,
 }
 
-async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: ConnectionSlot) {
+async fn serve(
+    inner: Rc<Inner>,
+    entrance: Rc<Entrance>,
+    tcp: TcpStream,
+    remote: SocketAddr,
+    mut slot: ConnectionSlot,
+) {
+    slot.terms = entrance.terms;
     // Whatever it carries: an answer over HTTP/2 is often two small writes, too, and the second
     // must not wait for the first one's acknowledgement.
     if let Err(error) = tune(&tcp) {
@@ -110,7 +143,7 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
     let accepted_at = inner.now();
     let mut stopping = inner.stopping.subscribe();
     let introduced = tokio::select! {
-        introduced = timeout(inner.timers.handshake, introduce(&inner, tcp)) =>
+        introduced = timeout(inner.timers.handshake, introduce(&inner, &entrance, tcp)) =>
             introduced.unwrap_or(Err(CloseReason::HandshakeTimeout)),
         _ = stopping.wait_for(|stopping| *stopping) => Err(CloseReason::Shutdown),
     };
@@ -126,7 +159,7 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
             say(&mut stream, b"", limit).await; // the handshake has sent an alert
             reason
         }
-        Ok(Traffic::Http) if proof.protection < inner.demands().http().min(Protection::Tls) => {
+        Ok(Traffic::Http) if proof.protection < slot.terms.demands.http().min(Protection::Tls) => {
             say(&mut stream, tls_wanted().as_bytes(), limit).await;
             CloseReason::PlainText("clients and admin")
         }
@@ -158,13 +191,19 @@ async fn serve(inner: Rc<Inner>, tcp: TcpStream, remote: SocketAddr, slot: Conne
 }
 
 /// Waits for the first byte; where that begins a TLS handshake, for the first one behind it.
-async fn introduce(inner: &Inner, tcp: TcpStream) -> Result<Visitor, CloseReason> {
+async fn introduce(
+    inner: &Inner,
+    entrance: &Entrance,
+    tcp: TcpStream,
+) -> Result<Visitor, CloseReason> {
     let mut stream = Stream::from(tcp);
     let traffic = first_byte(&mut stream).await?;
-    let (Traffic::Tls, Some(tls)) = (traffic, &inner.tls) else {
+    let (Traffic::Tls, Some(tls)) = (traffic, &entrance.tls) else {
         return Ok(Visitor { traffic: Ok(traffic), stream, proof: Proof::default() });
     };
-    let (cipher, proof) = match tls.accept(stream.tcp()).await {
+    let peers =
+        || Vec::from_iter(inner.peers.borrow().values().map(|it| (it.node, it.address.clone())));
+    let (cipher, proof) = match tls.accept(stream.tcp(), peers).await {
         Ok(accepted) => accepted,
         Err(reason) => {
             return Ok(Visitor { traffic: Err(reason), stream, proof: Proof::default() });

@@ -19,6 +19,7 @@ mod address;
 mod backoff;
 mod connection;
 mod dialer;
+mod entrances;
 mod error;
 mod event;
 mod evidence;
@@ -42,6 +43,8 @@ mod uploads;
 pub use address::Address;
 pub use backoff::Backoff;
 pub use connection::Traffic;
+#[doc(hidden)]
+pub use entrances::{Entrances, Listener, Listeners, Terms};
 pub use error::{BindError, NotSent};
 pub use event::{Outlets, PeerIdentity, PortEvent, Via};
 #[doc(hidden)]
@@ -60,9 +63,10 @@ pub(crate) use stream::Leaving;
 pub use stream::Stream;
 pub use stream::{Cipher, ReadHalf, WriteHalf};
 
-use crate::tls::Proof;
+use crate::tls::{NodeTls, Proof};
 use bytes::Bytes;
 use connection::Connection;
+use entrances::Entrance;
 use inner::{Inner, Parts};
 use peer::Peer;
 use rand::{SeedableRng, rngs::StdRng};
@@ -97,7 +101,8 @@ pub struct HttpConnection {
 #[derive(Clone)]
 pub struct Port {
     inner: Rc<Inner>,
-    listener: Rc<RefCell<Option<TcpListener>>>,
+    /// Until they accept.
+    listeners: Rc<RefCell<Vec<(TcpListener, Entrance)>>>,
 }
 
 impl Port {
@@ -112,24 +117,45 @@ impl Port {
         events: impl Into<Outlets>,
         http: Option<HttpHandler>,
     ) -> Result<Self, BindError> {
+        Self::bind_all(options, Entrances::default(), events, http)
+    }
+
+    /// The same, with further addresses.
+    #[doc(hidden)]
+    pub fn bind_all(
+        options: PortOptions,
+        entrances: Entrances,
+        events: impl Into<Outlets>,
+        http: Option<HttpHandler>,
+    ) -> Result<Self, BindError> {
         let listener = listener::listen(options.listen)?;
         let local_addr = listener
             .local_addr()
             .map_err(|source| BindError::Io { address: options.listen, source })?;
+        let demands = options.tls.as_ref().map(NodeTls::demands).unwrap_or_default();
+        let terms = entrances.terms.unwrap_or(Terms { demands, is_for_status: false });
+        let mut listeners =
+            vec![(listener, Entrance { tls: options.tls.clone(), terms, is_open: None })];
+        for (address, entrance) in entrances.further {
+            listeners.push((listener::listen(address)?, entrance));
+        }
         let rng = StdRng::seed_from_u64(options.seed);
         let inner =
             Rc::new(Inner::new(Parts { local_addr, events: events.into(), http }, &options, rng));
         let peers =
             options.peers.into_iter().map(|peer| (peer.node, Rc::new(Peer::new(peer)))).collect();
         inner.peers.replace(peers);
-        Ok(Self { inner, listener: Rc::new(RefCell::new(Some(listener))) })
+        Ok(Self { inner, listeners: Rc::new(RefCell::new(listeners)) })
     }
 
     /// Accepts and dials from now on. Must be called within a `LocalSet` (or a local runtime); a
     /// second call does nothing.
     pub fn start(&self) {
-        let Some(listener) = self.listener.take() else { return };
-        self.inner.spawn(listener::accept(Rc::clone(&self.inner), listener));
+        let listeners = self.listeners.take();
+        if listeners.is_empty() {
+            return;
+        }
+        self.inner.spawn(listener::accept(Rc::clone(&self.inner), listeners));
         for peer in self.inner.peers.borrow().values() {
             self.inner.dial(peer);
         }
@@ -245,7 +271,7 @@ impl Port {
         if let Some(older) = self.inner.peers.borrow_mut().insert(peer.node, Rc::clone(&peer)) {
             older.remove();
         }
-        if self.listener.borrow().is_none() {
+        if self.listeners.borrow().is_empty() {
             self.inner.dial(&peer);
         }
     }
@@ -316,7 +342,7 @@ impl Port {
     /// by the deadline is dropped. The node may stop reading events before. HTTP connections are
     /// their handler's.
     pub async fn shutdown(&self, deadline: Duration) {
-        self.listener.take();
+        self.listeners.take();
         self.inner.stopping.send_replace(true);
         let mut tasks = self.inner.take_tasks();
         let all = async { while tasks.join_next().await.is_some() {} };

@@ -1,5 +1,6 @@
 //! Limits on accepted connections, by class: unidentified, native client, HTTP, probe, peer.
 
+use super::entrances::Terms;
 use roadstead_base::sync::{Arc, AtomicUsize, Relaxed};
 // Not `roadstead_base::sync`'s: loom has no weak references, and nothing is shared through this one.
 use std::{
@@ -49,6 +50,8 @@ pub struct ConnectionSlot {
     class: Class,
     /// Whether the other end is on this machine.
     local: bool,
+    /// Of the address that the connection came to.
+    pub(super) terms: Terms,
     /// Lives as long as this slot is held.
     held: Token<()>,
 }
@@ -71,7 +74,13 @@ impl Slots {
 
     fn take(self: &Arc<Self>, class: Class, local: bool) -> ConnectionSlot {
         self.of(class).fetch_add(1, Relaxed);
-        ConnectionSlot { slots: Arc::clone(self), class, local, held: Default::default() }
+        ConnectionSlot {
+            slots: Arc::clone(self),
+            class,
+            local,
+            terms: Terms::default(),
+            held: Default::default(),
+        }
     }
 
     fn unidentified_max(&self) -> usize {
@@ -93,7 +102,15 @@ impl Slots {
 impl ConnectionSlot {
     /// The connection introduced itself; `None` if there is no room for one more of its class.
     pub(crate) fn promote(self, class: Class) -> Option<Self> {
-        self.fits(class).then(|| self.slots.take(class, self.local))
+        let mut slot = self.fits(class).then(|| self.slots.take(class, self.local))?;
+        slot.terms = self.terms;
+        Some(slot)
+    }
+
+    /// What the address asks that the connection came to.
+    #[doc(hidden)]
+    pub const fn terms(&self) -> Terms {
+        self.terms
     }
 
     /// The connection has begun a `GET`.

@@ -1,7 +1,7 @@
 //! Stand-ins for TLS in a build without the cargo feature `tls`: uninhabited types, so that no
 //! other module needs to know about the feature.
 
-use super::{Demands, Proof, TlsError, TlsOptions};
+use super::{Demands, Policy, Proof, TlsError, TlsOptions};
 use crate::port::Cipher;
 use roadstead_base::close::CloseReason;
 use roadstead_spec::NodeId;
@@ -21,6 +21,10 @@ impl NodeTls {
         Err(TlsError::NotBuilt)
     }
 
+    pub(crate) const fn open_as(_: &TlsOptions, _: NodeId, _: &Policy) -> Result<Self, TlsError> {
+        Err(TlsError::NotBuilt)
+    }
+
     pub(crate) const fn demands(&self) -> Demands {
         match self.0 {}
     }
@@ -28,6 +32,7 @@ impl NodeTls {
     pub(crate) async fn accept(
         &self,
         _: &TcpStream,
+        _: impl FnOnce() -> Vec<(NodeId, String)>,
     ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
         match self.0 {}
     }
@@ -35,6 +40,7 @@ impl NodeTls {
     pub(crate) async fn connect(
         &self,
         _: NodeId,
+        _: &str,
         _: &TcpStream,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         match self.0 {}

@@ -3,11 +3,15 @@
 //! Its key lies beside the certificates and nothing can be revoked. In production an authority that
 //! you operate signs certificates with the same names.
 
-use super::options::{DOMAIN, node_name};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, Error, ExtendedKeyUsagePurpose,
-    IsCa, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
+use super::{
+    certificate::{Named, read_chain},
+    options::{DOMAIN, node_name},
 };
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
+};
+use roadstead_base::input;
 use roadstead_spec::NodeId;
 use std::{
     fmt, fs, io,
@@ -22,7 +26,11 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const AUTHORITY_DAYS: i32 = 3650;
 
 /// An authority that signs certificates.
-pub struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    /// Its own certificate, as PEM.
+    cert: String,
+}
 
 impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,6 +46,21 @@ pub struct Signed {
     pub key: String,
 }
 
+impl Signed {
+    /// Writes the [`files`] of this name, and returns the certificate's. None is overwritten.
+    ///
+    /// # Errors
+    /// When one is there already, or cannot be written.
+    pub fn save(&self, dir: &Path, name: &str) -> Result<PathBuf, InitError> {
+        let (cert, key) = files(dir, name);
+        if let Some(file) = [&cert, &key].into_iter().find(|file| file.exists()) {
+            return Err(InitError::Exists(file.clone()));
+        }
+        write(&key, &self.key, 0o600)?;
+        write(&cert, &self.cert, 0o644).map(|()| cert)
+    }
+}
+
 impl fmt::Debug for Signed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Signed").field("cert", &self.cert).finish_non_exhaustive()
@@ -51,19 +74,32 @@ impl Authority {
     /// When the system has no randomness.
     pub fn new() -> Result<Self, Error> {
         let key = new_key()?;
-        // Two authorities need two names: a certificate names its authority, and whoever knows only
-        // another one of that name takes it for forged.
-        let id: String =
-            key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
-        let mut params = params(&format!("Roadstead test authority {id}"), &[], AUTHORITY_DAYS)?;
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        CertifiedIssuer::self_signed(params, key).map(Self)
+        let params = own_params(&key)?;
+        Ok(Self { cert: params.self_signed(&key)?.pem(), issuer: Issuer::new(params, key) })
+    }
+
+    /// The authority that [`init`] has written into a folder.
+    ///
+    /// # Errors
+    /// When its files cannot be read, or are those of another authority.
+    pub fn load(dir: &Path) -> Result<Self, InitError> {
+        let (cert_file, key_file) = files(dir, "ca");
+        let unfit = |file: &Path, source| InitError::Write { file: file.to_owned(), source };
+        let read = |file| input::read_text(file).map_err(|error| unfit(file, error));
+        let (cert, key) = (read(&cert_file)?, read(&key_file)?);
+        let named = read_chain("ca", &cert_file)
+            .ok()
+            .and_then(|chain| Named::by(chain.first()?).ok()?.common_name);
+        let key = KeyPair::from_pem(&key).ok().filter(|key| named == Some(own_name(key)));
+        let other =
+            "this is no authority of `roadstead certs init` with its key; let that authority sign";
+        let key = key.ok_or_else(|| unfit(&cert_file, io::Error::other(other)))?;
+        Ok(Self { cert, issuer: Issuer::new(own_params(&key)?, key) })
     }
 
     /// Its own certificate and key.
     pub fn own(&self) -> Signed {
-        Signed { cert: self.0.pem(), key: self.0.key().serialize_pem() }
+        Signed { cert: self.cert.clone(), key: self.issuer.key().serialize_pem() }
     }
 
     /// A certificate for a node that clients dial by these names and IP addresses. It is valid for
@@ -98,9 +134,23 @@ impl Authority {
         params.extended_key_usages = uses.to_vec();
         params.use_authority_key_identifier_extension = true;
         let key = new_key()?;
-        let cert = params.signed_by(&key, &self.0)?;
+        let cert = params.signed_by(&key, &self.issuer)?;
         Ok(Signed { cert: cert.pem(), key: key.serialize_pem() })
     }
+}
+
+/// Two authorities need two names: a certificate names its authority, and whoever knows only another
+/// one of that name takes it for forged.
+fn own_name(key: &KeyPair) -> String {
+    let id = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
+    format!("Roadstead test authority {}", String::from_iter(id))
+}
+
+fn own_params(key: &KeyPair) -> Result<CertificateParams, Error> {
+    let mut params = params(&own_name(key), &[], AUTHORITY_DAYS)?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params)
 }
 
 /// P-256: a node signs with it in each handshake, and with rcgen's default, P-384, that takes it
@@ -149,7 +199,7 @@ pub enum InitError {
     /// A certificate cannot be made.
     #[error("a certificate cannot be made: {0}; hosts are names or IP addresses")]
     Certificate(#[from] Error),
-    /// A file cannot be written.
+    /// A file cannot be written, or read.
     #[error("{}: {source}", file.display())]
     Write {
         /// Which file.
@@ -183,14 +233,7 @@ pub fn init(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, InitError> {
     }
     let private = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
     private.map_err(|source| InitError::Write { file: dir.to_owned(), source })?;
-    let mut written = Vec::new();
-    for (name, signed) in made {
-        let (cert, key) = files(dir, &name);
-        write(&key, &signed.key, 0o600)?;
-        write(&cert, &signed.cert, 0o644)?;
-        written.push(cert);
-    }
-    Ok(written)
+    made.iter().map(|(name, signed)| signed.save(dir, name)).collect()
 }
 
 fn write(file: &Path, text: &str, mode: u32) -> Result<(), InitError> {

@@ -5,13 +5,13 @@ use super::{
     options::{Protection, node_of},
     proof::{ClientName, Proof},
 };
-use roadstead_base::close::CloseReason;
+use roadstead_base::{close::CloseReason, input};
 use roadstead_spec::NodeId;
 use rustls::{
     RootCertStore,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
-use std::{fs, path::Path, time::Duration};
+use std::{fs, io, path::Path, time::Duration};
 use x509_cert::{
     Certificate,
     der::{Decode, Tag, Tagged, asn1::ObjectIdentifier},
@@ -22,7 +22,13 @@ use x509_cert::{
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
 fn read(key: &'static str, file: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(file).map_err(|source| TlsError::Unreadable { key, file: file.to_owned(), source })
+    match input::read_text(file) {
+        Ok(text) => Ok(text.into_bytes()),
+        // A comment before the first block may have any encoding.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => fs::read(file),
+        Err(error) => Err(error),
+    }
+    .map_err(|source| TlsError::Unreadable { key, file: file.to_owned(), source })
 }
 
 pub(super) fn malformed(key: &'static str, file: &Path, why: impl Into<String>) -> TlsError {
@@ -101,6 +107,13 @@ impl Named {
     pub(super) fn nodes(&self, domain: &str) -> Vec<NodeId> {
         self.names.iter().filter_map(|name| node_of(name, domain)).collect()
     }
+}
+
+/// Whether a server with this certificate would be taken for that name or IP address.
+pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
+    let read =
+        webpki::EndEntityCert::try_from(certificate).ok().zip(ServerName::try_from(host).ok());
+    read.is_some_and(|(read, name)| read.verify_is_valid_for_subject_name(&name).is_ok())
 }
 
 /// What the other end has proven with this chain, which was verified.

@@ -4,7 +4,7 @@ use super::{
     certificate::{Named, malformed, read_authorities, read_chain, read_key},
     ecdsa::{self, P521Key},
     error::TlsError,
-    options::TlsOptions,
+    options::{Policy, Role, TlsOptions},
     session::{KEYS, cause, names},
     verifier::{ClientVerifier, readable},
 };
@@ -44,15 +44,31 @@ pub(super) struct Credentials {
 
 impl Credentials {
     /// Reads the files and checks that they belong to each other and to this node.
-    pub(super) fn load(options: &TlsOptions, node: NodeId) -> Result<Self, TlsError> {
+    pub(super) fn load(
+        options: &TlsOptions,
+        node: NodeId,
+        policy: &Policy,
+    ) -> Result<Self, TlsError> {
         let chain = read_chain("cert", &options.cert)?;
         let key = read_key(&options.key)?;
-        let authorities = read_authorities(&options.ca)?;
-        let own = own(options, node, chain.first())?;
-        let verifier = verify(options, node, &authorities, &chain, own.not_after)?;
+        let asks = policy.role == Role::Node || !options.ca.as_os_str().is_empty();
+        let authorities =
+            if asks { read_authorities(&options.ca)? } else { RootCertStore::empty() };
+        let own =
+            chain.first().ok_or_else(|| malformed("cert", &options.cert, "no certificate"))?;
+        let own = Named::by(own).map_err(|why| malformed("cert", &options.cert, why))?;
+        let verifier = if asks {
+            verifier(options, &authorities)?
+        } else {
+            WebPkiClientVerifier::no_client_auth()
+        };
+        if policy.role == Role::Node {
+            check_name(options, node, &own)?;
+            verify(options, node, &authorities, &chain, own.not_after, &*verifier)?;
+        }
         let shown = (chain, key);
         Ok(Self {
-            server: Arc::new(server(options, verifier, &shown)?),
+            server: Arc::new(server(options, policy, verifier, &shown)?),
             client: Arc::new(client(authorities, Some(shown), &options.key)?),
             not_after: own.not_after,
             valid_until: own.valid_until,
@@ -61,16 +77,9 @@ impl Credentials {
 }
 
 /// Peers would refuse a certificate that does not name this node: better to say so here.
-fn own(
-    options: &TlsOptions,
-    node: NodeId,
-    certificate: Option<&CertificateDer<'_>>,
-) -> Result<Named, TlsError> {
-    let certificate =
-        certificate.ok_or_else(|| malformed("cert", &options.cert, "no certificate"))?;
-    let named = Named::by(certificate).map_err(|why| malformed("cert", &options.cert, why))?;
+fn check_name(options: &TlsOptions, node: NodeId, named: &Named) -> Result<(), TlsError> {
     if named.nodes(&options.domain).contains(&node) {
-        return Ok(named);
+        return Ok(());
     }
     Err(TlsError::OtherNode {
         file: options.cert.clone(),
@@ -79,31 +88,37 @@ fn own(
     })
 }
 
+/// A certificate is asked for and not demanded: what a connection needs depends on what it carries,
+/// which is known later.
+fn verifier(
+    options: &TlsOptions,
+    authorities: &RootCertStore,
+) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    let authorities = Arc::new(authorities.clone());
+    let usual = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider())
+        .allow_unauthenticated()
+        .build()
+        .map_err(|error| malformed("ca", &options.ca, error.to_string()))?;
+    let algorithms = provider().signature_verification_algorithms;
+    Ok(Arc::new(ClientVerifier { usual, authorities, algorithms }))
+}
+
 /// Checks that other nodes will accept this certificate: when they dial they take it for a
 /// server's, when they are dialled for a client's. `at`: a time in which it is valid. That it has
-/// expired stops no start, since the node may still serve. Returns what verifies others'
-/// certificates.
+/// expired stops no start, since the node may still serve.
 fn verify(
     options: &TlsOptions,
     node: NodeId,
     authorities: &RootCertStore,
     chain: &[CertificateDer<'_>],
     at: Duration,
-) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    verifier: &dyn ClientCertVerifier,
+) -> Result<(), TlsError> {
     let refused = |why: String| {
         malformed("cert", &options.cert, format!("other nodes will refuse it: {why}"))
     };
     let unfit = |error: VerifierBuilderError| malformed("ca", &options.ca, error.to_string());
     let authorities = Arc::new(authorities.clone());
-    // A certificate is asked for and not demanded: what a connection needs depends on what it
-    // carries, which is known later.
-    let usual = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider())
-        .allow_unauthenticated()
-        .build()
-        .map_err(unfit)?;
-    let algorithms = provider().signature_verification_algorithms;
-    let verifier =
-        Arc::new(ClientVerifier { usual, authorities: Arc::clone(&authorities), algorithms });
     let of_servers = WebPkiServerVerifier::builder_with_provider(authorities, provider())
         .build()
         .map_err(unfit)?;
@@ -116,7 +131,7 @@ fn verify(
         Ok(())
         | Err(Error::InvalidCertificate(
             CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        )) => Ok(verifier),
+        )) => Ok(()),
         Err(Error::InvalidCertificate(why)) => Err(refused(cause(&why))),
         Err(error) => Err(refused(error.to_string())),
     }
@@ -154,13 +169,24 @@ fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndK
 
 fn server(
     options: &TlsOptions,
+    policy: &Policy,
     verifier: Arc<dyn ClientCertVerifier>,
     shown: &Shown,
 ) -> Result<ServerConfig, TlsError> {
+    let mut provider = Arc::unwrap_or_clone(provider());
+    if let Some(allowed) = &policy.suites {
+        // Go also takes the names of ChaCha20 without their hash.
+        let is_allowed =
+            |name: &str| allowed.iter().any(|it| it == name || format!("{it}_SHA256") == name);
+        provider
+            .cipher_suites
+            .retain(|it| it.tls13().is_some() || it.suite().as_str().is_some_and(is_allowed));
+    }
+    let has_12 = provider.cipher_suites.iter().any(|it| it.tls13().is_none());
     // Of TLS 1.2 rustls has only ciphers with forward secrecy and authenticated encryption. Nodes
     // dial with TLS 1.3 alone, so no link between them can be downgraded.
-    let mut config = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13, &TLS12])
+    let mut config = ServerConfig::builder_with_provider(provider.into())
+        .with_protocol_versions(&[&TLS13, &TLS12][..1 + usize::from(has_12)])
         .map_err(|error| malformed("key", &options.key, error.to_string()))?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(certified(shown, &options.key)?);

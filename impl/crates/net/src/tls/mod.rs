@@ -43,4 +43,6 @@ pub use error::TlsError;
 #[cfg(feature = "tls")]
 pub use node::NodeTls;
 pub use options::{DOMAIN, Demands, Protection, TlsOptions};
+#[doc(hidden)]
+pub use options::{Policy, Role};
 pub use proof::{ClientName, Proof};

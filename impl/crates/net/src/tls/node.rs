@@ -1,17 +1,17 @@
 //! A node's TLS: its current credentials, and the handshakes of accepted and dialled connections.
 
 use super::{
-    certificate::proof_of,
+    certificate::{is_valid_for, proof_of},
     credentials::Credentials,
     error::TlsError,
     handshake::{Steps, shake},
-    options::{Demands, Protection, TlsOptions, node_name},
+    options::{Demands, Policy, Protection, Role, TlsOptions, node_name},
     proof::Proof,
     reload,
     session::reason_of,
 };
 use crate::port::Cipher;
-use roadstead_base::close::CloseReason;
+use roadstead_base::{close::CloseReason, settings::HostPort};
 use roadstead_spec::NodeId;
 use rustls::{ClientConnection, ServerConnection, pki_types::ServerName};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
@@ -27,6 +27,7 @@ struct Shared {
     current: Arc<Current>,
     demands: Demands,
     domain: String,
+    policy: Policy,
     steps: Steps,
     /// Of accepted connections.
     handshakes: Semaphore,
@@ -58,17 +59,27 @@ impl NodeTls {
     /// # Errors
     /// See [`TlsError`]: what is wrong with which file.
     pub fn open(options: &TlsOptions, node: NodeId) -> Result<Self, TlsError> {
+        Self::open_as(options, node, &Policy::default())
+    }
+
+    pub(crate) fn open_as(
+        options: &TlsOptions,
+        node: NodeId,
+        policy: &Policy,
+    ) -> Result<Self, TlsError> {
         // Before the files are read: a change in between is then noticed later.
         let seen = reload::Seen::of(options);
-        let credentials = Credentials::load(options, node)?;
+        let credentials = Credentials::load(options, node, policy)?;
         let current = Arc::new(Current::new(credentials));
-        let watched = reload::watch(options.clone(), node, Arc::clone(&current), seen)
-            .map_err(TlsError::Thread)?;
+        let watched =
+            reload::watch((options.clone(), policy.clone()), node, Arc::clone(&current), seen)
+                .map_err(TlsError::Thread)?;
         let handshakes_max = options.handshakes_max.clamp(1, Semaphore::MAX_PERMITS / 2);
         Ok(Self(Arc::new(Shared {
             current,
             demands: options.demands,
             domain: options.domain.clone(),
+            policy: policy.clone(),
             steps: Steps::start(handshakes_max).map_err(TlsError::Thread)?,
             handshakes: Semaphore::new(handshakes_max),
             _watched: watched,
@@ -81,17 +92,41 @@ impl NodeTls {
     }
 
     /// The handshake of an accepted connection, and what the other end has proven by it. The caller
-    /// sets the deadline.
+    /// sets the deadline. `peers` lists the peers with their addresses.
     pub(crate) async fn accept(
         &self,
         tcp: &TcpStream,
+        peers: impl FnOnce() -> Vec<(NodeId, String)>,
     ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
         let shared = &*self.0;
         let _slot = shared.handshakes.try_acquire().map_err(|_| CloseReason::TooManyHandshakes)?;
         let session = ServerConnection::new(Arc::clone(&shared.current.get().server))
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
-        let proof = proof_of(session.peer_certificates(), &shared.domain)?;
+        let mut proof = proof_of(session.peer_certificates(), &shared.domain)?;
+        let Some(shown) = session.peer_certificates().and_then(<[_]>::first) else {
+            return Ok((session, proof));
+        };
+        let Policy { role, common_names, hosts, .. } = &shared.policy;
+        let name = proof.client.as_ref().map_or("", |it| &it.0);
+        let has_name = common_names.is_empty() || common_names.iter().any(|it| it == name);
+        if !has_name || !(hosts.is_empty() || hosts.iter().any(|it| is_valid_for(shown, it))) {
+            let expected = [&common_names[..], hosts].concat().join(" or ");
+            return Err(CloseReason::OtherCertificate { expected, found: format!("{name:?}") });
+        }
+        match role {
+            Role::Node => {}
+            Role::Peer => {
+                let named = peers()
+                    .into_iter()
+                    .filter(|(_, address)| is_valid_for(shown, &host_of(address)));
+                proof.nodes = named.map(|(node, _)| node).collect();
+            }
+            Role::Server { names_users } => {
+                proof.nodes.clear();
+                proof.client.take_if(|_| !names_users);
+            }
+        }
         Ok((session, proof))
     }
 
@@ -99,17 +134,26 @@ impl NodeTls {
     pub(crate) async fn connect(
         &self,
         peer: NodeId,
+        address: &str,
         tcp: &TcpStream,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         let shared = &*self.0;
-        let name = ServerName::try_from(node_name(peer, &shared.domain))
+        let is_by_host = shared.policy.role == Role::Peer;
+        let name = if is_by_host { host_of(address) } else { node_name(peer, &shared.domain) };
+        let name = ServerName::try_from(name)
             .map_err(|error| CloseReason::TlsFailed(error.to_string()))?;
         let session = ClientConnection::new(Arc::clone(&shared.current.get().client), name)
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
         // The handshake accepts a wildcard, too, which would be the certificate of all nodes.
-        proof_of(session.peer_certificates(), &shared.domain)?
-            .may_be(peer, Protection::Certificate)?;
+        if !is_by_host {
+            proof_of(session.peer_certificates(), &shared.domain)?
+                .may_be(peer, Protection::Certificate)?;
+        }
         Ok(session)
     }
+}
+
+fn host_of(address: &str) -> String {
+    address.parse::<HostPort>().map_or_else(|_| address.to_owned(), |it| it.host)
 }

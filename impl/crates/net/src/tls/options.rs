@@ -73,6 +73,36 @@ pub struct TlsOptions {
     pub handshakes_max: usize,
 }
 
+/// What the certificate of an address stands for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Role {
+    /// Certificates name nodes, by [`TlsOptions::node_name`].
+    #[default]
+    Node,
+    /// As between members of etcd: a certificate is that of each peer whose host it names.
+    Peer,
+    /// It serves clients. If [`TlsOptions::ca`] is empty they are asked for no certificate.
+    Server {
+        /// Whether a client's Common Name is its user.
+        names_users: bool,
+    },
+}
+
+/// What etcd's flags can say of TLS beside its files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Policy {
+    /// See there.
+    pub role: Role,
+    /// Unless it is empty, an accepted certificate must have one of these Common Names.
+    pub common_names: Vec<String>,
+    /// Unless it is empty, it must be valid for one of these hosts.
+    pub hosts: Vec<String>,
+    /// The only cipher suites of TLS 1.2 that are used, by IANA's names.
+    pub suites: Option<Vec<String>>,
+}
+
 /// The domain of node names unless another one is configured. `internal` is reserved for private
 /// use: no public authority signs it.
 pub const DOMAIN: &str = "roadstead.internal";

@@ -1,6 +1,10 @@
 //! Reloads the certificates and the key of `[tls]` when their files change.
 
-use super::{credentials::Credentials, node::Current, options::TlsOptions};
+use super::{
+    credentials::Credentials,
+    node::Current,
+    options::{Policy, TlsOptions},
+};
 use roadstead_spec::NodeId;
 use std::{
     fs,
@@ -89,6 +93,7 @@ enum Found {
 /// Looks at the files again and again.
 struct Watcher {
     options: TlsOptions,
+    policy: Policy,
     node: NodeId,
     current: Arc<Current>,
     /// What was taken or refused last: what is the same is not tried again.
@@ -100,14 +105,15 @@ struct Watcher {
 /// Looks at the files until the sender is dropped, on a thread of its own: a disk may take its
 /// time. `seen` is what was there before `current` was read.
 pub(super) fn watch(
-    options: TlsOptions,
+    (options, policy): (TlsOptions, Policy),
     node: NodeId,
     current: Arc<Current>,
     seen: Seen,
 ) -> io::Result<mpsc::Sender<()>> {
     let (keep, end) = mpsc::channel::<()>();
     let look_every = options.look_every;
-    let mut watcher = Watcher { options, node, current, settled: seen, last: seen, age: None };
+    let mut watcher =
+        Watcher { options, policy, node, current, settled: seen, last: seen, age: None };
     thread::Builder::new().name("certificates".to_owned()).spawn(move || {
         watcher.tell_age();
         while end.recv_timeout(look_every) == Err(RecvTimeoutError::Timeout) {
@@ -129,7 +135,7 @@ impl Watcher {
             return Found::Changing;
         }
         self.settled = seen;
-        match Credentials::load(&self.options, self.node) {
+        match Credentials::load(&self.options, self.node, &self.policy) {
             Ok(credentials) => {
                 tracing::info!("the files of [tls] have changed; new connections use them");
                 self.current.set(credentials);
@@ -180,11 +186,12 @@ mod tests {
         write(&signed(1));
         let options = TlsOptions::new(&cert, &key, &ca);
         let seen = Seen::of(&options);
-        let first = Credentials::load(&options, NODE).unwrap();
+        let first = Credentials::load(&options, NODE, &Policy::default()).unwrap();
         let end = first.not_after;
         let current = Arc::new(Current::new(first));
         let mut watcher = Watcher {
             options,
+            policy: Policy::default(),
             node: NODE,
             current: Arc::clone(&current),
             settled: seen,
@@ -228,7 +235,9 @@ mod tests {
             let signed = authority.node(NODE, &[], days).unwrap();
             fs::write(&cert, &signed.cert).unwrap();
             fs::write(&key, &signed.key).unwrap();
-            let credentials = Credentials::load(&TlsOptions::new(&cert, &key, &ca), NODE).unwrap();
+            let credentials =
+                Credentials::load(&TlsOptions::new(&cert, &key, &ca), NODE, &Policy::default())
+                    .unwrap();
             assert_eq!(Age::of(&credentials), age, "{days} days");
         }
     }

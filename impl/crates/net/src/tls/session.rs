@@ -159,7 +159,8 @@ mod tests {
         fs::write(&key, signed.key).unwrap();
         let options = TlsOptions::new(cert, key, ca);
         let name = ServerName::try_from(options.node_name(NodeId(1))).unwrap();
-        let Credentials { client, server, .. } = Credentials::load(&options, NodeId(1)).unwrap();
+        let Credentials { client, server, .. } =
+            Credentials::load(&options, NodeId(1), &Default::default()).unwrap();
         let mut client = Connection::from(ClientConnection::new(client, name).unwrap());
         let mut server = Connection::from(ServerConnection::new(server).unwrap());
         while client.is_handshaking() || server.is_handshaking() {

@@ -8,11 +8,12 @@ pub(super) use self::{browser::share_with, users::Users};
 use self::users::{Identity, Standing};
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use roadstead_base::settings::Token;
+use roadstead_base::{api_types::ErrorCode, settings::Token};
 use roadstead_config::Browsers;
-use roadstead_http::{refusal::Refusal, routes::group_id};
+use roadstead_http::{error::ApiError, refusal::Refusal, routes::group_id};
 use roadstead_net::{
     access::{Credentials, METHODS, ROUTES, Rule},
+    port::Terms,
     tls::{Demands, Proof, Protection},
 };
 use roadstead_spec::GroupId;
@@ -23,6 +24,8 @@ use std::{net::SocketAddr, sync::Arc};
 pub(super) struct Remote {
     pub(super) address: SocketAddr,
     pub(super) proof: Proof,
+    /// Of the address that it came to.
+    pub(super) terms: Terms,
 }
 
 impl Remote {
@@ -34,7 +37,6 @@ impl Remote {
 /// What a node asks of callers.
 pub(super) struct Access {
     pub(super) token: Option<Token>,
-    pub(super) demands: Demands,
     pub(super) browsers: Browsers,
     pub(super) users: Arc<Users>,
 }
@@ -50,6 +52,8 @@ pub(super) struct Claim {
     /// From this machine, to a node that asks for no TLS.
     is_near: bool,
     has_certificate: bool,
+    /// The address asks for TLS.
+    needs_tls: bool,
     /// Over loopback, for a name that is not this node's: a web page can have its own name resolve
     /// to 127.0.0.1.
     is_rebound: bool,
@@ -77,21 +81,29 @@ impl Access {
         let path = request.uri().path();
         let (rule, group) =
             if is_grpc { (method(path)?, None) } else { route(request.method(), path)? };
-        let Demands { admin, clients, .. } = self.demands;
+        if remote.terms.is_for_status && !matches!(rule, Rule::Probe | Rule::Status) {
+            let why = "this address is for peers or metrics; use a client URL of the node";
+            return Err(Refusal::Malformed(ApiError::new(ErrorCode::Forbidden, why)));
+        }
+        let Demands { admin, clients, .. } = remote.terms.demands;
         let (admin, clients) = (("admin", admin), ("clients", clients));
         let (key, demanded) = match rule {
             Rule::Probe => return Ok(None),
             Rule::Status | Rule::Operator => admin,
-            Rule::Log if admin.1 >= clients.1 => admin,
-            Rule::Log | Rule::Members | Rule::Client | Rule::User | Rule::Keys | Rule::Root => {
-                clients
-            }
+            Rule::Log | Rule::Backup if admin.1 >= clients.1 => admin,
+            Rule::Log
+            | Rule::Backup
+            | Rule::Members
+            | Rule::Client
+            | Rule::User
+            | Rule::Keys
+            | Rule::Root => clients,
         };
         let given = remote.proof.protection;
         if given < demanded {
             return Err(Refusal::Unprotected { key, given });
         }
-        if !matches!(rule, Rule::Log | Rule::Operator | Rule::Members) {
+        if !matches!(rule, Rule::Log | Rule::Operator | Rule::Backup | Rule::Members) {
             return Ok(None);
         }
         // Also what a handler would decode to a number: both must mean the same group.
@@ -118,15 +130,14 @@ impl Access {
         let is_rebound = remote.is_loopback()
             && !browser::is_for_this_node(&self.browsers, remote.proof.protection, request);
         let certificate = || proof.client.clone().map(Identity::Certificate);
+        let needs_tls = remote.terms.demands.admin > Protection::Plain;
         Claim {
             rule,
+            needs_tls,
             group,
             identity: identity(headers).or_else(certificate).unwrap_or(Identity::Nobody),
             is_admin: has_token || !proof.nodes.is_empty(),
-            is_near: remote.is_loopback()
-                && self.demands.admin == Protection::Plain
-                && !is_rebound
-                && !is_page,
+            is_near: remote.is_loopback() && !needs_tls && !is_rebound && !is_page,
             has_certificate: proof.protection == Protection::Certificate,
             is_rebound,
         }
@@ -160,7 +171,7 @@ impl Access {
             Claim { is_near: true, .. } => Ok(()),
             _ if !is_known => Err(Refusal::UsersUnknown),
             Claim { has_certificate: true, .. } => Ok(()),
-            _ if self.demands.admin > Protection::Plain => Err(Refusal::NoCertificate),
+            Claim { needs_tls: true, .. } => Err(Refusal::NoCertificate),
             Claim { is_rebound: true, .. } => Err(Refusal::ForeignHost),
             _ => Err(Refusal::NotNear),
         }

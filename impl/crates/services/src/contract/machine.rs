@@ -8,7 +8,7 @@ use super::{
     genesis::Rules,
     signed,
 };
-use crate::initial::Initial;
+use crate::{genesis::Number, initial::Initial};
 use alloy_consensus::Transaction;
 use alloy_primitives::keccak256;
 use bytes::Bytes;
@@ -92,7 +92,8 @@ impl Contracts {
 impl StateMachine for Contracts {
     fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
         self.rules = Rules::parse(genesis.text)?;
-        for (&address, &balance) in &self.rules.balances {
+        self.initial = Initial::default();
+        for (&address, &Number(balance)) in &self.rules.balances {
             chain::put_account(
                 &mut self.initial,
                 address,
@@ -109,6 +110,10 @@ impl StateMachine for Contracts {
         self.initial.open(state)?;
         self.head = Chain(self.initial.or(state)).head()?;
         Ok(())
+    }
+
+    fn changes(&self, _: &dyn StateRead) -> Result<u64, StateMachineError> {
+        Ok(self.head.number)
     }
 
     fn is_for_nodes(&self) -> Predicate {

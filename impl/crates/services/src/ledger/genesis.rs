@@ -1,6 +1,7 @@
 //! The genesis of a `utxo` group: the initial owners of its coins.
 
 use super::{Body, Operation, Output, Owner, rules};
+use crate::genesis::{self, Number};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -10,14 +11,13 @@ const EXAMPLE: &str = "a utxo group needs a genesis with a table [balances] and 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
-    balances: BTreeMap<String, u64>,
+    balances: BTreeMap<String, Number<u64>>,
 }
 
 /// The group's first transaction.
 pub(super) fn parse(text: &str) -> Result<Body, String> {
-    let file: File =
-        toml::from_str(text).map_err(|error| format!("{}; {EXAMPLE}", error.message()))?;
-    let output = |(owner, amount): (String, u64)| {
+    let file: File = genesis::parse(text, EXAMPLE)?;
+    let output = |(owner, Number(amount)): (String, _)| {
         Ok(Output { owner: owner.parse().map_err(|error| format!("{owner}: {error}"))?, amount })
     };
     let outputs = file.balances.into_iter().map(output).collect::<Result<Vec<_>, String>>()?;

@@ -74,7 +74,7 @@ impl Ledger {
 
 impl StateMachine for Ledger {
     fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
-        self.group = Id(genesis.id());
+        (self.group, self.initial) = (Id(genesis.id()), Initial::default());
         let Some(coin) = &mut self.coin else { return genesis.expect_empty() };
         let transaction = genesis::parse(genesis.text)?.sign(self.group, []);
         *coin = transaction.body.id(self.group);
@@ -84,6 +84,11 @@ impl StateMachine for Ledger {
 
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         self.initial.open(state)
+    }
+
+    fn changes(&self, state: &dyn StateRead) -> Result<u64, StateMachineError> {
+        let of_genesis = self.coin.iter().count() as u64;
+        Ok(Books(self.initial.or(state)).count()?.saturating_sub(of_genesis))
     }
 
     fn apply(

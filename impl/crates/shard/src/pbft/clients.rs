@@ -11,12 +11,15 @@ use super::{
 use crate::{
     context::Context,
     intake::{EXPIRED, Intake},
-    io::{Operation, Request},
+    io::{Operation, ReplyTo, Request},
     progress::Progress,
     tail::Tail,
 };
 use bytes::Bytes;
-use roadstead_base::response::{Rejection, Response};
+use roadstead_base::{
+    response::{Rejection, Response},
+    restore,
+};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     raft::ReadId,
@@ -53,6 +56,12 @@ impl Clients {
             Room::Full => true,
         };
         let rejection = intake.invalid(ctx, &request).or_else(|| match operation {
+            // This member's signature would be its consent, which a liar must not get.
+            _ if restore::is_begin(operation.for_machine())
+                && !matches!(request.reply, ReplyTo::Local(_)) =>
+            {
+                Some(Rejection::Malformed("each member begins a restore by itself".to_owned()))
+            }
             _ if is_cut_off && !is_stale => Some(Rejection::NotLeader { leader: None }),
             Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
             _ if is_disk_full() => Some(Rejection::NoSpace { node: ctx.options.node }),
@@ -132,7 +141,7 @@ impl Clients {
         for Answered { index, waiter, command, mut answer } in applied.answered {
             let entry = tail.range(index, index).into_iter().flatten().next();
             let term = entry.map_or(through.term, |entry| entry.term);
-            if command.kind == EntryKind::Numbered {
+            if command.kind == EntryKind::Numbered && !restore::is_refusal(&answer) {
                 answer = core.signer.sign_receipt(core.group, &command.payload, answer);
             }
             let response = Response::Committed { index, term, answer };

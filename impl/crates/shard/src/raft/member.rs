@@ -123,6 +123,7 @@ impl Member for Replica {
             | Outcome::Opened { .. }
             | Outcome::Closed
             | Outcome::Destroyed
+            | Outcome::Restoring(_)
             | Outcome::Failed { .. } => {}
         }
     }

@@ -1,0 +1,246 @@
+//! Carries out the [messages](roadstead_base::restore) that restore a group from a backup.
+//!
+//! From a `Begin` to the last piece the group is closed: its state machine is not called, so it
+//! answers nobody and none of its time passes.
+
+use super::{
+    data,
+    executed::Executed,
+    failure::Failure,
+    host::Applier,
+    job::{Outcome, StateEpoch},
+    machine::Fenced,
+    transaction::{Transaction, fits},
+};
+use bytes::Bytes;
+use roadstead_base::{
+    engine::Read,
+    restore::{Begin, Body, Hash, Message, Origin, Progress, link},
+    state_machine::{Command, StateMachineError, StateRead, StateWrite},
+};
+use roadstead_spec::{EntryId, Index, NodeId};
+use roadstead_store::prefix::Local;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::{collections::BTreeMap, ops::ControlFlow};
+
+/// Members of a PBFT group that must send the same `Begin`. Of seven, the most that a group has,
+/// two may lie; and of four, three are a quorum.
+const CONSENTS_MIN: usize = 3;
+/// Keys that one `Begin` looks at, to delete them.
+const CLEARED_KEYS_MAX: usize = 10_000;
+
+/// What a group knows of restores. It is replicated, and its encoding is part of the stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Restore {
+    /// Which restore each member of a PBFT group has asked for.
+    consents: BTreeMap<NodeId, Hash>,
+    /// The last one that has begun.
+    last: Option<(Hash, Stage)>,
+    pub(super) origin: Option<Origin>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Stage {
+    /// Keys from this one on are still to be deleted.
+    Clearing {
+        from: Vec<u8>,
+    },
+    Loading {
+        pieces: u64,
+        next: Hash,
+    },
+    /// With the machine's count of changes when it opened.
+    Done {
+        changes: u64,
+    },
+}
+
+/// Where a message is carried out.
+pub(super) struct Place<'a, 'b> {
+    pub(super) machine: &'a mut Fenced,
+    pub(super) state: &'a mut Transaction<'b>,
+    pub(super) entry: EntryId,
+    /// The member that has signed it, in a PBFT group.
+    pub(super) by: Option<NodeId>,
+}
+
+impl Restore {
+    pub(super) fn is_closed(&self) -> bool {
+        matches!(self.last, Some((_, Stage::Clearing { .. } | Stage::Loading { .. })))
+    }
+
+    /// The answer to a message that is asked as a query.
+    pub(super) fn query(
+        &self,
+        query: &[u8],
+        machine: &Fenced,
+        state: &dyn StateRead,
+        applied: EntryId,
+    ) -> Result<Bytes, Failure> {
+        let Some(Message::Ask { id }) = Message::decode(query) else { return Ok(Bytes::new()) };
+        Ok(self.progress(id, machine, state, applied)?.encode())
+    }
+
+    fn progress(
+        &self,
+        id: Hash,
+        machine: &Fenced,
+        state: &dyn StateRead,
+        applied: EntryId,
+    ) -> Result<Progress, Failure> {
+        let changes = || machine.changes(state, applied);
+        Ok(match self.last.as_ref().filter(|(last, _)| *last == id).map(|(_, stage)| stage) {
+            Some(Stage::Clearing { .. }) => Progress::Clearing,
+            Some(Stage::Loading { pieces, .. }) => Progress::Loading(*pieces),
+            Some(Stage::Done { changes: then }) if *then == changes()? => Progress::Done,
+            Some(Stage::Done { .. }) => Progress::Changed,
+            None if self.is_closed() || changes()? == 0 => Progress::NotBegun,
+            None => Progress::InUse,
+        })
+    }
+
+    /// Applies a message, and answers it. A malformed one changes nothing.
+    pub(super) fn command(
+        &mut self,
+        command: &[u8],
+        at: &mut Place<'_, '_>,
+    ) -> Result<Bytes, Failure> {
+        let id = match Message::decode(command) {
+            None => return Ok(Bytes::new()),
+            Some(Message::Ask { id }) => id,
+            Some(Message::Begin(begin)) => self.begin(&begin, at).map(|()| begin.id())?,
+            Some(Message::Piece { id, next, body }) => {
+                self.piece((id, next), &body, at).map(|()| id)?
+            }
+        };
+        Ok(self.progress(id, at.machine, at.state, at.entry)?.encode())
+    }
+
+    fn begin(&mut self, begin: &Begin, at: &mut Place<'_, '_>) -> Result<(), Failure> {
+        let id = begin.id();
+        if self.progress(id, at.machine, at.state, at.entry)? == Progress::NotBegun {
+            if let Some(member) = at.by {
+                self.consents.insert(member, id);
+                if self.consents.values().filter(|it| **it == id).count() < CONSENTS_MIN {
+                    return Ok(());
+                }
+            }
+            let last = Some((id, Stage::Clearing { from: Vec::new() }));
+            *self = Self { consents: BTreeMap::new(), last, origin: begin.origin.clone() };
+        }
+        if let Some((_, stage)) = self.last.as_mut().filter(|(last, _)| *last == id)
+            && let Stage::Clearing { from } = stage
+        {
+            *stage = match clear(from, at).map_err(unreadable)? {
+                Some(from) => Stage::Clearing { from },
+                None => Stage::Loading { pieces: 0, next: begin.first },
+            };
+        }
+        Ok(())
+    }
+
+    fn piece(
+        &mut self,
+        (id, next): (Hash, Hash),
+        body: &[u8],
+        at: &mut Place<'_, '_>,
+    ) -> Result<(), Failure> {
+        let Some((_, stage)) = self.last.as_mut().filter(|(last, _)| *last == id) else {
+            return Ok(());
+        };
+        let Stage::Loading { pieces, next: wanted } = *stage else { return Ok(()) };
+        if link(&Sha256::digest(body).into(), &next) != wanted {
+            return Ok(());
+        }
+        match postcard::from_bytes(body) {
+            Ok(Body::Items { continues, items }) => {
+                store(continues, items, at)?;
+                *stage = Stage::Loading { pieces: pieces + 1, next };
+            }
+            Ok(Body::Open(commands)) => {
+                at.machine.open(self.origin.as_ref(), at.state, at.entry)?;
+                for payload in commands {
+                    let command = Command { id: at.entry, payload, awaited: false };
+                    at.machine.apply(&[command], at.state, &mut Vec::new(), at.entry)?;
+                }
+                *stage = Stage::Done { changes: at.machine.changes(at.state, at.entry)? };
+            }
+            Err(_) => {}
+        }
+        Ok(())
+    }
+}
+
+/// Deletes some keys from this one on. Returns where to go on, unless they were the last.
+fn clear(from: &[u8], at: &mut Place<'_, '_>) -> Result<Option<Vec<u8>>, StateMachineError> {
+    let mut keys = Vec::new();
+    at.state.scan(from..&[], &mut |key, _| {
+        keys.push(Bytes::copy_from_slice(key));
+        Ok(if keys.len() > CLEARED_KEYS_MAX {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        })
+    })?;
+    let next = keys.drain(CLEARED_KEYS_MAX.min(keys.len())..).next();
+    keys.retain(|key| !at.machine.outlasts_restore(key));
+    keys.into_iter().for_each(|key| at.state.delete(key));
+    Ok(next.map(Vec::from))
+}
+
+fn store(
+    mut continues: bool,
+    items: Vec<(Bytes, Bytes)>,
+    at: &mut Place<'_, '_>,
+) -> Result<(), Failure> {
+    for (key, mut value) in items {
+        if std::mem::take(&mut continues) {
+            value = [at.state.get(&key).map_err(unreadable)?.unwrap_or_default(), value]
+                .concat()
+                .into();
+        }
+        if !fits(&key, &value) {
+            let (key_bytes, value_bytes) = (key.len(), value.len());
+            return Err(Failure::ItemTooLarge { key_bytes, value_bytes, applied: at.entry });
+        }
+        at.state.put(key, value);
+    }
+    Ok(())
+}
+
+fn unreadable(error: StateMachineError) -> Failure {
+    Failure::Unreadable(error.to_string())
+}
+
+impl Applier {
+    /// Tells the shard if a group has been closed or opened.
+    pub(super) fn report_restore(&mut self, local: Local) {
+        let Some(group) = self.groups.get_mut(&local) else { return };
+        let (key, is_closed) = (group.key, group.executed.restore.is_closed());
+        if std::mem::replace(&mut group.is_reported_closed, is_closed) != is_closed {
+            self.answer(key, Outcome::Restoring(is_closed));
+        }
+    }
+}
+
+/// What a backup must know of a group beside its keys and values.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct Standing {
+    /// The last entry that the data includes.
+    pub applied: Index,
+    /// Whether the group is being restored.
+    pub is_closed: bool,
+    /// What it has taken over from a backup.
+    pub origin: Option<Origin>,
+}
+
+/// How a group stands in this view of the state database.
+#[doc(hidden)]
+pub fn standing(view: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Standing, Failure> {
+    let (applied, restore) =
+        (data::applied(view, local, epoch)?.index, Executed::read(view, local, epoch)?.restore);
+    Ok(Standing { applied, is_closed: restore.is_closed(), origin: restore.origin })
+}

@@ -1,0 +1,147 @@
+//! Where a backup is written: a file that appears whole or not at all, and that only its owner may
+//! read; or a pipe.
+
+use std::{
+    ffi::OsString,
+    fs::{self, File},
+    io::{self, Write},
+    os::{fd::AsFd, unix::fs::OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+/// Links that are followed, as by Linux.
+const LINKS_MAX: usize = 40;
+
+/// See the [module](self). Dropped before it is kept, it leaves no file behind.
+#[derive(Debug)]
+pub struct Destination {
+    file: File,
+    /// The name that it is to get; `None` for a pipe or a device.
+    name: Option<PathBuf>,
+}
+
+impl Destination {
+    /// `-` is standard output. A link stays, and what it leads to is written.
+    pub fn create(path: &Path) -> io::Result<Self> {
+        if path == Path::new("-") {
+            return Ok(Self {
+                file: io::stdout().as_fd().try_clone_to_owned()?.into(),
+                name: None,
+            });
+        }
+        if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
+            return Ok(Self { file: File::options().write(true).open(path)?, name: None });
+        }
+        let name = followed(path)?;
+        let part = with_suffix(&name, ".part");
+        // What a killed command has left may be open to others, so it is not used again.
+        if let Ok(left) = File::open(&part) {
+            left.try_lock()
+                .map_err(|_| io::Error::other("another backup is being written to it"))?;
+            fs::remove_file(&part)?;
+        }
+        let file = File::options().write(true).create_new(true).mode(0o600).open(&part)?;
+        // Not every file system has locks.
+        let _ = file.try_lock();
+        Ok(Self { file, name: Some(name) })
+    }
+
+    /// Whether it is a pipe or a device, and so perhaps standard output.
+    pub const fn is_stream(&self) -> bool {
+        self.name.is_none()
+    }
+
+    /// Whether somebody would see the bytes.
+    pub fn is_terminal(&self) -> bool {
+        io::IsTerminal::is_terminal(&self.file)
+    }
+
+    /// Gives the file its name, durably.
+    pub fn keep(self) -> io::Result<()> {
+        self.keep_with("").map(drop)
+    }
+
+    /// Keeps a backup that lacks something beside the file, which may be a complete one. Returns
+    /// its name, unless it went into a stream.
+    pub fn keep_incomplete(self) -> io::Result<Option<PathBuf>> {
+        self.keep_with(".incomplete")
+    }
+
+    fn keep_with(mut self, suffix: &str) -> io::Result<Option<PathBuf>> {
+        let Some(name) = &self.name else { return Ok(None) };
+        let kept = with_suffix(name, suffix);
+        self.file.sync_all()?;
+        fs::rename(with_suffix(name, ".part"), &kept)?;
+        self.name = None;
+        let folder = kept.parent().filter(|it| !it.as_os_str().is_empty());
+        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+        Ok(Some(kept))
+    }
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = OsString::from(path);
+    name.push(suffix);
+    name.into()
+}
+
+/// Where a path leads. That need not exist yet.
+fn followed(path: &Path) -> io::Result<PathBuf> {
+    let mut path = path.to_owned();
+    for _ in 0..LINKS_MAX {
+        let Ok(target) = fs::read_link(&path) else { return Ok(path) };
+        path = path.parent().unwrap_or(Path::new("")).join(target);
+    }
+    Err(io::Error::other("its links lead in a circle"))
+}
+
+impl Write for Destination {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+impl Drop for Destination {
+    fn drop(&mut self) {
+        if let Some(name) = &self.name {
+            // The next backup to this name deletes it otherwise.
+            let _ = fs::remove_file(with_suffix(name, ".part"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::{PermissionsExt, symlink};
+
+    #[test]
+    fn a_file_appears_whole_behind_its_link_and_for_its_owner_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let (link, file) = (dir.path().join("link"), dir.path().join("file"));
+        symlink("file", &link).unwrap();
+        fs::write(dir.path().join("file.part"), "of a killed command").unwrap();
+        let write = |text: &str| {
+            let mut destination = Destination::create(&link).unwrap();
+            destination.write_all(text.as_bytes()).unwrap();
+            destination
+        };
+        let first = write("good");
+        assert!(!file.exists() && Destination::create(&link).is_err());
+        first.keep().unwrap();
+        drop(write("broken off"));
+        assert_eq!(
+            write("less").keep_incomplete().unwrap(),
+            Some(dir.path().join("file.incomplete"))
+        );
+
+        assert!(link.is_symlink());
+        assert_eq!(fs::read_to_string(&file).unwrap(), "good");
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);
+    }
+}

@@ -1,0 +1,139 @@
+//! Reads the buckets of a database of bbolt, page by page. Source: bbolt's `internal/common`.
+//!
+//! The crates that read this format map the file, which counts as memory, and trust its offsets.
+//! Here every offset is checked, and no page is visited more often than the file has pages.
+
+use crate::{Error, damaged};
+use bytes::Bytes;
+use std::{fs::File, os::unix::fs::FileExt};
+
+/// At byte 16 of a meta page, followed by the version.
+pub(super) const MAGIC: [u8; 4] = 0xed0c_daed_u32.to_le_bytes();
+const VERSION: u64 = 2;
+/// Id u64, flags u16, count of elements u16, count of further pages u32.
+const HEADER: usize = 16;
+const ELEMENT: usize = 16;
+const BRANCH: u64 = 1;
+const LEAF: u64 = 2;
+/// The fields of a meta page end here; their checksum follows.
+const META_END: usize = 72;
+/// A page with all its further ones. bbolt puts up to four items into one whatever their size.
+const PAGE_BYTES_MAX: u64 = 64 << 20;
+/// Each level has at least twice the pages of the one above.
+const DEPTH_MAX: usize = 48;
+
+/// Takes a key and its value.
+pub(super) type Visit<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Result<(), Error>;
+
+#[derive(Debug)]
+pub(super) struct Database {
+    file: File,
+    page_bytes: u64,
+    pages: u64,
+    root: u64,
+}
+
+/// A little-endian number of so many bytes.
+fn number(page: &[u8], at: usize, bytes: usize) -> Result<u64, Error> {
+    let digits = page.get(at..at + bytes).ok_or_else(outside)?;
+    Ok(digits.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+}
+
+fn outside() -> Error {
+    damaged("a page of the database points outside of itself")
+}
+
+impl Database {
+    /// Of the two meta pages the newer one counts, if it is intact.
+    pub(super) fn open(file: File) -> Result<Self, Error> {
+        let meta = |at| {
+            let mut page = [0; META_END + 8];
+            file.read_exact_at(&mut page, at).map(|()| page)
+        };
+        let first = meta(0)?;
+        let page_bytes = number(&first, 24, 4)?;
+        let is_intact = |page: &&[u8; META_END + 8]| {
+            let fnv =
+                |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+            page[META_END..]
+                == page[HEADER..META_END].iter().fold(0xcbf2_9ce4_8422_2325, fnv).to_le_bytes()
+        };
+        let both = [first, meta(page_bytes)?];
+        let newest = both.iter().filter(is_intact).max_by_key(|page| number(&page[..], 64, 8).ok());
+        let meta = newest.ok_or_else(|| damaged("no meta page of the database is intact"))?;
+        if number(meta, 20, 4)? != VERSION || page_bytes < 512 {
+            return Err(Error::Unfit(
+                "this kind of database is not read; etcd 3.4 to 3.6 on a little-endian machine \
+                 write the one that is"
+                    .to_owned(),
+            ));
+        }
+        let (root, pages) = (number(meta, 32, 8)?, number(meta, 56, 8)?);
+        if pages.saturating_mul(page_bytes) > file.metadata()?.len() {
+            return Err(Error::Cut);
+        }
+        Ok(Self { file, page_bytes, pages, root })
+    }
+
+    /// Visits all of a bucket, in the order of its keys. Says whether there is such a bucket.
+    pub(super) fn scan(&self, bucket: &str, visit: Visit<'_>) -> Result<bool, Error> {
+        let (mut found, mut budget) = (None, self.pages);
+        self.walk(&self.page(self.root)?, (0, &mut budget), &mut |name, value| {
+            found = found.take().or((name == bucket).then_some(value));
+            Ok(())
+        })?;
+        let Some(bucket) = found else { return Ok(false) };
+        // Its root and a counter. A small bucket has no root, and its one page follows.
+        let page = match number(&bucket, 0, 8)? {
+            0 => bucket.slice(bucket.len().min(16)..),
+            root => self.page(root)?,
+        };
+        self.walk(&page, (0, &mut budget), visit).map(|()| true)
+    }
+
+    fn page(&self, id: u64) -> Result<Bytes, Error> {
+        let wrong = || damaged(format!("page {id} of the database is not what it should be"));
+        let start = (id < self.pages).then(|| id * self.page_bytes).ok_or_else(wrong)?;
+        let mut header = [0; HEADER];
+        self.file.read_exact_at(&mut header, start)?;
+        let count = 1 + number(&header, 12, 4)?;
+        if number(&header, 0, 8)? != id
+            || id + count > self.pages
+            || count * self.page_bytes > PAGE_BYTES_MAX
+        {
+            return Err(wrong());
+        }
+        let mut page = vec![0; (count * self.page_bytes) as usize];
+        self.file.read_exact_at(&mut page, start)?;
+        Ok(page.into())
+    }
+
+    fn walk(
+        &self,
+        page: &Bytes,
+        (depth, budget): (usize, &mut u64),
+        visit: Visit<'_>,
+    ) -> Result<(), Error> {
+        let circle = || damaged("the pages of the database lead in a circle");
+        *budget = budget.checked_sub(1).filter(|_| depth < DEPTH_MAX).ok_or_else(circle)?;
+        let (kind, count) = (number(page, 8, 2)?, number(page, 10, 2)? as usize);
+        for at in (0..count).map(|index| HEADER + index * ELEMENT) {
+            match kind {
+                BRANCH => {
+                    self.walk(&self.page(number(page, at + 8, 8)?)?, (depth + 1, budget), visit)?
+                }
+                LEAF => {
+                    let field = |offset| number(page, at + offset, 4).map(|it| it as usize);
+                    let key = at + field(4)?;
+                    let value = key + field(8)?;
+                    let end = Some(value + field(12)?)
+                        .filter(|end| *end <= page.len())
+                        .ok_or_else(outside)?;
+                    visit(page.slice(key..value), page.slice(value..end))?;
+                }
+                _ => return Err(damaged("a page of the database is of no known kind")),
+            }
+        }
+        Ok(())
+    }
+}

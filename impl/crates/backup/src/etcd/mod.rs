@@ -1,0 +1,231 @@
+//! Reads a file of `etcdctl snapshot save` as groups of keys. Source: etcd's
+//! `server/storage/schema`, and `restore` in `server/storage/mvcc/kvstore.go`.
+
+mod bolt;
+
+use self::bolt::Database;
+use super::{
+    Error, Routes, damaged,
+    source::{Event, Sink},
+};
+use bytes::Bytes;
+use prost::Message;
+use roadstead_base::state_machine::VALUE_BYTES_MAX;
+use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
+use roadstead_proto::{authpb, mvccpb};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::File,
+    io::Read,
+    ops::Bound,
+    path::Path,
+};
+
+/// A snapshot is a multiple of this, and then its SHA-256.
+const BLOCK: u64 = 512;
+const HASH_BYTES: u64 = 32;
+
+/// Whether a file that begins so is a database of bbolt.
+pub(super) fn is_database(start: &[u8]) -> bool {
+    start.get(16..20) == Some(&bolt::MAGIC)
+}
+
+#[derive(Debug)]
+pub(super) struct Snapshot {
+    database: Database,
+    pub(super) sha256: [u8; 32],
+    /// The group that grants leases, and where keys go; `None`: all goes to one group.
+    pub(super) routes: Option<(i32, Routes)>,
+}
+
+/// etcd's `leasepb.Lease`, which is not part of its API.
+#[derive(Message)]
+struct Lease {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(int64, tag = "2")]
+    ttl: i64,
+}
+
+#[derive(serde::Deserialize)]
+struct Member {
+    #[serde(rename = "peerURLs")]
+    peer_urls: Vec<String>,
+    #[serde(default, rename = "isLearner")]
+    is_learner: bool,
+}
+
+fn decode<T: Message + Default>(what: &str, bytes: Bytes) -> Result<T, Error> {
+    T::decode(bytes).map_err(|_| damaged(format!("{what} cannot be read")))
+}
+
+/// The main and the sub revision of a key of the bucket `key`, and whether it is a deletion's.
+fn revision(key: &[u8]) -> Result<(i64, u32, bool), Error> {
+    let parse = || {
+        let (main, rest) = key.split_first_chunk()?;
+        let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+        Some((i64::from_be_bytes(*main), u64::from_be_bytes(*sub).try_into().ok()?, mark == b"t"))
+    };
+    parse().ok_or_else(|| damaged("a revision cannot be read"))
+}
+
+impl Snapshot {
+    pub(super) fn open(path: &Path, needs_hash: bool) -> Result<Self, Error> {
+        let file = File::open(path)?;
+        let bytes = file.metadata()?.len();
+        let has_hash = bytes % BLOCK == HASH_BYTES;
+        let mut hashed = (&file).take(if has_hash { bytes - HASH_BYTES } else { bytes });
+        let (mut hash, mut buffer) = (Sha256::new(), vec![0; 1 << 16]);
+        while let length @ 1.. = hashed.read(&mut buffer)? {
+            hash.update(&buffer[..length]);
+        }
+        let (sha256, mut expected) = (<[u8; 32]>::from(hash.finalize()), Vec::new());
+        (&file).read_to_end(&mut expected)?;
+        if has_hash && expected != sha256 {
+            return Err(damaged("its hash is another one"));
+        }
+        let database = Database::open(file)?;
+        if needs_hash && !has_hash {
+            return Err(Error::Unfit(
+                "the file does not end with a hash, so it is not whole, or was copied from etcd's \
+                 data folder; take a snapshot with `etcdctl snapshot save`, or add \
+                 --skip-hash-check"
+                    .to_owned(),
+            ));
+        }
+        Ok(Self { database, sha256, routes: None })
+    }
+
+    fn small_bucket(&self, name: &str) -> Result<BTreeMap<Bytes, Bytes>, Error> {
+        let mut all = BTreeMap::new();
+        self.database.scan(name, &mut |key, value| {
+            all.insert(key, value);
+            Ok(())
+        })?;
+        Ok(all)
+    }
+
+    /// The first peer URL of each voter.
+    pub(super) fn peer_urls(&self) -> Result<Vec<String>, Error> {
+        let mut urls = Vec::new();
+        for json in self.small_bucket("members")?.values() {
+            let member: Member =
+                serde_json::from_slice(json).map_err(|_| damaged("a member cannot be read"))?;
+            urls.extend(member.peer_urls.into_iter().next().filter(|_| !member.is_learner));
+        }
+        Ok(urls)
+    }
+
+    /// Every group gets the revision of the snapshot, its compaction and its users. So no client
+    /// sees a revision go back, and no group opens unguarded.
+    pub(super) fn read(&self, groups: &[i32], sink: Sink<'_>) -> Result<(), Error> {
+        let parts = BTreeMap::from_iter(groups.iter().enumerate().map(|(at, it)| (*it, at)));
+        let first = self.routes.as_ref().map(|(first, _)| *first).or(groups.first().copied());
+        let mut ttls = Vec::new();
+        self.database.scan("lease", &mut |_, value| {
+            let Lease { id, ttl } = decode("a lease", value)?;
+            ttls.push((id, ttl));
+            let Some(part) = first.and_then(|it| parts.get(&it)) else { return Ok(()) };
+            restore::lease(id, ttl, None)
+                .try_for_each(|(key, value)| sink(*part, Event::Item(key, value)))
+        })?;
+        ttls.sort_unstable();
+
+        let (mut newest, mut borrowed) = (1, BTreeSet::new());
+        let has_keys = self.database.scan("key", &mut |key, value| {
+            let (main, sub, is_deletion) = revision(&key)?;
+            let mvccpb::KeyValue { key, create_revision, version, value, lease, .. } =
+                decode("a key", value)?;
+            newest = newest.max(main);
+            let group = self.group_of(&key)?.or(first);
+            let Some(&part) = group.and_then(|it| parts.get(&it)) else { return Ok(()) };
+            if group != first
+                && let Ok(at) = ttls.binary_search_by_key(&lease, |(id, _)| *id)
+                && borrowed.insert((part, lease))
+            {
+                let mut records = restore::lease(lease, ttls[at].1, first);
+                records.try_for_each(|(key, value)| sink(part, Event::Item(key, value)))?;
+            }
+            let kv = KeyValue { key, create_revision, mod_revision: main, version, value, lease };
+            let item = restore::item(&kv, sub, is_deletion);
+            let (key, value) =
+                item.ok_or_else(|| damaged(format!("revision {main} contradicts itself")))?;
+            if value.len() > VALUE_BYTES_MAX {
+                return Err(Error::Unfit(format!(
+                    "{} has more than 8 MiB at revision {main}; delete it in etcd, compact, and \
+                     take a new snapshot",
+                    shown(&kv.key)
+                )));
+            }
+            sink(part, Event::Item(key, value))
+        })?;
+        if !has_keys {
+            return Err(Error::Unfit("this database is none of etcd".to_owned()));
+        }
+
+        // A compaction that was under way is finished here, as etcd would at its start.
+        let (meta, mut compacted) = (self.small_bucket("meta")?, 0);
+        for name in ["scheduledCompactRev", "finishedCompactRev"] {
+            let stored = meta.get(name.as_bytes()).map(|it| revision(it)).transpose()?;
+            compacted = compacted.max(stored.map_or(0, |(main, ..)| main));
+        }
+        let opening =
+            Opening { users: self.users()?, revision: newest.max(compacted), compacted, bump: 0 };
+        (0..groups.len()).try_for_each(|part| sink(part, Event::End(Some(opening.clone()))))
+    }
+
+    fn group_of(&self, key: &[u8]) -> Result<Option<i32>, Error> {
+        let Some((_, routes)) = &self.routes else { return Ok(None) };
+        let route = routes.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
+        let nowhere = || {
+            Error::Unfit(format!(
+                "no group is meant for {}; set default_group under [etcd] on all nodes",
+                shown(key)
+            ))
+        };
+        route.and_then(|(_, group)| *group).map(Some).ok_or_else(nowhere)
+    }
+
+    /// `None` if there never were any. The key for tokens comes from the file, since a repeated
+    /// import must write the same; the nodes replace it at once.
+    fn users(&self) -> Result<Option<Box<Users>>, Error> {
+        let text = |bytes: Bytes| {
+            String::from_utf8(bytes.into()).map_err(|_| damaged("a user or role is no text"))
+        };
+        let (mut users, mut roles) = (Vec::new(), Vec::new());
+        for bytes in self.small_bucket("authUsers")?.into_values() {
+            let authpb::User { name, password, roles, options } = decode("a user", bytes)?;
+            let has_password = !options.is_some_and(|it| it.no_password);
+            users.push((text(name)?, has_password.then(|| text(password)).transpose()?, roles));
+        }
+        for bytes in self.small_bucket("authRoles")?.into_values() {
+            let authpb::Role { name, key_permission } = decode("a role", bytes)?;
+            let permission = |it: authpb::Permission| {
+                let access = [Access::Read, Access::Write, Access::ReadWrite]
+                    .get(it.perm_type as usize)
+                    .copied();
+                let access = access.ok_or_else(|| damaged("a permission is of no known kind"))?;
+                Ok(Permission { access, key: it.key, range_end: it.range_end })
+            };
+            roles.push((
+                text(name)?,
+                key_permission.into_iter().map(permission).collect::<Result<_, Error>>()?,
+            ));
+        }
+        let auth = self.small_bucket("auth")?;
+        let is_on = auth.get(&b"authEnabled"[..]).is_some_and(|it| it[..] == [1]);
+        if !is_on && users.is_empty() && roles.is_empty() {
+            return Ok(None);
+        }
+        let revision = auth.get(&b"authRevision"[..]).and_then(|it| it.first_chunk().copied());
+        let secret = is_on
+            .then(|| Sha256::new_with_prefix("tokens").chain_update(self.sha256).finalize().into());
+        let users = restore::users(users, roles, revision.map_or(1, u64::from_be_bytes), secret);
+        users.map(Some).map_err(|why| Error::Unfit(why.to_string()))
+    }
+}
+
+fn shown(key: &[u8]) -> String {
+    format!("the key \"{}\"", key[..key.len().min(64)].escape_ascii())
+}

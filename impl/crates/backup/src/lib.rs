@@ -1,0 +1,56 @@
+//! Backups of groups of any service (`docs/design/backup.md`).
+//!
+//! [`mod@file`] is their format, and [`Destination`] where one is written. A [`Source`] is a file
+//! that can be restored: such a backup, one of `kv save`, or a snapshot of etcd. A [`Plan`] cuts it
+//! into the pieces of a [restore](roadstead_base::restore), and loads those into groups.
+
+mod destination;
+#[cfg(feature = "etcd")]
+mod etcd;
+pub mod file;
+mod load;
+mod plan;
+mod source;
+
+pub use destination::Destination;
+pub use load::{Fault, Target, persist};
+pub use plan::Plan;
+pub use source::{Format, Part, Routes, Source};
+
+/// Why a file cannot be read or restored. Whoever reports it adds the file's name.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// It is not there, or the disk fails.
+    #[error(transparent)]
+    Io(std::io::Error),
+    /// It begins with something else.
+    #[error(
+        "this is no file of `roadstead backup save`, `roadstead kv save` or `etcdctl snapshot \
+             save`; if it is compressed, unpack it"
+    )]
+    Foreign,
+    /// A later release has written it.
+    #[error("the backup has format {0}, and this program reads format {FORMAT}; use the release \
+             that wrote it, or a later one", FORMAT = file::FORMAT)]
+    Later(u32),
+    /// It ends too early.
+    #[error("the file is not whole: it ends too early; copy it again, or take another one")]
+    Cut,
+    /// It contradicts itself, in this way.
+    #[error("the file is damaged: {0}; copy it again, or take another one")]
+    Damaged(String),
+    /// It is intact, and cannot be restored so: why, and what to do.
+    #[error("{0}")]
+    Unfit(String),
+}
+
+impl From<std::io::Error> for Error {
+    fn from(error: std::io::Error) -> Self {
+        if error.kind() == std::io::ErrorKind::UnexpectedEof { Self::Cut } else { Self::Io(error) }
+    }
+}
+
+fn damaged(how: impl Into<String>) -> Error {
+    Error::Damaged(how.into())
+}

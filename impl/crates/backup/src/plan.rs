@@ -1,0 +1,155 @@
+//! Cuts a source into the pieces of a restore, and works out their hashes beforehand. So all of
+//! the file has been read before anything is written, and a repeated restore has the same pieces.
+
+use super::{Error, Format, Part, Source, damaged, source::Event};
+use bytes::Bytes;
+use roadstead_base::{
+    restore::{Begin, Body, Hash, link},
+    state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
+};
+use roadstead_kv::restore::{Opening, is_item};
+use sha2::{Digest, Sha256};
+
+/// Bytes of a piece. With what is around it, it stays below 1 MiB.
+const PIECE_BYTES: usize = 960 << 10;
+/// Bytes of the pieces that are filled side by side, while keys are spread over groups.
+const FILLING_BYTES: usize = 16 << 20;
+/// What an item takes beside its key and value, in memory and so also in a piece.
+const ITEM_BYTES: usize = 64;
+
+/// All that a restore will write.
+#[derive(Debug)]
+pub struct Plan {
+    source: Source,
+    bump: i64,
+    /// For each part.
+    pub(super) chains: Vec<Chain>,
+}
+
+/// The pieces of one group.
+#[derive(Debug)]
+pub(super) struct Chain {
+    pub(super) begin: Begin,
+    /// For each piece, the link of the one behind it.
+    pub(super) next: Vec<Hash>,
+    items: u64,
+}
+
+impl Plan {
+    /// Reads the source once. `bump` raises the revision of each group of keys.
+    pub fn new(source: Source, bump: i64) -> Result<Self, Error> {
+        let mut plan = Self { source, bump, chains: Vec::new() };
+        let mut hashes = vec![Vec::<Hash>::new(); plan.parts().len()];
+        let items = plan.pieces(&mut |part, body| {
+            hashes[part].push(Sha256::digest(body).into());
+            Ok(())
+        })?;
+        for ((part, mut next), items) in plan.source.parts.iter().zip(hashes).zip(items) {
+            // From the last piece back, each hash gives way to the link behind it.
+            let first = next
+                .iter_mut()
+                .rev()
+                .fold([0; 32], |behind, hash| link(&std::mem::replace(hash, behind), &behind));
+            let origin = part.saved.as_ref().map(|(header, _)| header.origin.clone());
+            let items = items.ok_or_else(|| damaged(format!("group {} has no end", part.group)))?;
+            plan.chains.push(Chain { begin: Begin { first, origin }, next, items });
+        }
+        Ok(plan)
+    }
+
+    /// What becomes groups.
+    pub fn parts(&self) -> &[Part] {
+        &self.source.parts
+    }
+
+    /// What begins the restore of a part.
+    pub fn begin(&self, part: usize) -> &Begin {
+        &self.chains[part].begin
+    }
+
+    /// How many items a part has. Of a group of keys, only the changes of keys count.
+    pub fn items(&self, part: usize) -> u64 {
+        self.chains[part].items
+    }
+
+    /// The number of all pieces.
+    pub fn len(&self) -> u64 {
+        self.chains.iter().map(|chain| chain.next.len() as u64).sum()
+    }
+
+    /// Whether it has no part.
+    pub fn is_empty(&self) -> bool {
+        self.chains.is_empty()
+    }
+
+    /// Hands out each piece with the index of its part. Returns the items of each part that ended.
+    pub(super) fn pieces(
+        &self,
+        emit: &mut dyn FnMut(usize, Bytes) -> Result<(), Error>,
+    ) -> Result<Vec<Option<u64>>, Error> {
+        let parts = self.parts();
+        let at_once = if self.source.format == Format::Etcd { parts.len().max(1) } else { 1 };
+        let room = (FILLING_BYTES / at_once).clamp(2 * KEY_BYTES_MAX, PIECE_BYTES);
+        let mut fillings = Vec::from_iter(parts.iter().map(|_| Filling::default()));
+        let mut ended = vec![None; parts.len()];
+        self.source.read(&mut |part, event| {
+            let filling = &mut fillings[part];
+            match event {
+                Event::Item(key, value)
+                    if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX =>
+                {
+                    Err(damaged("an item is larger than a group can hold"))
+                }
+                Event::Item(key, value) => {
+                    filling.count += u64::from(parts[part].service() != "kv" || is_item(&key));
+                    filling.add((key, value), room, &mut |body| emit(part, body))
+                }
+                Event::End(opening) => {
+                    ended[part] = Some(filling.count);
+                    emit(part, filling.take(false))?;
+                    let command = opening.map(|it| Opening { bump: self.bump, ..it }.command());
+                    emit(part, Body::Open(Vec::from_iter(command)).encode())
+                }
+            }
+        })?;
+        Ok(ended)
+    }
+}
+
+/// The next piece of a part.
+#[derive(Default)]
+struct Filling {
+    items: Vec<(Bytes, Bytes)>,
+    continues: bool,
+    bytes: usize,
+    count: u64,
+}
+
+impl Filling {
+    /// A value that does not fit into a piece of its own is cut.
+    fn add(
+        &mut self,
+        (key, mut value): (Bytes, Bytes),
+        room: usize,
+        emit: &mut dyn FnMut(Bytes) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let around = key.len() + ITEM_BYTES;
+        if self.bytes + around + value.len() > room && !self.items.is_empty() {
+            emit(self.take(false))?;
+        }
+        while around + value.len() > room {
+            self.items.push((key.clone(), value.split_to(room - around)));
+            emit(self.take(true))?;
+        }
+        self.bytes += around + value.len();
+        self.items.push((key, value));
+        Ok(())
+    }
+
+    /// `is_cut`: its last value goes on in the next piece.
+    fn take(&mut self, is_cut: bool) -> Bytes {
+        self.bytes = 0;
+        let continues = std::mem::replace(&mut self.continues, is_cut);
+        Body::Items { continues, items: std::mem::take(&mut self.items) }.encode()
+    }
+}

@@ -1,0 +1,204 @@
+//! The messages that restore a group of any service from a backup (`docs/design/backup.md`).
+//!
+//! They go through the group's log as commands do, and the applier carries them out itself. Only a
+//! node may send a [`Begin`], which names the hash of the first piece. Each piece names the hash of
+//! the next one. So anybody may send pieces, in any order and repeatedly: only the next one of the
+//! backup that an operator has chosen has an effect.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+/// How a [`Message`] begins. No state machine gets a command or query that begins so.
+const PREFIX: &[u8] = b"\xff\0roadstead restore 1\0\xff";
+
+/// A SHA-256.
+pub type Hash = [u8; 32];
+
+/// Each is answered with the [`Progress`] of its restore.
+///
+/// The order of the variants is part of the stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Message {
+    /// Command: closes a group that is unused or closed, and deletes some of what it holds.
+    Begin(Begin),
+    /// Command: a piece of the backup.
+    Piece {
+        /// [`Begin::id`].
+        id: Hash,
+        /// The [`link`] of the piece behind it; zeros in the last one.
+        next: Hash,
+        /// An encoded [`Body`].
+        body: Bytes,
+    },
+    /// Query: changes nothing.
+    Ask {
+        /// [`Begin::id`].
+        id: Hash,
+    },
+}
+
+/// Names all that a restore writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Begin {
+    /// The [`link`] of the first piece.
+    pub first: Hash,
+    /// `None` if the file does not say: it is one of keys alone.
+    pub origin: Option<Origin>,
+}
+
+/// The [genesis](crate::state_machine::Genesis) of the group that was saved. The restored group
+/// takes it over, so that what clients have signed stays valid under any id and protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// Its first incarnation.
+    pub incarnation: u64,
+    /// Its text.
+    pub genesis: String,
+}
+
+/// What a piece holds. The order of the variants is part of the stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Body {
+    /// Stored keys and values.
+    Items {
+        /// Whether the first value goes on where the last one of the piece before was cut.
+        continues: bool,
+        /// In any order.
+        items: Vec<(Bytes, Bytes)>,
+    },
+    /// The last piece: the state machine opens the data, and applies these commands.
+    Open(Vec<Bytes>),
+}
+
+/// How far one restore is in a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Progress {
+    /// It may begin: the group is unused, or closed for another restore, which this one would end.
+    NotBegun,
+    /// It may not: clients have written to the group.
+    InUse,
+    /// The group is closed. It wants [`Message::Begin`] again, to delete more.
+    Clearing,
+    /// The group is closed, and has so many pieces.
+    Loading(u64),
+    /// The group has all, and serves.
+    Done,
+    /// The same, and clients have written since.
+    Changed,
+}
+
+/// Body of `POST /v1/groups/ID/restore`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Asked {
+    /// The service that the data is of.
+    pub service: String,
+    /// What the node is to propose.
+    pub begin: Begin,
+    /// It proposes nothing, and only answers.
+    pub check_only: bool,
+}
+
+/// The answer to that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reached {
+    /// Of that restore.
+    pub progress: Progress,
+}
+
+impl Begin {
+    /// Tells this restore from all others.
+    pub fn id(&self) -> Hash {
+        Sha256::digest(encode(&[], self)).into()
+    }
+}
+
+/// The hash that a piece is known by: of its body's SHA-256, and of the link behind it.
+pub fn link(body: &Hash, next: &Hash) -> Hash {
+    Sha256::new_with_prefix(body).chain_update(next).finalize().into()
+}
+
+fn encode(prefix: &[u8], value: &impl Serialize) -> Bytes {
+    // A vector takes everything, and all our sequences know their length.
+    postcard::to_extend(value, prefix.to_vec()).unwrap_or_default().into()
+}
+
+impl Message {
+    /// As a command or query.
+    pub fn encode(&self) -> Bytes {
+        encode(PREFIX, self)
+    }
+
+    /// `None` if it is none, or malformed.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        postcard::from_bytes(bytes.strip_prefix(PREFIX)?).ok()
+    }
+}
+
+impl Body {
+    /// As a piece holds it.
+    pub fn encode(&self) -> Bytes {
+        encode(&[], self)
+    }
+}
+
+impl Progress {
+    /// As an answer.
+    pub fn encode(self) -> Bytes {
+        encode(PREFIX, &self)
+    }
+
+    /// `None` if a state machine has answered: its node runs a release without restores.
+    pub fn decode(answer: &[u8]) -> Option<Self> {
+        postcard::from_bytes(answer.strip_prefix(PREFIX)?).ok()
+    }
+}
+
+/// Whether a command or query is the applier's.
+pub fn is_message(bytes: &[u8]) -> bool {
+    bytes.starts_with(PREFIX)
+}
+
+/// Whether a command may be a [`Begin`]. Its number has more than one encoding, so all that is
+/// not plainly something else counts.
+pub fn is_begin(bytes: &[u8]) -> bool {
+    bytes.strip_prefix(PREFIX).is_some_and(|rest| !matches!(rest.first(), Some(1 | 2)))
+}
+
+/// Why a closed group serves nobody.
+pub static CLOSED: &str =
+    "it is being restored from a backup; if that has broken off, repeat the restore";
+
+/// What the applier answers in the place of a closed group's state machine.
+pub fn refusal() -> Bytes {
+    Bytes::from_static(CLOSED.as_bytes())
+}
+
+/// Whether an answer is that. Its address tells, since a state machine may answer any bytes.
+pub fn is_refusal(answer: &[u8]) -> bool {
+    std::ptr::eq(answer, CLOSED.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_spelling_of_a_begin_passes_for_something_else() {
+        let begin = Message::Begin(Begin { first: [7; 32], origin: None });
+        let (plain, tail) = (begin.encode(), PREFIX.len() + 1);
+        let padded = [PREFIX, &[0x80, 0], &plain[tail..]].concat();
+        assert_eq!(Message::decode(&padded), Some(begin));
+        assert!(is_begin(&plain) && is_begin(&padded));
+        let piece = Message::Piece { id: [0; 32], next: [0; 32], body: Bytes::new() };
+        assert!(!is_begin(&piece.encode()) && !is_begin(&Message::Ask { id: [0; 32] }.encode()));
+    }
+
+    #[test]
+    fn a_machine_cannot_answer_a_refusal() {
+        assert!(is_refusal(&refusal().slice(..)));
+        assert!(!is_refusal(&Bytes::copy_from_slice(&refusal())));
+    }
+}

@@ -1,0 +1,68 @@
+//! Finds all nodes of a cluster from its endpoints, and which groups they have.
+
+use crate::{
+    admin::Admin,
+    copies::{ask_each, newest},
+    endpoints::Endpoints,
+    failure::Failure,
+    group::addresses,
+};
+use roadstead_base::{
+    api_types::{GroupList, GroupState, GroupStatus, NodeStatus},
+    settings::HostPort,
+};
+use std::collections::BTreeMap;
+
+pub(super) struct Inventory {
+    pub(super) nodes: BTreeMap<u32, HostPort>,
+    /// Nodes that have not said which groups they have.
+    pub(super) silent: Vec<u32>,
+    pub(super) groups: BTreeMap<i32, Found>,
+}
+
+/// The group that commands mean by an id.
+pub(super) struct Found {
+    /// As its newest copy says.
+    pub(super) status: GroupStatus,
+    /// The nodes that have it. Those come first that the user has named, and so trusts.
+    pub(super) holders: Vec<(u32, HostPort)>,
+}
+
+impl Inventory {
+    pub(super) async fn take(admin: &Admin, endpoints: &Endpoints) -> Result<Self, Failure> {
+        let mut nodes = addresses(admin, endpoints).await?;
+        let (mut unasked, mut silent) = (nodes.clone(), Vec::new());
+        while !unasked.is_empty() {
+            let answers = ask_each::<NodeStatus>(admin, &unasked, "/v1/status").await;
+            silent.extend(answers.silent);
+            let peers = answers.said.into_values().flat_map(|status| status.peers);
+            let unknown = peers.filter(|peer| !nodes.contains_key(&peer.id));
+            unasked = unknown.filter_map(|peer| Some((peer.id, peer.addr.parse().ok()?))).collect();
+            nodes.extend(unasked.clone());
+        }
+        let mut answering = nodes.clone();
+        answering.retain(|node, _| !silent.contains(node));
+        let lists = ask_each::<GroupList>(admin, &answering, "/v1/groups").await;
+        silent.extend(lists.silent);
+        let mut copies = BTreeMap::<i32, Vec<(u32, GroupStatus)>>::new();
+        for (node, list) in lists.said {
+            for group in list.groups.into_iter().filter(|it| it.state != GroupState::Removing) {
+                copies.entry(group.id).or_default().push((node, group));
+            }
+        }
+        let named = endpoints.nodes();
+        let found = |(id, copies): (i32, Vec<(u32, GroupStatus)>)| {
+            let status = newest(copies.iter().map(|(_, copy)| copy))?.clone();
+            let current = copies.iter().filter(|(_, copy)| copy.incarnation == status.incarnation);
+            let mut holders = Vec::from_iter(
+                current.filter_map(|(node, _)| Some((*node, nodes.get(node)?.clone()))),
+            );
+            holders.sort_by_key(|(_, address)| {
+                named.iter().position(|it| it == address).unwrap_or(usize::MAX)
+            });
+            Some((id, Found { status, holders }))
+        };
+        let groups = copies.into_iter().filter_map(found).collect();
+        Ok(Self { nodes, silent, groups })
+    }
+}

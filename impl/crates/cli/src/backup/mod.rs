@@ -1,0 +1,38 @@
+//! `roadstead backup`: all groups of a cluster in one file (`docs/operate/backup.md`).
+
+mod inventory;
+pub(crate) mod load;
+mod restore;
+mod save;
+mod show;
+
+use crate::{failure::Failure, output::Output};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    Save(save::Args),
+    /// List the groups of a file
+    #[command(after_help = "Example:\n  roadstead backup show all.backup")]
+    Show(show::Args),
+    /// Read all of a file as a restore would; end with 0 if it is intact and lacks nothing
+    #[command(after_help = "Example:\n  roadstead backup verify all.backup")]
+    Verify(show::Args),
+    Restore(restore::Args),
+}
+
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    match command {
+        Command::Save(args) => save::run(args, output),
+        Command::Show(args) => show::show(args, output),
+        Command::Verify(args) => show::verify(args, output),
+        Command::Restore(args) => restore::run(args, output),
+    }
+}
+
+/// A bar on stderr, if that is a terminal. It goes when it is dropped.
+fn progress(steps: u64, template: &str) -> ProgressBar {
+    let style =
+        ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+    ProgressBar::new(steps).with_style(style).with_finish(ProgressFinish::AndClear)
+}

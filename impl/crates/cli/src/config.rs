@@ -1,0 +1,55 @@
+//! `roadstead config check`: what a node would say of its configuration, without a start.
+
+use crate::{failure::Failure, node, output::Output};
+use roadstead_base::state_machine::Genesis;
+use roadstead_config::{GroupConfig, NodeConfig};
+use roadstead_net::tls::NodeTls;
+use roadstead_services::{SERVICES, check_new_genesis};
+use roadstead_spec::Incarnation;
+use serde_json::json;
+use std::path::PathBuf;
+
+const AFTER_HELP: &str = "\
+Reads the file, the variables ROADSTEAD_CONFIG_*, and the keys, certificates and geneses that \
+they name. It opens neither the port nor the data folder, so the node may run. Ends with 0 if \
+all is right, and else with 2.
+
+Example:
+  roadstead config check /etc/roadstead/node.toml";
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Check a file as a node does when it starts
+    #[command(after_help = AFTER_HELP)]
+    Check {
+        /// The node's configuration
+        file: PathBuf,
+    },
+}
+
+pub(crate) fn run(Command::Check { file }: &Command, output: Output) -> Result<(), Failure> {
+    let (config, _) = NodeConfig::load_all(file, node::variables())?;
+    if let Some(tls) = &config.tls {
+        NodeTls::open(tls, config.node).map_err(|error| Failure::Usage(error.to_string()))?;
+    }
+    for group in &config.groups {
+        check_genesis(group).map_err(|why| {
+            Failure::Usage(format!("{}: group {}: genesis: {why}", file.display(), group.id))
+        })?;
+    }
+    let NodeConfig { node, listen, data, peers, groups, .. } = config;
+    let (data, peers, groups) = (data.display().to_string(), peers.len(), groups.len());
+    output.answer(
+        || json!({ "node": node.0, "listen": listen.to_string(), "data": data, "peers": peers, "groups": groups }),
+        || format!("{}: right; node {node} on {listen}, data in {data}; peers: {peers}, groups: \
+                    {groups}\n", file.display()).into_bytes(),
+    )
+}
+
+fn check_genesis(group: &GroupConfig) -> Result<(), String> {
+    let Some((_, make)) = SERVICES.iter().find(|(name, _)| *name == group.service) else {
+        return Ok(());
+    };
+    make().genesis(&Genesis { incarnation: Incarnation(1), text: &group.genesis })?;
+    check_new_genesis(&group.service, &group.genesis)
+}

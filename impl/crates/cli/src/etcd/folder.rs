@@ -1,0 +1,133 @@
+//! The folder behind `--data-dir`.
+//!
+//! ```text
+//! member.json   which node this is; written at the first start
+//! roadstead/    the node's data folder
+//! import.json   what `roadstead etcd import` has found
+//! import.db     its snapshot, until the group has loaded it
+//! ```
+
+use super::member::Member;
+use roadstead_backup::Destination;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+const MEMBER: &str = "member.json";
+const IMPORTED: &str = "import.json";
+const SNAPSHOT: &str = "import.db";
+
+/// The content of `import.json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Imported {
+    pub(super) sha256: String,
+    /// Where the founders of the new cluster reach each other.
+    pub(super) peers: Vec<String>,
+    pub(super) bump: i64,
+}
+
+#[derive(Debug)]
+pub(super) struct Folder(PathBuf);
+
+impl Folder {
+    /// Writes nothing, and refuses a folder of another kind.
+    pub(super) fn open(dir: &Path) -> Result<Self, String> {
+        let shown = dir.display();
+        if dir.join("member").exists() {
+            return Err(format!(
+                "{shown} is a data folder of etcd, and is not touched. Save a \
+                                snapshot, move the folder aside, and run `roadstead etcd import \
+                                SNAPSHOT --data-dir {shown}` (docs/operate/from-etcd.md)"
+            ));
+        }
+        if dir.join("identity").exists() {
+            return Err(format!(
+                "{shown} is a data folder of `roadstead node`; start that, or name \
+                                another --data-dir"
+            ));
+        }
+        Ok(Self(dir.to_owned()))
+    }
+
+    pub(super) fn data(&self) -> PathBuf {
+        self.0.join("roadstead")
+    }
+
+    /// The snapshot that is still to be loaded.
+    pub(super) fn snapshot(&self) -> Option<PathBuf> {
+        Some(self.0.join(SNAPSHOT)).filter(|file| file.exists())
+    }
+
+    pub(super) fn member(&self) -> Result<Option<Member>, String> {
+        let member = self.read(MEMBER)?;
+        if member.is_none() && self.data().exists() {
+            return Err(format!(
+                "{} lacks its {MEMBER}; put that back, or remove this member and add it with an \
+                 empty folder",
+                self.0.display()
+            ));
+        }
+        Ok(member)
+    }
+
+    /// An import that has broken off must not pass for an empty cluster.
+    pub(super) fn imported(&self) -> Result<Option<Imported>, String> {
+        let imported = self.read(IMPORTED)?;
+        let is_whole = imported.is_some() == self.snapshot().is_some()
+            && !self.0.join("import.db.part").exists();
+        if !is_whole && !self.data().exists() {
+            return Err(format!(
+                "the import into {} is not whole; repeat `roadstead etcd import`",
+                self.0.display()
+            ));
+        }
+        Ok(imported)
+    }
+
+    pub(super) fn record(&self, member: &Member) -> Result<(), String> {
+        self.write(MEMBER, |to| Ok(serde_json::to_writer_pretty(to, member)?))
+    }
+
+    pub(super) fn stage(&self, snapshot: &Path, imported: &Imported) -> Result<(), String> {
+        if self.data().exists() {
+            return Err(format!(
+                "a node has run in {}, and nothing was written; move the folder aside, or name \
+                 another",
+                self.0.display()
+            ));
+        }
+        // What an earlier import or a failed start has left does not fit the new snapshot.
+        for name in [MEMBER, IMPORTED] {
+            let _ = fs::remove_file(self.0.join(name));
+        }
+        self.write(SNAPSHOT, |to| io::copy(&mut File::open(snapshot)?, to).map(drop))?;
+        self.write(IMPORTED, |to| Ok(serde_json::to_writer_pretty(to, imported)?))
+    }
+
+    fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, String> {
+        let file = self.0.join(name);
+        match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|error| format!("{}: {error}", file.display())),
+        }
+    }
+
+    fn write(
+        &self,
+        name: &str,
+        fill: impl FnOnce(&mut Destination) -> io::Result<()>,
+    ) -> Result<(), String> {
+        let file = self.0.join(name);
+        let write = || {
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
+            let mut destination = Destination::create(&file)?;
+            fill(&mut destination)?;
+            destination.keep()
+        };
+        write().map_err(|error| format!("{}: {error}", file.display()))
+    }
+}

@@ -1,0 +1,96 @@
+//! The flags of etcd 3.4 to 3.6, and what becomes of each. Source: etcd's `etcdmain/config.go` and
+//! `embed/config.go`.
+
+/// What becomes of a flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// It has etcd's meaning.
+    Used,
+    /// It tunes what is not here. The log names it.
+    Unused,
+    /// Unless it has its default, it promises what is not kept: why, and what to do.
+    Refused { default: &'static str, why: &'static str },
+}
+
+/// The first is that of `roadstead node`, which a node that has lost its folder is told to use.
+const USED: &str = "replaces \
+    name data-dir config-file listen-peer-urls listen-client-urls \
+                    listen-client-http-urls listen-metrics-urls initial-advertise-peer-urls \
+                    advertise-client-urls initial-cluster initial-cluster-state \
+                    initial-cluster-token cert-file key-file trusted-ca-file client-cert-auth \
+                    client-cert-allowed-hostname peer-cert-file peer-key-file peer-trusted-ca-file \
+                    peer-client-cert-auth peer-cert-allowed-cn peer-cert-allowed-hostname \
+                    cipher-suites tls-min-version auto-compaction-mode auto-compaction-retention \
+                    quota-backend-bytes max-request-bytes max-txn-ops heartbeat-interval \
+                    election-timeout auth-token cors host-whitelist log-level log-format \
+                    watch-progress-notify-interval experimental-watch-progress-notify-interval";
+
+const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapshots max-wals \
+                      initial-election-tick-advance pre-vote strict-reconfig-check \
+                      backend-batch-interval backend-batch-limit backend-bbolt-freelist-type \
+                      max-concurrent-streams max-learners grpc-keepalive-min-time \
+                      grpc-keepalive-interval grpc-keepalive-timeout raft-read-timeout \
+                      raft-write-timeout socket-reuse-port socket-reuse-address \
+                      enable-grpc-gateway enable-pprof metrics logger log-outputs log-output \
+                      log-package-levels debug enable-log-rotation log-rotation-config-json \
+                      bcrypt-cost auth-token-ttl self-signed-cert-validity tls-max-version \
+                      client-cert-file client-key-file discovery-fallback discovery-proxy \
+                      discovery-srv-name proxy-failure-wait proxy-refresh-interval \
+                      proxy-dial-timeout proxy-write-timeout proxy-read-timeout v2-deprecation \
+                      feature-gates unsafe-no-fsync memory-mlock compaction-batch-limit \
+                      compaction-sleep-interval corrupt-check-time compact-hash-check-time \
+                      downgrade-check-time warning-apply-duration warning-unary-request-duration \
+                      bootstrap-defrag-threshold-megabytes peer-skip-client-san-verification \
+                      enable-distributed-tracing";
+
+const UNUSED_PREFIXES: [&str; 2] = ["experimental-", "distributed-tracing-"];
+
+/// Names, their default, and the reason.
+const REFUSED: [(&str, &str, &str); 7] = [
+    (
+        "auto-tls peer-auto-tls",
+        "false",
+        "no certificate is made at the start; make them with `roadstead certs init`, and name the \
+         files",
+    ),
+    (
+        "client-crl-file peer-crl-file",
+        "",
+        "lists of revoked certificates are not read; replace the authority instead",
+    ),
+    (
+        "peer-client-cert-file peer-client-key-file",
+        "",
+        "a peer dials with the certificate of --peer-cert-file, which names its host",
+    ),
+    (
+        "discovery discovery-srv discovery-token discovery-endpoints",
+        "",
+        "there is no discovery; list the members with --initial-cluster",
+    ),
+    (
+        "enable-v2 experimental-enable-v2v3",
+        "false",
+        "the API v2 is not served; switch clients to v3 (in Patroni: `etcd3:`), and leave it out",
+    ),
+    ("proxy", "off", "there is no proxy; let clients dial the members"),
+    (
+        "force-new-cluster",
+        "false",
+        "members are not dropped at a start; `roadstead group recover --help` says how a group \
+         goes on without its quorum",
+    ),
+];
+
+/// `None` if etcd has no such flag.
+pub(super) fn fate(flag: &str) -> Option<Fate> {
+    let has = |names: &str| names.split_whitespace().any(|name| name == flag);
+    if let Some(&(_, default, why)) = REFUSED.iter().find(|(names, ..)| has(names)) {
+        Some(Fate::Refused { default, why })
+    } else if has(USED) {
+        Some(Fate::Used)
+    } else {
+        (has(UNUSED) || UNUSED_PREFIXES.iter().any(|it| flag.starts_with(it)))
+            .then_some(Fate::Unused)
+    }
+}

@@ -1,0 +1,259 @@
+//! Which node of which cluster this is. etcd's flags have names and URLs, and a node needs ids. As in
+//! etcd, the flags `--initial-*` count at the first start alone.
+
+use super::{flags::Flags, folder::Folder, node};
+use crate::{
+    admin::{Admin, AdminError},
+    block_on,
+};
+use roadstead_base::{
+    api_types::NodeStatus,
+    input,
+    settings::{ClusterId, HostPort},
+};
+use roadstead_config::{Extras, GroupConfig, NodeConfig, Protocol};
+use roadstead_net::tls::{ClientTls, TlsOptions};
+use roadstead_spec::{GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
+use tokio::task::JoinSet;
+
+/// The group that has all keys.
+const GROUP: i32 = 1;
+/// How long a member that was added looks for itself at the others.
+const JOIN_TIME: Duration = Duration::from_secs(10);
+const ANSWER_TIME: Duration = Duration::from_secs(2);
+const RETRY: Duration = Duration::from_millis(200);
+
+/// The content of `member.json`.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Member {
+    node: u32,
+    /// In hexadecimal.
+    cluster: String,
+    /// Where the nodes that it began with are reached, itself included.
+    peers: BTreeMap<u32, String>,
+    /// Whether those are the first members. Otherwise it waits until the leader gives it the group.
+    is_founder: bool,
+}
+
+pub(super) fn find(
+    flags: &Flags,
+    folder: &Folder,
+    tls: Option<&TlsOptions>,
+) -> Result<Member, String> {
+    if let Some(member) = folder.member()?.filter(|_| folder.data().exists()) {
+        return Ok(member);
+    }
+    let (own, cluster) = of_flags(flags)?;
+    let token = flags.text("initial-cluster-token").unwrap_or("etcd-cluster");
+    let state = flags.parsed("initial-cluster-state", "new or existing", |it| {
+        ["new", "existing"].into_iter().find(|known| *known == it)
+    })?;
+    let member = match folder.imported()? {
+        // Members that were added later have flags that name only some of the others.
+        Some(imported) if imported.peers.contains(&own) => {
+            Member::founder(&own, imported.peers.into_iter().collect(), &imported.sha256)
+        }
+        Some(imported) => Member::founder(&own, cluster, &imported.sha256),
+        None if state == Some("existing") => join(&own, &cluster, tls)?,
+        None => {
+            let answers = ask(&own, &cluster, tls)?;
+            let member = Member::founder(&own, cluster, token);
+            refuse_other_cluster(&member, answers).map(|()| member)?
+        }
+    };
+    folder.record(&member).map(|()| member)
+}
+
+/// The address of each name. Of several, all members take the same one.
+pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, String> {
+    let mut members = BTreeMap::new();
+    let mut sorted = Vec::from_iter(input::list(text));
+    sorted.sort_unstable();
+    for member in sorted {
+        let parsed = member
+            .split_once('=')
+            .and_then(|(name, url)| Some((name, input::url(url).0.parse().ok()?)));
+        let (name, address) =
+            parsed.ok_or_else(|| format!("{member:?} is not NAME=http://HOST:PORT"))?;
+        members.entry(name.to_owned()).or_insert(address);
+    }
+    Ok(members)
+}
+
+/// This member's address, and those of all.
+fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), String> {
+    let (name, advertised) = (node::name(flags), node::advertised(flags)?.to_string());
+    let Some(text) =
+        flags.text("initial-cluster").filter(|it| *it != "default=http://localhost:2380")
+    else {
+        return Ok((advertised.clone(), [advertised].into()));
+    };
+    let refuse = |why: &str| flags.refuse("initial-cluster", why);
+    let members = initial_cluster(text).map_err(|why| refuse(&why))?;
+    let own = members
+        .get(name)
+        .ok_or_else(|| refuse(&format!("it has no member {name:?}; add it, or correct --name")))?;
+    let all = BTreeSet::from_iter(members.values().map(ToString::to_string));
+    if all.len() < members.len() {
+        return Err(refuse("two members have the same URL"));
+    }
+    let named = flags.list("initial-advertise-peer-urls");
+    if !named.is_empty() && !named.iter().any(|url| input::url(url).0.parse().as_ref() == Ok(own)) {
+        return Err(refuse(&format!(
+            "it has {name} at {own}, which is not in --initial-advertise-peer-urls"
+        )));
+    }
+    Ok((own.to_string(), all))
+}
+
+impl Member {
+    /// All founders have the same list, and so come to the same ids.
+    fn founder(own: &str, all: BTreeSet<String>, token: &str) -> Self {
+        let cluster = ClusterId::of_name(&format!(
+            "{token} {}",
+            Vec::from_iter(all.iter().cloned()).join(" ")
+        ));
+        let peers = BTreeMap::from_iter((1..).zip(all));
+        let node = peers.iter().find(|(_, address)| *address == own).map_or(1, |(id, _)| *id);
+        Self { node, cluster: format!("0x{:032x}", cluster.0), peers, is_founder: true }
+    }
+
+    pub(super) fn configure(
+        self,
+        folder: &Folder,
+        config: &mut NodeConfig,
+        extras: &mut Extras,
+    ) -> Result<(), String> {
+        let damaged = || {
+            "member.json is damaged; remove this member, and add it with an empty folder".to_owned()
+        };
+        let peers =
+            self.peers.iter().map(|(id, address)| Some((NodeId(*id), address.parse().ok()?)));
+        config.peers = peers.collect::<Option<_>>().ok_or_else(damaged)?;
+        config.cluster = u128::from_str_radix(self.cluster.trim_start_matches("0x"), 16)
+            .map(ClusterId)
+            .map_err(|_| damaged())?;
+        (config.node, config.data, config.etcd.default_group) =
+            (NodeId(self.node), folder.data(), GroupId::new(GROUP));
+        let group = config.etcd.default_group.filter(|_| self.is_founder).map(|id| GroupConfig {
+            id,
+            generation: 1,
+            service: roadstead_services::DEFAULT.to_owned(),
+            protocol: Protocol::Raft,
+            members: config.peers.keys().copied().collect(),
+            genesis: String::new(),
+        });
+        config.groups.extend(group);
+        extras.advertised = config.peers.remove(&config.node);
+        (extras.etcd.import, extras.etcd.bump) =
+            (folder.snapshot(), folder.imported()?.map_or(0, |it| it.bump));
+        Ok(())
+    }
+}
+
+/// Asks the others which id `etcdctl member add` has given to this address.
+/// What each of the other members says of itself.
+fn ask(
+    own: &str,
+    cluster: &BTreeSet<String>,
+    tls: Option<&TlsOptions>,
+) -> Result<Vec<Answer>, String> {
+    let tls = tls
+        .map(|it| ClientTls::load(&it.ca, Some((&it.cert, &it.key))))
+        .transpose()
+        .map_err(|error| error.to_string())?;
+    let others =
+        cluster.iter().filter(|it| *it != own).filter_map(|it| it.parse::<HostPort>().ok());
+    let asking = async {
+        let admin = Admin::with(ANSWER_TIME, None, tls)?;
+        let questions = others.map(|address| {
+            let admin = admin.clone();
+            async move { admin.get(&address, "/v1/status").await.map(|status| (address, status)) }
+        });
+        Ok(JoinSet::from_iter(questions).join_all().await)
+    };
+    block_on(asking).map_err(|failure| format!("the other members cannot be asked: {failure:?}"))
+}
+
+type Answer = Result<(HostPort, NodeStatus), AdminError>;
+
+/// A founder beside a cluster that is another one would only be refused, at each start.
+fn refuse_other_cluster(member: &Member, answers: Vec<Answer>) -> Result<(), String> {
+    let other = answers.into_iter().flatten().find(|(_, status)| status.cluster != member.cluster);
+    other.map_or(Ok(()), |(address, _)| {
+        Err(format!(
+            "{address} is a member of another cluster than this one would found. After \
+                     `etcdctl member add`, set --initial-cluster-state existing. Otherwise give \
+                     all members the same --initial-cluster and token, or import the same snapshot \
+                     on all"
+        ))
+    })
+}
+
+/// Asks the others which id `etcdctl member add` has given to this address.
+fn join(own: &str, cluster: &BTreeSet<String>, tls: Option<&TlsOptions>) -> Result<Member, String> {
+    if cluster.len() < 2 {
+        return Err("--initial-cluster-state existing needs the other members in \
+                    --initial-cluster"
+            .to_owned());
+    }
+    tracing::info!("asking the other members for this one's id");
+    let begun = Instant::now();
+    loop {
+        let (mut found, mut reasons) = (Vec::new(), Vec::new());
+        for answer in ask(own, cluster, tls)? {
+            match answer.map(|(address, status)| (seen_by(status, &address, own), address)) {
+                Ok((Some(member), _)) => found.push(member),
+                Ok((None, address)) => reasons.push(format!("{address} knows no member at {own}")),
+                Err(error) => reasons.push(error.to_string()),
+            }
+        }
+        // A member that lags may still know the one that had this address before.
+        if let Some(member) = found.into_iter().max_by_key(|member| member.node) {
+            return Ok(member);
+        } else if begun.elapsed() >= JOIN_TIME {
+            return Err(format!(
+                "this member cannot join: {}. Run `etcdctl member add` first; the other members \
+                 must run Roadstead, too",
+                reasons.join("; ")
+            ));
+        }
+        std::thread::sleep(RETRY);
+    }
+}
+
+fn seen_by(status: NodeStatus, address: &HostPort, own: &str) -> Option<Member> {
+    let node = status.peers.iter().filter(|peer| peer.addr == own).map(|peer| peer.id).max()?;
+    let peers = status.peers.into_iter().filter(|peer| peer.addr != own || peer.id == node);
+    let peers = peers
+        .map(|peer| (peer.id, peer.addr))
+        .chain([(status.node, address.to_string())])
+        .collect();
+    Some(Member { node, cluster: status.cluster, peers, is_founder: false })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::flags::tests::read, *};
+
+    #[test]
+    fn founders_agree_on_ids_in_whatever_order_they_are_listed() {
+        let member = |name: &str, cluster: &str| {
+            let (own, all) =
+                of_flags(&read(&format!("--name {name} --initial-cluster {cluster}"), &[])?)?;
+            Ok::<_, String>(Member::founder(&own, all, "token"))
+        };
+        let (a, b) = (
+            member("a", "a=http://y:1,b=http://x:1").unwrap(),
+            member("b", "b=http://x:1/,a=http://y:1,").unwrap(),
+        );
+        assert_eq!((a.node, b.node, &a.cluster, &a.peers), (2, 1, &b.cluster, &b.peers));
+        assert!(member("c", "a=http://y:1").unwrap_err().contains("no member \"c\""));
+        assert!(member("a", "a=http://y:1,b=http://y:1").unwrap_err().contains("same URL"));
+    }
+}

@@ -1,0 +1,258 @@
+//! `roadstead cluster init`: one folder for each node of a new cluster, ready to be copied there.
+
+use crate::{
+    certs::LOCAL_HOSTS,
+    endpoints::{List, items},
+    failure::Failure,
+    output::Output,
+};
+use rand::{TryRng, rngs::SysRng};
+use roadstead_base::{
+    hex, input,
+    keys::SecretKey,
+    settings::{HostPort, NotHostPort, PBFT_MEMBERS_MIN},
+};
+use roadstead_config::{NodeConfig, Protocol};
+use roadstead_net::tls::authority::{self, Authority};
+use roadstead_spec::NodeId;
+use serde_json::json;
+use std::{
+    fmt::Write as _,
+    fs,
+    io::{self, Write as _},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+const AFTER_HELP: &str = "\
+Writes DIR/n1, DIR/n2 and so on. Each has all that its node needs: node.toml, its signing key, \
+and its certificate or the admin token. Group 1 has all nodes as members, and serves etcd's \
+clients.
+With --tls, DIR/tls has the authority and a client's certificate; it stays with you. Nothing is \
+overwritten.
+
+Examples:
+  roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tls
+  roadstead cluster init --nodes a.example,b.example,c.example,d.example --protocol pbft";
+
+const PORT: u16 = 7400;
+/// The most voters of a group.
+const NODES_MAX: usize = 7;
+const CONFIG: &str = "node.toml";
+const TOKEN: &str = "admin.token";
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Write one ready folder for each node
+    #[command(after_help = AFTER_HELP)]
+    Init(Init),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Init {
+    /// Where nodes and clients reach each node [default port: 7400, and the next for a host that comes again]
+    #[arg(long, value_name = "HOST[:PORT],…", required = true)]
+    nodes: Vec<List<String>>,
+    /// How group 1 is replicated
+    #[arg(long, default_value = "raft", value_parser = crate::dev::protocol)]
+    protocol: Protocol,
+    /// Make an authority and certificates, and accept nothing in plain text
+    #[arg(long)]
+    tls: bool,
+    /// Days that the certificates are valid
+    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
+    days: i32,
+    /// The folder that is made
+    #[arg(long, default_value = "cluster")]
+    dir: PathBuf,
+    /// The data folder on each node; a relative one lies beside node.toml
+    #[arg(long, value_name = "DIR", default_value = "data")]
+    data: String,
+}
+
+pub(crate) fn run(Command::Init(init): &Command, output: Output) -> Result<(), Failure> {
+    let nodes = addresses(&items(&init.nodes))?;
+    let fewest = if init.protocol == Protocol::Pbft { PBFT_MEMBERS_MIN } else { 1 };
+    if !(fewest..=NODES_MAX).contains(&nodes.len()) {
+        return Err(Failure::Usage(format!(
+            "--nodes: a {} group has {fewest} to {NODES_MAX} members; more nodes can join later",
+            init.protocol
+        )));
+    }
+    // Without a last slash, so that a suffix makes a name beside it.
+    let dir = PathBuf::from_iter(init.dir.components());
+    let is_there = fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some());
+    if !is_there {
+        let part = dir.with_added_extension(format!("{}.part", std::process::id()));
+        let written = write(init, &part, &nodes)
+            .and_then(|()| fs::rename(&part, &dir).map_err(|error| Failure::of_file(&dir, &error)));
+        written.inspect_err(|_| drop(fs::remove_dir_all(&part)))?;
+    } else if !is_same(init, &nodes) {
+        return Err(Failure::refused(format!(
+            "{} holds something else, and nothing was written; name another folder with --dir",
+            dir.display()
+        )));
+    }
+    let folders = Vec::from_iter((1..=nodes.len()).map(|id| dir.join(format!("n{id}"))));
+    output.answer(
+        || json!({ "folders": folders, "written": !is_there }),
+        || advice(init, &dir, &nodes).into_bytes(),
+    )
+}
+
+fn addresses(named: &[String]) -> Result<Vec<HostPort>, Failure> {
+    let mut nodes = Vec::<HostPort>::new();
+    for text in named {
+        let bare = input::url(text).0;
+        let node = bare
+            .parse()
+            .ok()
+            .filter(|_| bare.parse::<Ipv6Addr>().is_err())
+            .map_or_else(|| on_next_port(bare, &nodes), Ok);
+        let node = node.map_err(|why| Failure::Usage(format!("--nodes: {text:?}: {why}")))?;
+        if nodes.contains(&node) || node.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+            return Err(Failure::Usage(format!(
+                "--nodes: {node} does not tell one node from the others"
+            )));
+        }
+        nodes.push(node);
+    }
+    Ok(nodes)
+}
+
+fn on_next_port(host: &str, before: &[HostPort]) -> Result<HostPort, NotHostPort> {
+    let host = if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host.to_owned() };
+    let mut node: HostPort = format!("{host}:{PORT}").parse()?;
+    while before.contains(&node) {
+        node.port += 1;
+    }
+    Ok(node)
+}
+
+/// Whether the folder is what this very command has written before.
+fn is_same(init: &Init, nodes: &[HostPort]) -> bool {
+    (1..).zip(nodes).all(|(id, address)| {
+        let loaded = NodeConfig::load_all(&init.dir.join(format!("n{id}")).join(CONFIG), []);
+        loaded.is_ok_and(|(config, extras)| {
+            (extras.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
+                == (Some(address), nodes.len(), init.tls)
+                && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
+        })
+    })
+}
+
+fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
+    let folder = |name: &str| {
+        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir.join(name));
+        made.map(|()| dir.join(name)).map_err(|error| Failure::of_file(&init.dir, &error))
+    };
+    let (cluster, token) = (random(4)?, random(32)? + "\n");
+    let (mut folders, mut peers) = (Vec::new(), String::new());
+    for (id, address) in (1..).zip(nodes) {
+        let own = folder(&format!("n{id}"))?;
+        let key = SecretKey::create(&own.join("node.key"))?.public();
+        let _ = write!(peers, "\n[[peer]]\nid = {id}\naddr = \"{address}\"\nkey = \"{key}\"\n");
+        folders.push(own);
+    }
+    let authority =
+        init.tls.then(Authority::new).transpose().map_err(authority::InitError::from)?;
+    if let Some(authority) = &authority {
+        let (tls, client) = (
+            folder("tls")?,
+            authority.client("client", init.days).map_err(authority::InitError::from)?,
+        );
+        authority.own().save(&tls, "ca")?;
+        client.save(&tls, "client")?;
+    } else {
+        secret(&dir.join(TOKEN), &token)?;
+    }
+    for ((id, address), own) in (1..).zip(nodes).zip(&folders) {
+        if let Some(authority) = &authority {
+            let hosts = Vec::from_iter(
+                [&*address.host]
+                    .into_iter()
+                    .chain(LOCAL_HOSTS.into_iter().filter(|it| *it != address.host))
+                    .map(str::to_owned),
+            );
+            authority
+                .node(NodeId(id), &hosts, init.days)
+                .map_err(authority::InitError::from)?
+                .save(own, "node")?;
+            secret(&own.join("ca.pem"), &authority.own().cert)?;
+        } else {
+            secret(&own.join(TOKEN), &token)?;
+        }
+        secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &peers, nodes.len()))?;
+        NodeConfig::load(&own.join(CONFIG))?;
+    }
+    Ok(())
+}
+
+fn config(
+    init: &Init,
+    (id, address): (u32, &HostPort),
+    cluster: &str,
+    peers: &str,
+    nodes: usize,
+) -> String {
+    let ip = match address.host.parse::<IpAddr>() {
+        Ok(ip) if ip.is_loopback() => ip,
+        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        _ if address.host == "localhost" => Ipv4Addr::LOCALHOST.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    };
+    let (listen, data) = (SocketAddr::new(ip, address.port), json!(init.data));
+    let (members, protocol) = (Vec::from_iter(1..=nodes), init.protocol);
+    let guard = if init.tls {
+        "[tls]\ncert = \"node.pem\"\nkey = \"node-key.pem\"\nca = \"ca.pem\"\n".to_owned()
+    } else {
+        format!("[admin]\ntoken_file = \"{TOKEN}\"\n")
+    };
+    format!(
+        "node = {id}\ncluster = \"cluster-{cluster}\"\ndata = {data}\nkey = \"node.key\"\n\n\
+         [listen]\naddr = \"{listen}\"\n\n{guard}{peers}\n\
+         [[group]]\nid = 1\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n\n\
+         [etcd]\ndefault_group = 1\n"
+    )
+}
+
+fn random(bytes: usize) -> Result<String, Failure> {
+    let mut drawn = vec![0; bytes];
+    SysRng
+        .try_fill_bytes(&mut drawn)
+        .map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
+    Ok(hex::encode(&drawn))
+}
+
+fn secret(file: &Path, text: &str) -> Result<(), Failure> {
+    let write = || -> io::Result<()> {
+        fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(file)?
+            .write_all(text.as_bytes())
+    };
+    write().map_err(|error| Failure::of_file(file, &error))
+}
+
+fn advice(init: &Init, dir: &Path, nodes: &[HostPort]) -> String {
+    let (dir, mut text) = (dir.display(), String::new());
+    for (id, address) in (1..).zip(nodes) {
+        let _ = writeln!(
+            text,
+            "{dir}/n{id}: copy it to {}, and run `roadstead node --config n{id}/{CONFIG}`",
+            address.host
+        );
+    }
+    let endpoints = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(",");
+    let proof = if init.tls {
+        format!(
+            "--cacert {dir}/tls/ca.pem --cert {dir}/tls/client.pem --key {dir}/tls/client-key.pem"
+        )
+    } else {
+        format!("--token-file {dir}/{TOKEN}")
+    };
+    text + &format!("Then, for example: roadstead group digest 1 --endpoints {endpoints} {proof}\n")
+}

@@ -1,0 +1,86 @@
+//! Background tasks for what only etcd's flags ask for: a member's name and client URLs in the
+//! member list, the quota, and compaction by the number of revisions.
+
+use super::{Etcd, asked::Asked};
+use roadstead_config::EtcdExtras;
+use roadstead_kv::{Alarm, AlarmRequest, CompactRequest, NodeRequest, Published, Request};
+use roadstead_spec::GroupId;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
+/// The quota can be exceeded by what is written in this time.
+const QUOTA_INTERVAL: Duration = Duration::from_millis(500);
+/// Source: etcd's `v3compactor/revision.go`.
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Starts the tasks. They end with the node.
+pub(super) fn start(etcd: &Etcd, extras: EtcdExtras) {
+    let EtcdExtras { member, quota_bytes, history_revisions, .. } = extras;
+    let (Some(member), Ok(group)) = (member, etcd.0.first_group()) else { return };
+    let shared = Arc::downgrade(&etcd.0);
+    tokio::spawn(async move {
+        let (mut is_published, mut compacted) = (false, Instant::now());
+        while let Some(etcd) = shared.upgrade().map(Etcd) {
+            // What fails is repeated.
+            is_published = is_published || etcd.publish(group, &member).await.is_ok();
+            if etcd.0.status(group).await.is_ok_and(|status| etcd.leads(&status)) {
+                if let Some(quota) = quota_bytes {
+                    let _ = etcd.check_quota(group, quota).await;
+                }
+                if let Some(kept) =
+                    history_revisions.filter(|_| compacted.elapsed() >= COMPACTION_INTERVAL)
+                    && etcd.keep_revisions(group, kept).await.is_ok()
+                {
+                    compacted = Instant::now();
+                }
+            }
+            drop(etcd);
+            sleep(if is_published { QUOTA_INTERVAL } else { PUBLISH_INTERVAL }).await;
+        }
+    });
+}
+
+impl Etcd {
+    /// What members have published, as this one knows it.
+    pub(super) async fn published(
+        &self,
+        group: GroupId,
+    ) -> Result<BTreeMap<u32, Published>, Status> {
+        self.0.node_query(&Asked::by_this_node(), group, &NodeRequest::Members, true).await
+    }
+
+    async fn publish(&self, group: GroupId, published: &Published) -> Result<(), Status> {
+        let node = self.0.member_id as u32;
+        let request = NodeRequest::Publish { node, published: published.clone() };
+        self.0.node_write(&Asked::by_this_node(), group, &request).await
+    }
+
+    /// As in etcd, the alarm stays until an operator ends it.
+    async fn check_quota(&self, group: GroupId, quota: u64) -> Result<(), Status> {
+        let asked = &Asked::by_this_node();
+        let bytes: u64 = self.0.node_query(asked, group, &NodeRequest::Size, true).await?;
+        if bytes <= quota || !self.alarms(asked).await.is_empty() {
+            return Ok(());
+        }
+        tracing::error!(
+            bytes,
+            quota,
+            "alarm NOSPACE: keys and history exceed --quota-backend-bytes; compact or delete, then \
+             run `etcdctl alarm disarm`"
+        );
+        let alarm = Request::Alarm(AlarmRequest::Activate(Alarm::NoSpace(self.0.member_id)));
+        self.0.write(asked, group, &alarm).await.map(drop)
+    }
+
+    async fn keep_revisions(&self, group: GroupId, kept: i64) -> Result<(), Status> {
+        let asked = &Asked::by_this_node();
+        let revision = self.0.revision(asked, group, true).await?.0.saturating_sub(kept);
+        if revision > 0 {
+            // It is refused if somebody has compacted as far.
+            self.0.write(asked, group, &Request::Compact(CompactRequest { revision })).await?;
+        }
+        Ok(())
+    }
+}

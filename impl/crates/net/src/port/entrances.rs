@@ -1,0 +1,88 @@
+//! The addresses that a port listens on. A node has one; one that is started with etcd's flags has
+//! several, each with its own certificates and terms.
+
+use crate::tls::{Demands, NodeTls, Policy, TlsError, TlsOptions};
+use roadstead_spec::NodeId;
+use std::net::SocketAddr;
+use tokio::sync::watch;
+
+/// What an address asks of those who connect to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Terms {
+    /// How each kind of connection must be protected.
+    pub demands: Demands,
+    /// Over HTTP, only probes, metrics and status are served.
+    pub is_for_status: bool,
+}
+
+/// An address beside the port's own.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct Listener {
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// `None`: plain text.
+    pub tls: Option<(TlsOptions, Policy)>,
+    /// They count, and not the demands of `tls`.
+    pub terms: Terms,
+    /// Connections wait in the backlog until this is true.
+    pub is_open: Option<watch::Receiver<bool>>,
+}
+
+/// How a port differs from that of a usual node.
+#[derive(Clone, Debug, Default)]
+#[doc(hidden)]
+pub struct Listeners {
+    /// For the node's own certificate, with which it also dials.
+    pub policy: Policy,
+    /// Of the port's own address; `None`: what its TLS demands.
+    pub terms: Option<Terms>,
+    /// Further addresses.
+    pub further: Vec<Listener>,
+}
+
+/// [`Listeners`] whose certificates are read.
+#[derive(Debug, Default)]
+#[doc(hidden)]
+pub struct Entrances {
+    pub(super) terms: Option<Terms>,
+    pub(super) further: Vec<(SocketAddr, Entrance)>,
+}
+
+/// What the connections of one address meet.
+#[derive(Debug)]
+pub(crate) struct Entrance {
+    pub(super) tls: Option<NodeTls>,
+    pub(super) terms: Terms,
+    pub(super) is_open: Option<watch::Receiver<bool>>,
+}
+
+impl Listeners {
+    /// Reads the node's `own` certificates and those of further addresses.
+    ///
+    /// # Errors
+    /// See [`TlsError`].
+    pub fn open(
+        &self,
+        own: Option<&TlsOptions>,
+        node: NodeId,
+    ) -> Result<(Option<NodeTls>, Entrances), TlsError> {
+        // Addresses with the same certificates share their threads.
+        let mut opened = Vec::<((&TlsOptions, &Policy), NodeTls)>::new();
+        let mut open = |wanted| {
+            if let Some((_, tls)) = opened.iter().find(|(known, _)| *known == wanted) {
+                return Ok(tls.clone());
+            }
+            NodeTls::open_as(wanted.0, node, wanted.1)
+                .inspect(|tls| opened.push((wanted, tls.clone())))
+        };
+        let own = own.map(|options| open((options, &self.policy))).transpose()?;
+        let mut further = Vec::new();
+        for Listener { address, tls, terms, is_open } in &self.further {
+            let tls = tls.as_ref().map(|(options, policy)| open((options, policy))).transpose()?;
+            further.push((*address, Entrance { tls, terms: *terms, is_open: is_open.clone() }));
+        }
+        Ok((own, Entrances { terms: self.terms, further }))
+    }
+}

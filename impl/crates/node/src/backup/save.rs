@@ -1,0 +1,167 @@
+//! Reads all data of a group as it is at one moment.
+
+use super::since_1970;
+use crate::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+    open,
+};
+use roadstead_backup::{
+    Fault,
+    file::{Header, Record, Writer},
+};
+use roadstead_base::{
+    api_types::GroupState,
+    engine::{Read, Space},
+    response::Response,
+    restore::{self, Message, Origin, Progress},
+};
+use roadstead_shard::Operation;
+use roadstead_spec::{GroupId, wire::body::Consistency};
+use roadstead_store::prefix::{self, Prefix};
+use rustix::time::{ClockId, clock_gettime};
+use std::{
+    io::{self, Write},
+    ops::ControlFlow,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::{OwnedSemaphorePermit, oneshot},
+    time::{Instant, sleep},
+};
+
+/// How long a member may take to show all that its group has acknowledged.
+const CATCH_UP_TIME: Duration = Duration::from_secs(4);
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// The reading thread rests for this many times what it has computed, so that clients keep most of
+/// a small machine.
+const REST: u32 = 3;
+
+/// A group's data in a view of the state database.
+pub(crate) struct View {
+    header: Header,
+    database: Box<dyn Read + Send + Sync>,
+    prefix: Prefix,
+}
+
+/// A group that is about to be saved.
+pub struct Saving {
+    view: View,
+    /// Whether clients have ever written to it.
+    pub(super) is_used: bool,
+    node: Handle,
+    _turn: OwnedSemaphorePermit,
+}
+
+impl Handle {
+    /// Takes a view of this node's member of a group. A linearizable one has all that the group has
+    /// acknowledged before.
+    #[doc(hidden)]
+    pub async fn save(&self, group: GroupId, consistency: Consistency) -> Result<Saving, Fault> {
+        let failed = |why: String| Fault::Transient(format!("group {group}: {why}"));
+        let busy = || failed("the node is busy with other backups, or stops".to_owned());
+        let turn = Arc::clone(&self.backups.savings).try_acquire_owned().map_err(|_| busy())?;
+        let (begun, bytes) = (Instant::now(), Message::Ask { id: [0; 32] }.encode());
+        let (least, answer) =
+            match self.request(group, Operation::Query { bytes, consistency }, CATCH_UP_TIME).await
+            {
+                Response::Answered { applied, answer, .. } => (applied, answer),
+                Response::Rejected(why) => return Err(failed(why.to_string())),
+                Response::Committed { .. } | Response::Unknown { .. } => return Err(busy()),
+            };
+        let is_used = Progress::decode(&answer) != Some(Progress::NotBegun);
+        // The leader answers for a member that lags.
+        loop {
+            let view = self
+                .ask(|reply| Command::View { group, reply })
+                .await
+                .unwrap_or_else(|| Err(busy()))?;
+            if view.header.applied >= least.0 || consistency == Consistency::Stale {
+                return Ok(Saving { view, is_used, node: self.clone(), _turn: turn });
+            } else if begun.elapsed() >= CATCH_UP_TIME {
+                return Err(failed("this member lags behind the others".to_owned()));
+            }
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+}
+
+impl EventLoop {
+    pub(crate) fn view(&self, group: GroupId, reply: oneshot::Sender<Result<View, Fault>>) {
+        let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
+        let (Some(record), Some(status)) =
+            (self.parts.registry.group(group), self.parts.shard.status(group))
+        else {
+            return drop(reply.send(Err(failed("it is not on this node".to_owned()))));
+        };
+        match status.state {
+            GroupState::Running => {}
+            GroupState::Failed { reason } => return drop(reply.send(Err(failed(reason)))),
+            _ => return drop(reply.send(Err(failed("this member is not whole".to_owned())))),
+        }
+        let incarnation = open::first_incarnation(&self.parts.options, record).0;
+        let mut header = Header {
+            group: group.get(),
+            generation: record.generation,
+            service: status.service,
+            protocol: status.consensus_protocol,
+            members: status.members,
+            origin: Origin { incarnation, genesis: record.genesis.clone() },
+            node: self.parts.options.node.0,
+            applied: 0,
+            saved_at: since_1970().as_secs(),
+        };
+        let (local, state) = (record.local, self.state_of(record));
+        let view = move || {
+            let (database, epoch) = state().map_err(|error| Fault::Transient(error.to_string()))?;
+            let standing = roadstead_applier::standing(&*database, local, epoch)
+                .map_err(|error| failed(error.to_string()))?;
+            if standing.is_closed {
+                return Err(failed(restore::CLOSED.to_owned()));
+            }
+            header.applied = standing.applied.0;
+            header.origin = standing.origin.unwrap_or(header.origin);
+            Ok(View { header, database, prefix: prefix::state_data(local, epoch.0) })
+        };
+        // If it is refused its caller hears it from the reply, which is dropped with it.
+        let _ = self.parts.background.run(move || drop(reply.send(view())));
+    }
+}
+
+impl Saving {
+    /// Adds the group to a backup, or a gap if it cannot be read. Says whether it is whole. It
+    /// blocks for long, so it needs a thread of its own.
+    ///
+    /// # Errors
+    /// Those of `to`.
+    pub fn write_to(self, to: &mut Writer<impl Write>) -> io::Result<bool> {
+        let View { header, database, prefix } = self.view;
+        let (group, mut outcome, mut rested) = (header.group, Ok(()), computed());
+        to.record(&Record::Group(header))?;
+        let read =
+            database.scan(Space::State, prefix.as_slice()..&prefix.end(), &mut |key, value| {
+                match to.item(prefix.strip(key).unwrap_or(key), &value) {
+                    Ok(false) => {}
+                    Ok(true) if self.node.commands.is_closed() => {
+                        outcome = Err(io::Error::other("the node has stopped"))
+                    }
+                    Ok(true) => {
+                        std::thread::sleep(computed().saturating_sub(rested) * REST);
+                        rested = computed();
+                    }
+                    Err(error) => outcome = Err(error),
+                }
+                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+        outcome?;
+        let Err(error) = read else { return to.end_group().map(|()| true) };
+        to.record(&Record::Abandoned)?;
+        to.record(&Record::Gap(format!("group {group}: {error}"))).map(|()| false)
+    }
+}
+
+/// The processor time of this thread.
+fn computed() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}

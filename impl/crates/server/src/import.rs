@@ -1,0 +1,77 @@
+//! Loads the snapshot that `roadstead etcd import` has put into a node's folder. Every member sends
+//! the same pieces, so it is enough that one of them lasts. Clients wait until the group has all.
+
+use roadstead_backup::{Fault, Plan, Source, persist};
+use roadstead_command::failure::Failure;
+use roadstead_config::Extras;
+use roadstead_node::{Handle, Restoring};
+use roadstead_spec::{GroupId, wire::body::Consistency};
+use std::{path::PathBuf, sync::Arc, time::Duration};
+use tokio::{sync::watch, time::sleep};
+
+/// How long a step is tried before the log says what it waits for.
+const PATIENCE: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The file with its plan, if there is one; and what lets clients in.
+pub(crate) struct Import(Option<(PathBuf, Arc<Plan>)>, watch::Sender<bool>);
+
+impl Import {
+    /// Reads the file that `extras` name, and makes the addresses of clients wait for it.
+    pub(crate) fn of(mut extras: Extras) -> Result<(Self, Extras), Failure> {
+        let (opens, is_open) = watch::channel(false);
+        let Some(file) = extras.etcd.import.take() else { return Ok((Self(None, opens), extras)) };
+        let plan =
+            Source::open(&file, false).and_then(|source| Plan::new(source, extras.etcd.bump));
+        let plan =
+            plan.map_err(|error| Failure::logged(1, &format!("{}: {error}", file.display())))?;
+        let of_peers = extras.listeners.terms;
+        for listener in extras.listeners.further.iter_mut().filter(|it| Some(it.terms) != of_peers)
+        {
+            listener.is_open = Some(is_open.clone());
+        }
+        Ok((Self(Some((file, Arc::new(plan))), opens), extras))
+    }
+
+    pub(crate) async fn run(self, handle: Handle) -> Result<(), Failure> {
+        let Self(Some((file, plan)), opens) = self else { return Ok(()) };
+        let group = plan
+            .parts()
+            .first()
+            .and_then(|part| GroupId::new(part.group))
+            .unwrap_or(GroupId::DEFAULT);
+        let target = Restoring { handle, group, service: roadstead_services::DEFAULT.to_owned() };
+        tracing::info!(file = %file.display(), "importing the snapshot; clients wait until then");
+        let mut said = None;
+        loop {
+            match load(&plan, &target).await {
+                Ok(()) => break,
+                Err(Fault::Final(why)) => return Err(Failure::logged(1, &why)),
+                Err(why) if said.replace(why.clone()).as_ref() == Some(&why) => {}
+                Err(why) => tracing::warn!(
+                    %why,
+                    "the import waits for all members. One that was started without this snapshot \
+                     has another cluster id: stop it, delete its folder, and run `roadstead etcd \
+                     import` there"
+                ),
+            }
+            sleep(PAUSE).await;
+        }
+        opens.send_replace(true);
+        tracing::info!(items = plan.items(0), "the snapshot is imported");
+        // The next start would find the import done, and try this again.
+        if let Err(error) = std::fs::remove_file(&file) {
+            tracing::warn!(file = %file.display(), %error, "the imported file cannot be deleted");
+        }
+        Ok(())
+    }
+}
+
+async fn load(plan: &Arc<Plan>, target: &Restoring) -> Result<(), Fault> {
+    let (targets, begin) = (std::slice::from_ref(target), plan.begin(0));
+    let mut progress = [persist(PATIENCE, async || target.check(begin).await).await?];
+    plan.close(targets, &mut progress, PATIENCE).await?;
+    plan.load(targets, &mut progress, PATIENCE, || ()).await?;
+    // A member that lags must not show the empty group to a serializable read.
+    target.handle.save(target.group, Consistency::Linearizable).await.map(drop)
+}
