@@ -131,6 +131,7 @@ REFUSED = [
 COMPARE = f"ROADSTEAD=$PWD/{CHECKED}/roadstead ROUNDS=1 SECONDS_EACH=1 WARMUP=0 QUIET_WAIT=0 RATE=100"
 # Compiling jemalloc once more would take minutes.
 BUILT_JEMALLOC = f'JEMALLOC_OVERRIDE="$(find "$PWD/{DEBUG}/build" -name libjemalloc_pic.a -print -quit)"'
+AS_BUILT = f"ROADSTEAD={DEBUG}/roadstead"
 BUILT, OPTIMIZED = ("tools", "build"), ("tools", "optimized")
 
 # Every run has these, in this order.
@@ -263,6 +264,11 @@ PARTS = {
         sessions("programs-alone", "alone", "from a single node"),
         sessions("programs-changing", "changing", "from changing members"),
         sessions("programs-guarded", "guarded", "with TLS, users and routes"),
+    ],
+    "installs": [
+        light("move", "Kubernetes moves from etcd by the manual", f"{AS_BUILT} conformance/kubernetes/move", BUILT),
+        light("chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", BUILT),
+        Step("packages", "each way to install gives a program that serves", "packaging/check deb image git crates", 75),
     ],
     "searches": [
         Step("optimized", "the programs build with optimizations", "cargo build --profile checked --workspace", 25),

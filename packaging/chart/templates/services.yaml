@@ -1,0 +1,55 @@
+# No node is ready before a quorum has met, so peers must find those that are not.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-peers
+  labels:
+    {{- include "roadstead.selector" . | nindent 4 }}
+    app.kubernetes.io/component: peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "roadstead.selector" . | nindent 4 }}
+  ports: [{ name: roadstead, port: 7400, targetPort: roadstead }]
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "roadstead.selector" . | nindent 4 }}
+spec:
+  selector: {{- include "roadstead.selector" . | nindent 4 }}
+  ports: [{ name: roadstead, port: 7400, targetPort: roadstead }]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "roadstead.selector" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "roadstead.selector" . | nindent 6 }}
+{{- if .Values.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{- include "roadstead.selector" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "roadstead.selector" . | nindent 6 }}
+      app.kubernetes.io/component: peers
+  endpoints:
+    - port: roadstead
+      {{- if .Values.tlsSecret }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        ca: { secret: { name: {{ .Values.tlsSecret }}, key: ca.pem } }
+      {{- end }}
+{{- end }}
