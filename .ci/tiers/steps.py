@@ -179,7 +179,7 @@ ALWAYS = [
         BUILT,
         beside=True,
     ),
-    Step("tests", "the README's test command", readme_tests(), 20, BUILT),
+    Step("tests", "the README's test command", readme_tests(), 30, BUILT),
     Step("nemesis-short", "fault injection on real nodes", nemesis(DEBUG, "--minutes 0.3"), 5, BUILT),
     Step(
         "program",
