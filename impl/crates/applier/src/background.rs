@@ -154,7 +154,7 @@ impl Applier {
             self.background.waiting.wake(local);
         }
         self.groups.insert(local, group);
-        self.look_at_clock(local);
+        self.after_call(local);
         for (key, transfer, epoch) in away.into_iter().flat_map(|away| away.staged) {
             let outcome = self.staged(key, transfer, epoch);
             self.answer(key, outcome);

@@ -38,9 +38,9 @@ impl Clock {
 }
 
 impl Applier {
-    /// A group's machine was called, and may have begun or ceased to wait. That is also
-    /// when a restore stops its time, or lets it go on.
-    pub(super) fn look_at_clock(&mut self, local: Local) {
+    /// A group's machine was called. It may have begun or ceased to wait for time, and a restore
+    /// may have closed or opened it.
+    pub(super) fn after_call(&mut self, local: Local) {
         self.report_restore(local);
         if let Some(group) = self.groups.get(&local).filter(|group| group.waits_for_time()) {
             let told = self.clock.told.entry(local).or_insert((self.now, Some(group.applied.term)));

@@ -134,7 +134,7 @@ impl Applier {
             group.fail(failure);
             outcome = Outcome::Corrupt { at };
         }
-        self.look_at_clock(key.local);
+        self.after_call(key.local);
         self.answer(key, outcome);
         Ok(())
     }

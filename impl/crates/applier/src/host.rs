@@ -226,7 +226,7 @@ impl Applier {
             if group.is_busy() {
                 go_on.push(local);
             }
-            self.look_at_clock(local);
+            self.after_call(local);
         }
         left_out.append(&mut go_on);
         self.busy = left_out;
@@ -245,7 +245,7 @@ impl Applier {
                 &mut self.done,
             );
             self.busy.retain(|busy| *busy != local);
-            self.look_at_clock(local);
+            self.after_call(local);
         }
         self.commit()
     }
@@ -275,7 +275,7 @@ impl Applier {
             (None, Some(reason)) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
         };
         self.groups.insert(key.local, group);
-        self.look_at_clock(key.local);
+        self.after_call(key.local);
         self.answer(key, outcome);
         Ok(())
     }

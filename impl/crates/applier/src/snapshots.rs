@@ -192,7 +192,7 @@ impl Applier {
                 (Outcome::Failed { reason: reason.clone(), of: JobName::Install }, false)
             }
         };
-        self.look_at_clock(key.local);
+        self.after_call(key.local);
         if installed {
             self.sweep_epoch(key, replaced);
         }

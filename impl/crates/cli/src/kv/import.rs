@@ -16,7 +16,7 @@ use std::{
 
 /// Leases that one command grants or renews.
 const LEASES_MAX: usize = 10_000;
-/// Well within the shortest lease. One that ended before its keys came would leave them for ever.
+/// Well within the shortest lease. Keys that arrive after their lease has ended never expire.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// `groups`: where the groups of the file go, in their order. `why`: they cannot be closed.

@@ -89,8 +89,8 @@ impl ViewChangeTimer {
         batcher: &Batcher,
         request: Option<Millis>,
     ) {
-        let patience = ctx.options.timers.request_timeout.as_millis() as u64 / 2;
-        self.is_unserved = request.is_some_and(|since| ctx.now.since(since) >= patience);
+        let limit = ctx.options.timers.request_timeout.as_millis() as u64 / 2;
+        self.is_unserved = request.is_some_and(|since| ctx.now.since(since) >= limit);
         self.relayed.retain(|by, (bundle, _)| !batcher.is_logged(*by, *bundle));
         let is_recent = |at: &&Millis| ctx.now.since(**at) < REQUEST_TIMEOUTS * timeout_ms(ctx);
         let heard = peers.last_heard.values().filter(is_recent).count();
