@@ -1,17 +1,23 @@
-//! Loads the snapshot that `roadstead etcd import` has put into a node's folder. Every member sends
-//! the same pieces, so it is enough that one of them lasts. Clients wait until the group has all.
+//! Loads the snapshot that `roadstead etcd import` has put into a node's folder. Every member has
+//! the same pieces, and the leader sends them. Clients wait until the group has all.
 
 use roadstead_backup::{Fault, Plan, Source, persist};
+use roadstead_base::{api_types::Role, restore::Progress};
 use roadstead_command::failure::Failure;
 use roadstead_config::Extras;
 use roadstead_node::{Handle, Restoring};
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{path::PathBuf, sync::Arc, time::Duration};
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 /// How long a step is tried before the log says what it waits for.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_TIME: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
+/// Time between two looks at the progress of another member.
+const POLL: Duration = Duration::from_millis(100);
 
 /// The file with its plan, if there is one; and what lets clients in.
 pub(crate) struct Import(Option<(PathBuf, Arc<Plan>)>, watch::Sender<bool>);
@@ -69,9 +75,27 @@ impl Import {
 
 async fn load(plan: &Arc<Plan>, target: &Restoring) -> Result<(), Fault> {
     let (targets, begin) = (std::slice::from_ref(target), plan.begin(0));
-    let mut progress = [persist(PATIENCE, async || target.check(begin).await).await?];
-    plan.close(targets, &mut progress, PATIENCE).await?;
-    plan.load(targets, &mut progress, PATIENCE, || ()).await?;
+    let mut progress = [persist(RETRY_TIME, async || target.check(begin).await).await?];
+    plan.close(targets, &mut progress, RETRY_TIME).await?;
+    let mut moved = Instant::now();
+    // A leader that has lost its folder has no file, so the others take over if nothing moves.
+    while matches!(progress[0], Progress::Loading(_))
+        && moved.elapsed() < RETRY_TIME
+        && !leads(target).await
+    {
+        sleep(POLL).await;
+        let now = persist(RETRY_TIME, async || target.check(begin).await).await?;
+        if std::mem::replace(&mut progress[0], now) != now {
+            moved = Instant::now();
+        }
+    }
+    if !matches!(progress[0], Progress::Done | Progress::Changed) {
+        plan.load(targets, &mut progress, RETRY_TIME, || ()).await?;
+    }
     // A member that lags must not show the empty group to a serializable read.
     target.handle.save(target.group, Consistency::Linearizable).await.map(drop)
+}
+
+async fn leads(target: &Restoring) -> bool {
+    target.handle.group(target.group).await.is_some_and(|it| it.role == Role::Leader)
 }
