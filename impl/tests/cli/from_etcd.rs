@@ -203,6 +203,9 @@ fn members_join_and_keep_their_addresses_apart_as_in_etcd() {
         does(&a.client, "member list").lines().any(is_listed).then_some(())
     });
 
+    // One endpoint leads to the other members' addresses for clients.
+    let digest = roadstead(&["group", "digest", "1", "--endpoints", &a.client]);
+    assert!(digest.status.success(), "{digest:?}");
     assert!(etcdctl(&a.peer, "get key").unwrap_err().contains("for peers or metrics"));
     assert!(
         admin::text(&a.peer, "/v1/groups/1/log").is_err()

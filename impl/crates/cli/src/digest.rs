@@ -5,7 +5,7 @@ use super::{
     block_on,
     endpoints::Writer,
     failure::Failure,
-    group::{addresses, pick},
+    nodes::{addresses, pick},
     output::{Output, lines, table},
 };
 use roadstead_base::{

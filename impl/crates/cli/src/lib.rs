@@ -26,6 +26,7 @@ mod log;
 mod logging;
 mod members;
 mod node;
+mod nodes;
 mod repair;
 mod status;
 

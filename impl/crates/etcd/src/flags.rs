@@ -1,7 +1,9 @@
-//! Background tasks for what only etcd's flags ask for: a member's name and client URLs in the
-//! member list, the quota, and compaction by the number of revisions.
+//! What only etcd's flags ask for: the names and client URLs of members, the quota, and compaction
+//! by the number of revisions.
 
 use super::{Etcd, asked::Asked};
+use axum::{Json, extract::State};
+use roadstead_base::input;
 use roadstead_config::EtcdExtras;
 use roadstead_kv::{Alarm, AlarmRequest, CompactRequest, NodeRequest, Published, Request};
 use roadstead_spec::GroupId;
@@ -40,6 +42,18 @@ pub(super) fn start(etcd: &Etcd, extras: EtcdExtras) {
             sleep(if is_published { QUOTA_INTERVAL } else { PUBLISH_INTERVAL }).await;
         }
     });
+}
+
+/// `GET /v1/client-addresses`: where nodes serve clients, if that is not where they serve peers.
+pub(super) async fn client_addresses(State(etcd): State<Etcd>) -> Json<BTreeMap<u32, String>> {
+    let mut published = BTreeMap::new();
+    if let (Some(_), Ok(group)) = (&etcd.0.published, etcd.0.first_group()) {
+        published = etcd.published(group).await.unwrap_or_default();
+    }
+    let first = |(node, it): (u32, Published)| {
+        Some((node, input::url(it.client_urls.first()?).0.to_owned()))
+    };
+    Json(published.into_iter().filter_map(first).collect())
 }
 
 impl Etcd {

@@ -65,6 +65,7 @@ pub fn router(etcd: Etcd) -> Router {
     Router::new()
         .route("/health", get(health))
         .route("/version", get(version))
+        .route("/v1/client-addresses", get(super::flags::client_addresses))
         .route("/v1/route", get(super::route::route))
         .route("/v1/routes", get(super::route::routes))
         .with_state(etcd)

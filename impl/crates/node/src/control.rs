@@ -6,6 +6,7 @@ use super::{
     introductions::Introductions,
     open,
     options::{Data, GroupError, GroupOptions},
+    plan,
 };
 use roadstead_applier::GroupKey;
 use roadstead_base::{
@@ -195,7 +196,7 @@ impl EventLoop {
                 who: format!("switch node {who}"),
             })));
         }
-        match open::plan_group(&self.parts.options, &mut self.parts.registry, &options) {
+        match plan::plan_group(&self.parts.options, &mut self.parts.registry, &options) {
             Err(error) => drop(reply.send(Err(error))),
             Ok((record, change)) => {
                 self.waiting.added.insert(record.group, (record.incarnation, reply));
@@ -223,7 +224,7 @@ impl EventLoop {
         let speaks_legacy = |member: &NodeId| {
             is_theirs && self.parts.port.peer_version(*member) == Some(Version::Legacy)
         };
-        open::may_meet_an_older_incarnation(options)
+        plan::may_meet_an_older_incarnation(options)
             .then(|| options.members.iter().copied().find(speaks_legacy))
             .flatten()
     }
@@ -237,7 +238,7 @@ impl EventLoop {
         reply: Added,
     ) {
         let incarnation = group.record.incarnation;
-        if let Err(error) = open::compare(options, &group.record) {
+        if let Err(error) = plan::compare(options, &group.record) {
             self.unclaimed.insert(group.record.group, group);
             return drop(reply.send(Err(error)));
         }

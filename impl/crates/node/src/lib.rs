@@ -23,6 +23,7 @@ mod members;
 mod open;
 mod options;
 mod outputs;
+mod plan;
 mod relay;
 mod set_aside;
 mod stored_users;

@@ -6,14 +6,15 @@ use super::{
     event_loop::{EventLoop, Internal, Parts, PortInboxes},
     files,
     handle::{COMMANDS_MAX, Handle},
-    options::{Data, GroupError, GroupOptions, NodeOptions, StartError, founding},
+    options::{Data, GroupError, NodeOptions, StartError, founding},
+    plan,
     threads::{Background, LogReads},
     workers::{Applying, Durability},
 };
 use rand::{TryRng, rngs::SysRng};
 use roadstead_applier::{Applier, StateEpoch};
 use roadstead_base::state_machine::{Genesis, StateMachine};
-use roadstead_config::{HeaderPolicy, Protocol, genesis_sha256};
+use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
     HttpHandler, Listeners, LoginHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions,
     PortTimers,
@@ -23,7 +24,7 @@ use roadstead_shard::{
     trace::{Dumps, TraceFile},
 };
 use roadstead_spec::{
-    GroupId, Incarnation, NodeId, pbft,
+    Incarnation, NodeId,
     raft::HardState,
     wire::{
         self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
@@ -33,8 +34,7 @@ use roadstead_spec::{
 };
 use roadstead_store as store;
 use roadstead_store::{
-    Boots, Change, Expected, GroupRecord, LogSize, NewGroup, OpenedGroup, Reclaimer, Recovered,
-    Registry, Store,
+    Boots, Expected, GroupRecord, LogSize, OpenedGroup, Reclaimer, Recovered, Registry, Store,
     space::{Disk, Reserve, SpaceWatch},
 };
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
@@ -63,7 +63,7 @@ pub async fn open(
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
-    let planned = plan_groups(&options, &mut store.registry)?;
+    let planned = plan::plan_groups(&options, &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
@@ -227,178 +227,6 @@ fn sweep_removed(options: &NodeOptions, store: &Store) -> Result<(), StartError>
         tracing::info!(keys = swept, "deleted what removed groups had left behind");
     }
     Ok(())
-}
-
-/// Compares the options with what the data folder records; a difference is an error, never a silent
-/// choice. Returns the groups that are not here yet.
-fn plan_groups(
-    options: &NodeOptions,
-    registry: &mut Registry,
-) -> Result<Vec<(GroupRecord, Change)>, StartError> {
-    let mut planned = Vec::new();
-    for group in &options.groups {
-        // Also after this node has left the group and joined again, or has recovered it.
-        if registry.group(group.group).is_some_and(|record| compare(group, record).is_ok()) {
-            continue;
-        }
-        if registry.has_left(group.group, group.incarnation(options.cluster)) {
-            tracing::info!(
-                group = %group.group,
-                "this node is no member of the group any more; its [[group]] can be deleted"
-            );
-            continue;
-        }
-        if registry.is_removed(group.group, group.incarnation(options.cluster)) {
-            tracing::warn!(
-                group = %group.group, generation = group.generation,
-                "this group was permanently removed from this node, but the configuration still \
-                 names it; delete its [[group]] from the files of all members, or raise its \
-                 `generation` there to make a new group"
-            );
-            continue;
-        }
-        if let Some(record) = registry.group(group.group) {
-            compare(group, record)?;
-            continue;
-        }
-        if let Some(mut machine) = options.services.make(&group.service) {
-            group.check_genesis(options.cluster, &mut *machine)?;
-        }
-        if !registry.boots().may_have_held(store::Protocol::Raft) {
-            group.check_new_genesis()?;
-        }
-        planned.push(plan_group(options, registry, group)?);
-    }
-    Ok(planned)
-}
-
-/// Plans a group that is not here yet.
-pub(crate) fn plan_group(
-    options: &NodeOptions,
-    registry: &mut Registry,
-    group: &GroupOptions,
-) -> Result<(GroupRecord, Change), GroupError> {
-    check_members(options, group)?;
-    // Whoever adds a group again sees in its status whether all else is the same.
-    if let Some(other) = registry.group(group.group).filter(|it| it.genesis != group.genesis) {
-        compare(group, other)?;
-    }
-    if may_meet_an_older_incarnation(group) && options.header == HeaderPolicy::Legacy {
-        return Err(GroupError::PeerIsLegacy {
-            group: group.group,
-            who: "set `header = \"auto\"` on this node".into(),
-        });
-    }
-    if let Err(error) = group.check_new_genesis() {
-        tracing::warn!(%error, "only one balance of this account counts");
-    }
-    let limit = options.limits.max_groups;
-    if registry.groups().len() >= limit {
-        return Err(GroupError::TooMany { group: group.group, limit });
-    }
-    let new = NewGroup {
-        group: group.group,
-        generation: group.generation,
-        incarnation: group.incarnation(options.cluster),
-        service: group.service.clone(),
-        protocol: match group.protocol {
-            Protocol::Raft => store::Protocol::Raft,
-            Protocol::Pbft => store::Protocol::Pbft,
-        },
-        members: sorted(&group.members),
-        genesis: group.genesis.clone(),
-    };
-    let planned = registry.plan_create(new);
-    let (record, change) =
-        planned.map_err(|reason| GroupError::Registry { group: group.group, reason })?;
-    Ok((record, if group.is_new { change.of_new_group() } else { change }))
-}
-
-/// Whether a peer that speaks version 0, which carries no incarnation, could take this group for
-/// one of its earlier incarnations.
-pub(crate) fn may_meet_an_older_incarnation(group: &GroupOptions) -> bool {
-    group.group == GroupId::DEFAULT && group.generation > 1
-}
-
-fn sorted(members: &[NodeId]) -> Vec<NodeId> {
-    let mut members = members.to_vec();
-    members.sort_unstable();
-    members
-}
-
-fn check_members(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
-    let refuse = |reason: String| Err(GroupError::Members { group: group.group, reason });
-    if let Err(bad) =
-        roadstead_spec::raft::Params::new(&group.members, roadstead_spec::raft::Limits::default())
-    {
-        return refuse(bad.to_string());
-    }
-    if group.protocol == Protocol::Pbft {
-        check_signers(options, group)?;
-    }
-    if !group.members.contains(&options.node) {
-        return refuse(format!(
-            "this node ({}) is not among the members; leave the group out here, or add the node",
-            options.node
-        ));
-    }
-    match group
-        .members
-        .iter()
-        .find(|member| **member != options.node && !options.peers.contains_key(member))
-    {
-        Some(member) => {
-            refuse(format!("member {member} has no address; add a [[peer]] with id = {member}"))
-        }
-        None => Ok(()),
-    }
-}
-
-/// Members of a pbft group sign what they say.
-fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
-    let refuse = |reason: String| Err(GroupError::Members { group: group.group, reason });
-    if let Err(bad) = pbft::Params::new(&group.members, pbft::Limits::default()) {
-        return refuse(bad.to_string());
-    }
-    if options.header == HeaderPolicy::Legacy {
-        return refuse(
-            "the legacy header does not carry pbft; set `header = \"auto\"` on this node".into(),
-        );
-    }
-    let has_key = |member: &&NodeId| {
-        options.keys.as_ref().is_some_and(|keys| keys.nodes.contains_key(member))
-    };
-    match group.members.iter().find(|member| !has_key(member)) {
-        Some(member) => refuse(format!(
-            "member {member} has no key here, and members of a pbft group sign what they say; \
-             `roadstead keys --help` says how to give it one"
-        )),
-        None => Ok(()),
-    }
-}
-
-pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), GroupError> {
-    let members = |members: &[NodeId]| {
-        format!("{:?}", members.iter().map(|member| member.0).collect::<Vec<_>>())
-    };
-    let hash = |genesis: &str| format!("{:?}", genesis_sha256(genesis));
-    let pairs = [
-        ("generation", group.generation.to_string(), record.generation.to_string()),
-        ("service", format!("{:?}", group.service), format!("{:?}", record.service)),
-        (
-            "consensus_protocol",
-            format!("{:?}", group.protocol.name()),
-            format!("{:?}", record.protocol.name()),
-        ),
-        ("members", members(&sorted(&group.members)), members(&record.members)),
-        ("genesis_sha256", hash(&group.genesis), hash(&record.genesis)),
-    ];
-    match pairs.into_iter().find(|(_, found, recorded)| found != recorded) {
-        Some((key, found, recorded)) => {
-            Err(GroupError::Differs { group: group.group, key, found, recorded })
-        }
-        None => Ok(()),
-    }
 }
 
 /// What a group is opened with; a group without a state machine starts as failed and says so.

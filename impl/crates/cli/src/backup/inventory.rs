@@ -5,7 +5,7 @@ use crate::{
     copies::{ask_each, newest},
     endpoints::Endpoints,
     failure::Failure,
-    group::addresses,
+    nodes::addresses,
 };
 use roadstead_base::{
     api_types::{GroupList, GroupState, GroupStatus, NodeStatus},

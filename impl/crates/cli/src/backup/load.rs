@@ -9,7 +9,7 @@ use crate::{
     admin::{Admin, AdminError},
     endpoints::Writer,
     failure::Failure,
-    group,
+    group, nodes,
     output::Output,
 };
 use bytes::Bytes;
@@ -306,7 +306,7 @@ impl<'a> Loader<'a> {
         let picked = GroupDraft::from(&draft)
             .check()
             .map_err(group::refuse)
-            .and_then(|_| group::pick(&self.inventory.nodes, &spec.members));
+            .and_then(|_| nodes::pick(&self.inventory.nodes, &spec.members));
         picked.map_err(|failure| match failure {
             Failure::Usage(why) => {
                 Failure::Usage(format!("group {}: {why}; --members names other members", spec.id))

@@ -8,6 +8,8 @@ mod show;
 
 use crate::{failure::Failure, output::Output};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use roadstead_backup::Destination;
+use std::path::Path;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -28,6 +30,17 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         Command::Verify(args) => show::verify(args, output),
         Command::Restore(args) => restore::run(args, output),
     }
+}
+
+/// Opens the file that a backup is written to.
+pub(crate) fn destination(file: &Path) -> Result<Destination, Failure> {
+    let destination = Destination::create(file).map_err(|error| Failure::of_file(file, &error))?;
+    if destination.is_terminal() {
+        return Err(Failure::Usage(
+            "a backup is no text; name a file, or redirect the output".to_owned(),
+        ));
+    }
+    Ok(destination)
 }
 
 /// A bar on stderr, if that is a terminal. It goes when it is dropped.

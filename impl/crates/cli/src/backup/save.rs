@@ -66,12 +66,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let inventory = runtime.block_on(Inventory::take(&admin, &args.writer.endpoints))?;
     let (groups, gaps) = choose(args, inventory);
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
-    let destination = Destination::create(&args.file).map_err(failed)?;
-    if destination.is_terminal() {
-        return Err(Failure::Usage(
-            "a backup is no text; name a file, or redirect the output".to_owned(),
-        ));
-    }
+    let destination = super::destination(&args.file)?;
     let is_stream = destination.is_stream();
     let mut saver = Saver {
         args,
@@ -104,7 +99,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let kept = kept.map_or_else(String::new, |file| format!("; the rest is in {}", file.display()));
     Err(Failure::unavailable(
         format!("the backup is incomplete: {}{kept}", contents.gaps.join("; ")),
-        "if those nodes run, add their addresses for clients to --endpoints; else see \
+        "if those nodes run at other addresses, add these to --endpoints; else see \
          --without-node, and --consistency stale",
     ))
 }

@@ -15,7 +15,6 @@ use super::{
     Target,
     read::Freshness,
 };
-use roadstead_backup::Destination;
 use roadstead_base::api_types::RoutedParts;
 use roadstead_client::{Consistency, KvClient};
 use roadstead_kv::{BackupWriter, ExportRequest, Response};
@@ -55,12 +54,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         ));
     }
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
-    let destination = Destination::create(&args.file).map_err(failed)?;
-    if destination.is_terminal() {
-        return Err(Failure::Usage(
-            "a backup is no text; name a file, or redirect the output".to_owned(),
-        ));
-    }
+    let destination = crate::backup::destination(&args.file)?;
     let (is_stream, mut file) = (destination.is_stream(), BufWriter::new(destination));
     let (group, items) = args.target.at(&[], output).ask(async |kv| {
         let items = save(&kv, (&mut file, &args.file), args.consistency.into()).await?;

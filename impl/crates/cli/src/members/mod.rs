@@ -10,7 +10,7 @@ use super::{
     copies::{Answers, ask_each, current},
     endpoints::Writer,
     failure::Failure,
-    group::addresses,
+    nodes::addresses,
 };
 use roadstead_base::{
     api_types::{Configuration, GroupList, GroupState, GroupStatus, MembersChange, Role},

@@ -28,6 +28,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/health", Rule::Probe),
     ("GET", "/metrics", Rule::Status),
     ("GET", "/v1/status", Rule::Status),
+    ("GET", "/v1/client-addresses", Rule::Status),
     ("GET", "/v1/groups", Rule::Status),
     ("GET", "/v1/groups/{id}", Rule::Status),
     ("GET", "/v1/groups/{id}/log", Rule::Log),

@@ -1,0 +1,222 @@
+//! `roadstead group add`.
+
+use super::outcome::{Outcome, finish};
+use crate::{
+    admin::{Admin, AdminError},
+    block_on,
+    copies::ask_each,
+    endpoints::{self, Writer},
+    failure::Failure,
+    nodes::{addresses, pick},
+    output::Output,
+};
+use roadstead_base::{
+    api_types::{ErrorCode, GroupChanged, GroupSpec, GroupState, GroupStatus, NodeStatus},
+    settings::{HostPort, Invalid, Problem},
+};
+use roadstead_config::{GroupDraft, Protocol, read_genesis};
+use std::collections::BTreeMap;
+
+pub(super) const HELP: &str = "\
+Examples:
+  roadstead group add 9 --members 1,2,3 --consensus-protocol raft
+  roadstead group add 9 --members 1,2,3 --consensus-protocol raft --generation 2     (9 was \
+  removed before)
+  roadstead group add 10 --members 1,2,3,4 --service utxo --genesis coins.toml";
+
+#[derive(clap::Args, Debug)]
+pub(super) struct Args {
+    /// The group's id, 0 to 2147483647
+    #[arg(allow_negative_numbers = true)]
+    id: i64,
+    /// Its members, by node id
+    #[arg(long, value_name = "NODE,…", required = true)]
+    members: Vec<endpoints::List<u32>>,
+    /// "raft"; absent means "pbft", as in the configuration
+    #[arg(long, value_name = "PROTOCOL")]
+    consensus_protocol: Option<String>,
+    /// What it replicates
+    #[arg(long, default_value = "kv")]
+    service: String,
+    /// The file that a contract or utxo group begins with
+    #[arg(long, value_name = "FILE", value_parser = |file: &str| read_genesis(file.as_ref()))]
+    genesis: Option<String>,
+    /// A higher one makes a new group under the id of one that was removed
+    #[arg(long, default_value_t = 1)]
+    generation: u64,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let spec = GroupSpec {
+        id: args.id,
+        generation: Some(args.generation),
+        service: Some(args.service.clone()),
+        members: endpoints::items(&args.members),
+        consensus_protocol: args.consensus_protocol.clone(),
+        genesis: args.genesis.clone().unwrap_or_default(),
+        is_new: false,
+    };
+    // The nodes check it, too; but a slip should not cost a request to each of them.
+    GroupDraft::from(&spec).check().map_err(refuse)?;
+    let admin = Admin::writer(&args.writer)?;
+    let outcomes = block_on(async {
+        let nodes = addresses(&admin, &args.writer.endpoints).await?;
+        let members = pick(&nodes, &spec.members)?;
+        let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
+        // The members of a pbft group never change, so it cannot have moved to a silent node.
+        let may_move = spec.consensus_protocol.as_deref() == Some("raft");
+        let is_new = (is_nowhere || !may_move) && is_new(&admin, &members, spec.id).await;
+        Ok(add(&admin, &members, &GroupSpec { is_new, ..spec.clone() }).await)
+    })?;
+    finish(output, &format!("group {}", spec.id), outcomes)
+}
+
+/// Adds a group on each of its members.
+pub(crate) async fn add(
+    admin: &Admin,
+    members: &[(u32, HostPort)],
+    spec: &GroupSpec,
+) -> Vec<Outcome> {
+    let mut outcomes = Vec::new();
+    for &(node, ref endpoint) in members {
+        outcomes.push(match add_on(admin, endpoint, spec).await {
+            Ok(_) if waits(admin, endpoint, spec.id).await => Outcome::done(node, WAITS),
+            Ok(_) => Outcome::done(node, "added"),
+            Err(error) if is_there(admin, endpoint, spec, &error).await => {
+                Outcome::done(node, "was there already")
+            }
+            Err(error) => Outcome::failed(node, &error),
+        });
+    }
+    outcomes
+}
+
+const WAITS: &str = "added; this node has lost data once and may have had the group, so it asks \
+                     the other members first; `roadstead status` says for whom it waits";
+
+/// Whether a member that was just added takes no part yet.
+async fn waits(admin: &Admin, endpoint: &HostPort, id: i64) -> bool {
+    let status = admin.get::<GroupStatus>(endpoint, &format!("/v1/groups/{id}")).await;
+    status.is_ok_and(|status| status.state == GroupState::Recovering)
+}
+
+/// A node of release 0.1 does not know `is_new`, and needs no such word: it begins every group that
+/// it lacks as a new one.
+async fn add_on(
+    admin: &Admin,
+    endpoint: &HostPort,
+    spec: &GroupSpec,
+) -> Result<GroupChanged, AdminError> {
+    match admin.post(endpoint, "/v1/groups", spec).await {
+        Err(error) if error.lacks_field("is_new") => {
+            admin.post(endpoint, "/v1/groups", &GroupSpec { is_new: false, ..spec.clone() }).await
+        }
+        answer => answer,
+    }
+}
+
+/// A group may have moved to other nodes than a client's endpoints. Its id is not free then.
+/// Returns whether all other nodes have said that they do not have it.
+async fn refuse_if_elsewhere(
+    admin: &Admin,
+    mut nodes: BTreeMap<u32, HostPort>,
+    members: &[(u32, HostPort)],
+    id: i64,
+    output: Output,
+) -> Result<bool, Failure> {
+    // An endpoint that has lost its disk may know only some of the nodes.
+    for status in ask_each::<NodeStatus>(admin, &nodes, "/v1/status").await.said.into_values() {
+        for peer in status.peers {
+            if let Ok(address) = peer.addr.parse() {
+                nodes.entry(peer.id).or_insert(address);
+            }
+        }
+    }
+    nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
+    let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
+    let Some(node) = copies.said.keys().next() else {
+        output.warn_of_silent(&copies.silent, &format!("another group {id} there is not noticed"));
+        return Ok(copies.silent.is_empty());
+    };
+    Err(Failure::refused(format!(
+        "group {id} exists on node {node}; reach it with --endpoints {}, or choose another id",
+        nodes[node]
+    )))
+}
+
+/// Whether all members say that they do not have the group. Then none of them has anything to ask
+/// the others for, whatever its folder has forgotten.
+async fn is_new(admin: &Admin, members: &[(u32, HostPort)], id: i64) -> bool {
+    for (_, endpoint) in members {
+        let answer = admin.get::<GroupStatus>(endpoint, &format!("/v1/groups/{id}")).await;
+        if answer.err().and_then(|error| error.code()) != Some(ErrorCode::NoSuchGroup) {
+            return false;
+        }
+    }
+    true
+}
+
+/// The configuration's words with the option in place of the line.
+pub(crate) fn refuse(invalid: Invalid) -> Failure {
+    Failure::Usage(match invalid.problem {
+        Problem::Protocol { asked, because } => {
+            format!(
+                "consensus_protocol: {asked}, but {because}; for Raft (it tolerates crashed \
+                 members, not lying ones) add --consensus-protocol raft"
+            )
+        }
+        _ => invalid.to_string(),
+    })
+}
+
+/// Whether the member refused only because an earlier, partly done command had added the very same
+/// group.
+async fn is_there(
+    admin: &Admin,
+    endpoint: &HostPort,
+    spec: &GroupSpec,
+    error: &AdminError,
+) -> bool {
+    if error.code() != Some(ErrorCode::AlreadyRegistered) {
+        return false;
+    }
+    let path = format!("/v1/groups/{}", spec.id);
+    admin.get::<GroupStatus>(endpoint, &path).await.is_ok_and(|group| same(&group, spec))
+}
+
+pub(crate) fn same(group: &GroupStatus, spec: &GroupSpec) -> bool {
+    let mut members = spec.members.clone();
+    members.sort_unstable();
+    let protocol = spec.consensus_protocol.as_deref().unwrap_or(Protocol::Pbft.name());
+    group.members == members
+        && Some(group.generation) == spec.generation
+        && Some(&group.service) == spec.service.as_ref()
+        && group.consensus_protocol.eq_ignore_ascii_case(protocol)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{GroupSpec, same};
+    use crate::cluster::tests::group;
+    use roadstead_base::api_types::Role;
+
+    #[test]
+    fn a_group_that_is_there_counts_as_added_only_if_it_is_the_same() {
+        let there = group(9, Role::Follower, None, 1, 1);
+        let spec = GroupSpec {
+            id: 9,
+            genesis: String::new(),
+            generation: Some(1),
+            service: Some("kv".to_owned()),
+            members: vec![3, 1, 2],
+            consensus_protocol: Some("Raft".to_owned()),
+            is_new: false,
+        };
+        assert!(same(&there, &spec));
+        assert!(!same(&there, &GroupSpec { generation: Some(2), ..spec.clone() }));
+        assert!(!same(&there, &GroupSpec { members: vec![1, 2], ..spec.clone() }));
+        assert!(!same(&there, &GroupSpec { service: Some("ledger".to_owned()), ..spec }));
+    }
+}

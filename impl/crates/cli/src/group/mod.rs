@@ -1,0 +1,139 @@
+//! `roadstead group`: list, add and remove groups while the cluster runs.
+//!
+//! A group is added on and removed from each of its members by a request of its own. The command
+//! asks one node for the addresses of the others, so one endpoint is enough; done in part, it says
+//! where, and may be repeated.
+
+mod add;
+mod outcome;
+mod remove;
+
+pub(crate) use add::{add, refuse, same};
+
+use super::{
+    admin::Admin,
+    block_on,
+    endpoints::{Endpoints, Writer},
+    failure::Failure,
+    members,
+    nodes::{addresses, pick},
+    output::{Output, lines, table},
+};
+use clap::{Args as ClapArgs, Subcommand};
+use roadstead_base::api_types::{GroupList, GroupStatus, Led, NextLeader};
+
+const LEAD_HELP: &str = "\
+The leader stops taking writes, brings the other member's log up to date, and lets it campaign at \
+once: clients wait for some milliseconds. The command
+ends with 0 when the node leads, also if it did before, and with 1 when it cannot or does not take \
+over; then the old leader goes on.
+
+Examples:
+  roadstead group lead 7 --to 2
+  roadstead group lead 7 --to 2 --endpoints 10.0.0.1:7400 --token \"$TOKEN\"";
+
+/// List, add and remove groups while the cluster runs
+#[derive(ClapArgs, Debug)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the groups of the first answering endpoint
+    #[command(after_help = "Example:\n  roadstead group list --endpoints 10.0.0.1:7400")]
+    List(List),
+    /// Add a group on all its members
+    #[command(after_help = add::HELP)]
+    Add(add::Args),
+    /// Remove a group, with its data, from all its members
+    #[command(after_help = remove::HELP)]
+    Remove(remove::Args),
+    /// Have another member lead a group
+    #[command(after_help = LEAD_HELP)]
+    Lead(Lead),
+    Balance(members::leaders::Args),
+    Members(members::group::Args),
+    Recover(members::recover::Args),
+    Digest(super::digest::Args),
+}
+
+#[derive(ClapArgs, Debug)]
+struct Lead {
+    /// The group's id
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+    id: i32,
+    /// The node that is to lead
+    #[arg(long, value_name = "NODE")]
+    to: u32,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+#[derive(ClapArgs, Debug)]
+struct List {
+    #[command(flatten)]
+    endpoints: Endpoints,
+}
+
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    match &args.command {
+        Command::List(list) => run_list(list, output),
+        Command::Add(args) => add::run(args, output),
+        Command::Remove(args) => remove::run(args, output),
+        Command::Lead(lead) => run_lead(lead, output),
+        Command::Balance(args) => members::leaders::run(args, output),
+        Command::Members(args) => members::group::run(args, output),
+        Command::Recover(args) => members::recover::run(args, output),
+        Command::Digest(args) => super::digest::run(args, output),
+    }
+}
+
+/// Whichever node was asked knows who leads; only the leader can pass the group on.
+fn run_lead(args: &Lead, output: Output) -> Result<(), Failure> {
+    let admin = Admin::writer(&args.writer)?;
+    let path = format!("/v1/groups/{}", args.id);
+    let led: Led = block_on(async {
+        let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
+        let leader = group.leader.ok_or_else(|| {
+            let hint = "`roadstead status` says why; try again when it has one";
+            Failure::unavailable(format!("group {} has no leader", args.id), hint)
+        })?;
+        let nodes = addresses(&admin, &args.writer.endpoints).await?;
+        let (_, endpoint) = pick(&nodes, &[leader])?.remove(0);
+        let next = NextLeader { to: args.to };
+        admin.post(&endpoint, &format!("{path}/lead"), &next).await.map_err(Failure::from)
+    })?;
+    output.value(&led, |led| format!("group {}: node {} leads\n", led.id, led.leader))
+}
+
+fn run_list(args: &List, output: Output) -> Result<(), Failure> {
+    let admin = Admin::reader(&args.endpoints)?;
+    let (_, list): (_, GroupList) = block_on(admin.get_any(&args.endpoints, "/v1/groups"))?;
+    output.value(&list, |list| {
+        let mut table = table(&[
+            ">GROUP",
+            ">GENERATION",
+            "SERVICE",
+            "PROTOCOL",
+            "MEMBERS",
+            "LEADER",
+            "ROLE HERE",
+        ]);
+        for group in &list.groups {
+            let members: Vec<String> = group.members.iter().map(ToString::to_string).collect();
+            table.add_row([
+                group.id.to_string(),
+                group.generation.to_string(),
+                group.service.clone(),
+                group.consensus_protocol.clone(),
+                members.join(","),
+                group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
+                format!("{:?}", group.role).to_lowercase(),
+            ]);
+        }
+        format!("{} groups on node {}\n{}", list.groups.len(), list.node, lines(&table))
+    })
+}

@@ -1,0 +1,49 @@
+//! How adding or removing a group has ended on each member.
+
+use crate::{
+    admin::AdminError,
+    failure::Failure,
+    output::{Output, list},
+};
+use serde::Serialize;
+
+/// What one member answered.
+#[derive(Debug, Serialize)]
+pub(crate) struct Outcome {
+    node: u32,
+    pub(crate) done: bool,
+    pub(crate) message: String,
+}
+
+impl Outcome {
+    pub(super) fn done(node: u32, message: &str) -> Self {
+        Self { node, done: true, message: message.to_owned() }
+    }
+
+    pub(super) fn failed(node: u32, error: &AdminError) -> Self {
+        let hint = match error {
+            AdminError::Refused { body, .. } => {
+                body.hint.as_deref().map(|hint| format!(" ({hint})"))
+            }
+            AdminError::Unreachable { .. } => None,
+        };
+        Self { node, done: false, message: format!("{error}{}", hint.unwrap_or_default()) }
+    }
+}
+
+pub(super) fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Result<(), Failure> {
+    output.value(&outcomes, |outcomes| {
+        outcomes
+            .iter()
+            .map(|outcome| format!("{what}, node {}: {}\n", outcome.node, outcome.message))
+            .collect()
+    })?;
+    let missing: Vec<u32> =
+        outcomes.iter().filter(|outcome| !outcome.done).map(|outcome| outcome.node).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let hint = "fix what the nodes report and repeat the command; nodes that have done it are left \
+                as they are";
+    Err(Failure::unavailable(format!("{what}: not done on node {}", list(&missing)), hint))
+}

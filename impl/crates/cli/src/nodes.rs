@@ -1,0 +1,70 @@
+//! Finds the addresses of all nodes through the endpoints.
+
+use super::{admin::Admin, endpoints::Endpoints, failure::Failure};
+use roadstead_base::{api_types::NodeStatus, settings::HostPort};
+use std::collections::BTreeMap;
+
+/// Where each node of the cluster is reached: the endpoints themselves, and the peers that they
+/// name.
+pub(super) async fn addresses(
+    admin: &Admin,
+    options: &Endpoints,
+) -> Result<BTreeMap<u32, HostPort>, Failure> {
+    let (mut own, mut told, mut reasons) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+    for endpoint in options.nodes() {
+        match admin.get::<NodeStatus>(&endpoint, "/v1/status").await {
+            Ok(status) => {
+                own.insert(status.node, endpoint);
+                told.extend(
+                    status
+                        .peers
+                        .into_iter()
+                        .filter_map(|peer| Some((peer.id, peer.addr.parse::<HostPort>().ok()?))),
+                );
+            }
+            Err(error) => reasons.push(error.to_string()),
+        }
+    }
+    let Some(endpoint) = own.values().next() else { return Err(options.nobody(&reasons)) };
+    // Under etcd's flags the addresses of peers serve no command. Older nodes lack the route.
+    let apart = admin.get::<BTreeMap<u32, String>>(endpoint, "/v1/client-addresses").await;
+    for (node, address) in apart.unwrap_or_default() {
+        if let (Some(known), Ok(address)) = (told.get_mut(&node), address.parse()) {
+            *known = address;
+        }
+    }
+    told.extend(own);
+    Ok(told)
+}
+
+/// The members' addresses, or which of them nobody knows.
+pub(super) fn pick(
+    nodes: &BTreeMap<u32, HostPort>,
+    members: &[u32],
+) -> Result<Vec<(u32, HostPort)>, Failure> {
+    let known: Vec<String> = nodes.keys().map(ToString::to_string).collect();
+    let pick = |&member: &u32| match nodes.get(&member) {
+        Some(address) => Ok((member, address.clone())),
+        None => Err(Failure::Usage(format!(
+            "node {member} is unknown to the cluster; it has nodes {}",
+            known.join(", ")
+        ))),
+    };
+    members.iter().map(pick).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BTreeMap, pick};
+
+    #[test]
+    fn an_unknown_member_is_named_with_those_that_are_known() {
+        let nodes = BTreeMap::from([(1, "a:1".parse().unwrap()), (2, "b:1".parse().unwrap())]);
+        assert_eq!(pick(&nodes, &[2]).map(|picked| picked.len()).ok(), Some(1));
+        let refusal = format!("{:?}", pick(&nodes, &[1, 4]).unwrap_err());
+        assert!(
+            refusal.contains("node 4 is unknown to the cluster; it has nodes 1, 2"),
+            "{refusal}"
+        );
+    }
+}
