@@ -126,9 +126,15 @@ impl<'a> Cost<'a> {
         // A value that the order looks at is dropped only when all are sorted.
         let with_values = !request.keys_only || request.sort_target == SortTarget::Value;
         let mut wanted = if request.count_only { 0 } else { request.fetched_max() };
-        for size in self.view.index.sizes_at(span, self.view.read_at(request)?) {
+        let at = self.view.read_at(request)?;
+        for (seen, size) in self.view.index.sizes_at(span, at).enumerate() {
+            if wanted == 0 {
+                // The rest is counted without a walk. It costs a step per key all the same, since
+                // members of all releases must refuse the same commands.
+                return self.left.work((self.view.index.count_at(span, at).keys - seen) as u64);
+            }
             self.left.work(1)?;
-            if let Some(size) = size.filter(|_| wanted > 0) {
+            if let Some(size) = size {
                 wanted -= 1;
                 self.left.include(1);
                 self.left.read(size, with_values)?;

@@ -6,14 +6,14 @@
 //! whole would stop all of them in the same moment. One key's history is contiguous, so that moves
 //! when it grows, at 24 bytes per superseded revision of that key alone.
 //!
-//! Memory per key: a slot of 64 bytes in nodes that are between half and fully used, and an
-//! allocation for keys of more than 22 bytes. Measured with a million 16-byte keys in no order: 107
-//! bytes per key. Each superseded revision that is not yet swept: 24 bytes.
+//! Memory per key: a slot of about 70 bytes in nodes that are between half and fully used, and an
+//! allocation for keys of more than 22 bytes. Each superseded revision that is not yet swept: 24
+//! bytes.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    ops::Bound,
-};
+mod tree;
+
+use std::{collections::VecDeque, ops::Bound};
+use tree::{Tally, Tree, Visit};
 
 use super::{item::Revision, key::Key};
 
@@ -64,9 +64,8 @@ impl History {
         Self { last, generation: generation.unwrap_or_default(), older: None }
     }
 
-    /// Adds a change; `None` for a tombstone.
-    fn push(&mut self, revision: Revision, value_bytes: u32, generation: Option<Generation>) {
-        let next = Self::new(revision, value_bytes, generation);
+    /// Adds the last change of another history.
+    fn push(&mut self, next: &Self) {
         self.older.get_or_insert_default().0.push_back(self.last);
         (self.last, self.generation) = (next.last, next.generation);
     }
@@ -83,6 +82,15 @@ impl History {
     /// The newest put, unless the key is deleted.
     pub(super) fn live(&self) -> Option<(Revision, Generation)> {
         (!self.last.tombstone).then_some((self.last.revision, self.generation))
+    }
+
+    /// The main revision from which on reads find the key, or do not, as they do now.
+    fn settled(&self) -> i64 {
+        let first = self.older.as_ref().and_then(|older| older.0.front()).unwrap_or(&self.last);
+        match self.live() {
+            Some((_, generation)) => generation.create.max(first.revision.main),
+            None => self.last.revision.main,
+        }
     }
 
     /// The last change at or before a main revision.
@@ -169,7 +177,7 @@ impl<'a> Span<'a> {
 /// All keys.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
-    keys: BTreeMap<Key, History>,
+    keys: Tree,
     /// Of the key and the value of each change.
     bytes: u64,
 }
@@ -183,15 +191,14 @@ impl Index {
     /// Adds a put and returns its generation: a new one if the key did not exist.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
         self.bytes += key.len() as u64 + u64::from(value_bytes);
-        let first = Generation { create: revision.main, version: 1 };
-        if let Some(history) = self.keys.get_mut(key) {
-            let next = |(_, it): (_, Generation)| Generation { version: it.version + 1, ..it };
-            let generation = history.live().map_or(first, next);
-            history.push(revision, value_bytes, Some(generation));
-            return generation;
-        }
-        self.keys.insert(key.into(), History::new(revision, value_bytes, Some(first)));
-        first
+        let mut generation = Generation { create: revision.main, version: 1 };
+        self.keys.add(key, |history| {
+            if let Some((_, last)) = history.and_then(History::live) {
+                generation = Generation { version: last.version + 1, ..last };
+            }
+            History::new(revision, value_bytes, Some(generation))
+        });
+        generation
     }
 
     /// Adds a tombstone for every key of a span that exists, at the revisions that `next` hands
@@ -202,13 +209,17 @@ impl Index {
         mut next: impl FnMut(&[u8]) -> Result<Revision, E>,
     ) -> Result<(), E> {
         let Some(bounds) = span.bounds() else { return Ok(()) };
-        for (key, history) in self.keys.range_mut::<[u8], _>(bounds) {
+        let mut result = Ok(());
+        self.keys.visit(bounds, &mut |key, history| {
             if history.live().is_some() {
-                history.push(next(key.as_bytes())?, 0, None);
-                self.bytes += key.as_bytes().len() as u64;
+                result = next(key.as_bytes()).map(|revision| {
+                    history.push(&History::new(revision, 0, None));
+                    self.bytes += key.as_bytes().len() as u64;
+                });
             }
-        }
-        Ok(())
+            if result.is_ok() { Visit::Next } else { Visit::Stop }
+        });
+        result
     }
 
     /// Adds a change that is in the store already; `None` for a tombstone. Changes come in
@@ -221,12 +232,7 @@ impl Index {
         generation: Option<Generation>,
     ) {
         self.bytes += key.len() as u64 + u64::from(value_bytes);
-        match self.keys.get_mut(key) {
-            Some(history) => history.push(revision, value_bytes, generation),
-            None => {
-                _ = self.keys.insert(key.into(), History::new(revision, value_bytes, generation))
-            }
-        }
+        self.keys.add(key, |_| History::new(revision, value_bytes, generation));
     }
 
     /// The newest put of a key.
@@ -244,6 +250,11 @@ impl Index {
         self.histories(span)
             .filter_map(move |(_, history)| history.put_at(main))
             .map(|stamp| stamp.revision)
+    }
+
+    /// How many keys of a span have a history, and how many a read at a main revision sees.
+    pub(super) fn count_at(&self, span: Span<'_>, main: i64) -> Tally {
+        span.bounds().map(|bounds| self.keys.count(bounds, main)).unwrap_or_default()
     }
 
     /// For each key of a span that has a history, what a read at a main revision finds there. Keys
@@ -296,7 +307,8 @@ impl Index {
     }
 
     fn histories(&self, span: Span<'_>) -> impl Iterator<Item = (&Key, &History)> {
-        span.bounds().into_iter().flat_map(|bounds| self.keys.range::<[u8], _>(bounds))
+        let items = span.bounds().into_iter().flat_map(|bounds| self.keys.range(bounds));
+        items.map(|(key, history)| (key, history))
     }
 
     /// Whether a change is still part of the data after a compaction, whether or not it was swept
@@ -317,31 +329,24 @@ impl Index {
         mut removed: impl FnMut(Revision),
     ) -> Option<Box<[u8]>> {
         let mut spent = 0;
-        let mut emptied = Vec::new();
         let mut go_on = None;
-        'keys: for (key, history) in
-            self.keys.range_mut::<[u8], _>((Bound::Included(start), Bound::Unbounded))
-        {
+        self.keys.visit((Bound::Included(start), Bound::Unbounded), &mut |key, history| {
             spent += 1;
             loop {
                 if spent >= budget {
                     go_on = Some(key.as_bytes().into());
-                    break 'keys;
+                    return Visit::Stop;
                 }
-                let Some(popped) = history.pop_superseded(compacted) else { break };
+                let Some(popped) = history.pop_superseded(compacted) else { return Visit::Next };
                 spent += REMOVAL_COST;
                 let (Popped::Older(stamp) | Popped::Last(stamp)) = popped;
                 self.bytes -= key.as_bytes().len() as u64 + u64::from(stamp.value_bytes);
                 removed(stamp.revision);
                 if matches!(popped, Popped::Last(_)) {
-                    emptied.push(key.clone());
-                    break;
+                    return Visit::Remove;
                 }
             }
-        }
-        for key in emptied {
-            self.keys.remove(key.as_bytes());
-        }
+        });
         go_on
     }
 }

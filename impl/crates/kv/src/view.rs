@@ -97,7 +97,7 @@ impl View<'_> {
         let at = if request.revision <= 0 { self.current } else { request.revision };
         let span = Span::new(request.key, request.range_end);
         if request.count_only {
-            let count = self.index.puts_at(span, at).count();
+            let count = self.index.count_at(span, at).live;
             return Ok(RangeResponse {
                 revision: self.current,
                 count: signed(count),
@@ -136,7 +136,7 @@ impl View<'_> {
         max: usize,
         values: bool,
     ) -> Result<(Vec<KeyValue>, usize), StateMachineError> {
-        let mut puts = self.index.puts_at(span, at);
+        let puts = self.index.puts_at(span, at);
         let load = |revision| -> Result<KeyValue, StateMachineError> {
             let mut kv = self.load(revision)?;
             if !values {
@@ -145,8 +145,8 @@ impl View<'_> {
             }
             Ok(kv)
         };
-        let kvs = puts.by_ref().take(max).map(load).collect::<Result<Vec<_>, _>>()?;
-        let count = kvs.len() + puts.count();
+        let kvs = puts.take(max).map(load).collect::<Result<Vec<_>, _>>()?;
+        let count = if kvs.len() < max { kvs.len() } else { self.index.count_at(span, at).live };
         Ok((kvs, count))
     }
 
