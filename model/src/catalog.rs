@@ -42,6 +42,7 @@ const MODELS: &[Register] = &[
     crate::sessions::register,
     crate::clients::register,
     crate::histories::register,
+    crate::quiet::register,
 ];
 
 /// All models with their configurations, walks and mutants.

@@ -19,6 +19,7 @@ pub mod lease;
 mod model;
 pub mod negotiation;
 pub mod pbft;
+pub mod quiet;
 pub mod raft;
 pub mod report;
 pub mod sessions;

@@ -164,6 +164,11 @@ impl<M> Registry<M> {
         self.groups.contains_key(&group)
     }
 
+    /// A group's mailbox, for whoever only looks: it does not count as activity.
+    pub fn mailbox(&self, group: GroupId) -> Option<&M> {
+        self.groups.get(&group).map(|registered| &registered.mailbox)
+    }
+
     /// The incarnation that is registered.
     pub fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
         self.groups.get(&group).map(|registered| registered.incarnation)

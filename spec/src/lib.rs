@@ -12,6 +12,7 @@
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
 //! - [`balance`]: who should lead which group.
 //! - [`corruption`]: who is outvoted when the states of members differ.
+//! - [`quiet`]: when an idle group stops its timers, and when it wakes.
 //! - [`dispatch`]: which group a frame belongs to.
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
 //! - [`sessions`]: which commands were executed before.
@@ -33,6 +34,7 @@ pub mod invariants;
 pub mod lease;
 pub mod outbox;
 pub mod pbft;
+pub mod quiet;
 pub mod raft;
 pub mod sessions;
 pub mod trace;

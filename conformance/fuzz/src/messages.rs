@@ -121,6 +121,7 @@ macro_rules! round_trip {
                     | MessageType::Members
                     | MessageType::Diverged
                     | MessageType::Comparison
+                    | MessageType::Quiet
             );
             assert!(is_unread || again.index == header.index);
             return;
@@ -136,6 +137,7 @@ fn between_nodes(header: &ExtendedHeader, body: &[u8]) {
     round_trip!(PbftBody<'_>, header, body);
     round_trip!(Members, header, body);
     round_trip!(Comparison, header, body);
+    round_trip!(roadstead_spec::wire::body::QuietBody, header, body);
     if let Ok(entries) = unpack_entries(body) {
         let parts = entries.into_iter().map(|it| (it.view, it.kind, &body[it.payload]));
         assert_eq!(pack_entries(parts), body);

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 11] = [
+const MODELS: [(&str, &str); 12] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -22,6 +22,7 @@ const MODELS: [(&str, &str); 11] = [
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
     ("histories", "## Two histories"),
+    ("quiet", "## Quiet groups"),
 ];
 
 /// Goal: the document lists every invariant of a model, in its words, and no other. Method: the

@@ -147,6 +147,8 @@ message_types! {
     Login = 116, Request, "login";
     /// A node asks a group that it is no member of.
     Relay = 119, Request, "relay";
+    /// A node's heartbeat, or the members of an idle group agree to sleep.
+    Quiet = 120, Request, "quiet";
 }
 
 /// Highest number that version 0 knows.

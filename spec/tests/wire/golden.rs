@@ -4,14 +4,15 @@
 
 use roadstead_spec::history::{History, Opening, Rank, Summary};
 use roadstead_spec::pbft::{Certificate, ChainDigest, Change, Message as Pbft, Position};
+use roadstead_spec::quiet;
 use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Address, Checkpoint, ClientRequest, ClientResponse, Comparison, Consistency, DigestRequest,
     Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace,
-    NotTaken, Numbered, Operation, PbftBody, Proposal, RaftBody, Receipt, Rejection, Relay, Route,
-    Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing, StateDigest,
-    StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries, unpack_entries,
+    NotTaken, Numbered, Operation, PbftBody, Proposal, QuietBody, RaftBody, Receipt, Rejection,
+    Relay, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing,
+    StateDigest, StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries, unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
@@ -311,6 +312,16 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
             "comparison, tell",
             frame!(Comparison, Comparison::Tell { round: 9, digest: Some([7; 32]) }, encode, there),
         ),
+        ("quiet, heartbeat", frame!(QuietBody, quiet(None), encode, there)),
+        (
+            "quiet, sleep",
+            frame!(QuietBody, quiet(Some(quiet::Message::Sleep(REST))), encode, there),
+        ),
+        (
+            "quiet, asleep",
+            frame!(QuietBody, quiet(Some(quiet::Message::Asleep(REST))), encode, there),
+        ),
+        ("quiet, wake", frame!(QuietBody, quiet(Some(quiet::Message::Wake)), encode, there)),
         ("alive", encoded(|out| encode_alive(NodeId(1), NodeId(2), out).unwrap())),
         (
             "answer_piece",
@@ -371,6 +382,12 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("members, stores", stores),
         ("offer with a recollection", offer),
     ]
+}
+
+const REST: quiet::Rest = quiet::Rest { leader: NodeId(1), term: Term(7), last: Index(300) };
+
+fn quiet(message: Option<quiet::Message>) -> QuietBody {
+    QuietBody { epoch: quiet::Epoch { boot: 5, withdrawals: 2 }, message }
 }
 
 fn digest_request() -> DigestRequest {

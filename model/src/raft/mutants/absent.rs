@@ -30,7 +30,7 @@ pub const ABSENT: &[(&str, &str)] = &[
     ),
     ("F21", "entries are their ids, so they cannot part from their terms here: DUTY-4"),
     ("C25, F24, F25", "what a state machine answers; the client table has a model of its own"),
-    ("Q01 to Q07", "quiescence"),
+    ("Q01 to Q07", "quiet groups, which have a model of their own"),
     ("R10, R12", "leases, handover between groups"),
     ("S12, S13, F10, F32, F33", "files and keys: the model of the store"),
     ("F30", "slow, not wrong: the control `B-0-one-step-back` keeps it green"),

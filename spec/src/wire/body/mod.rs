@@ -12,6 +12,7 @@ mod members;
 mod node;
 mod numbered;
 mod pbft;
+mod quiet;
 mod raft;
 mod relay;
 mod snapshot;
@@ -29,6 +30,7 @@ pub use pbft::{
     Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Proposal, Signature, Signed,
     Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,
 };
+pub use quiet::{FEATURE_QUIET, QuietBody};
 pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,

@@ -171,6 +171,7 @@ pub(crate) const fn senders(frame: MessageType) -> Senders {
         | Members
         | Diverged
         | Comparison
+        | Quiet
         | Relay => Senders::Peers,
     }
 }

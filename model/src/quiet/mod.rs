@@ -1,0 +1,215 @@
+//! The model of quiet groups: one group of three, on production's `spec::quiet`.
+//!
+//! The protocol is reduced to what decides on sleep: who leads, and how far each member is. Member 0
+//! leads until it restarts or stops; what the others do once they are awake is the Raft and PBFT
+//! models' matter. Frames are lost and reordered. A node takes another for down whenever it likes.
+//!
+//! The invariants are about what happens in the end. So each state is checked on a copy in which all
+//! frames under way are lost, and only the heartbeats and timeouts of the nodes go on.
+//!
+//! Follows `impl/crates/shard/src/quiet.rs` and `liveness.rs`.
+
+mod catalog;
+mod step;
+
+pub use catalog::register;
+
+use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use roadstead_spec::{
+    invariants::Broken,
+    quiet::{Epoch, Liveness, Message, Quiet},
+};
+use serde::{Deserialize, Serialize};
+
+const NODES: usize = 3;
+const LEADER: usize = 0;
+
+/// A run within these budgets.
+#[derive(Clone, Copy, Debug)]
+struct Sleep {
+    budget: Budget,
+    decisions: Decisions,
+}
+
+/// How often each may still happen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Budget {
+    questions: u8,
+    writes: u8,
+    faults: u8,
+}
+
+/// What a mutant may leave out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rule {
+    SilenceCounts,
+    StopWithdraws,
+    MessagesCarryEpoch,
+    AnswerNamesRest,
+    FollowerCompares,
+    LeaderNoticesReturn,
+    QuorumCounts,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Decisions {
+    without: Option<Rule>,
+}
+
+impl Decisions {
+    fn has(self, rule: Rule) -> bool {
+        self.without != Some(rule)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct State {
+    nodes: [Node; NODES],
+    /// Sorted, so that the order of sending makes no other state.
+    frames: Vec<Frame>,
+    budget: Budget,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Node {
+    liveness: Liveness,
+    quiet: Quiet,
+    /// The last entry that its member has applied; `None` while it does not know the leader, or is
+    /// not the leader any more.
+    applied: Option<u64>,
+    has_stopped: bool,
+    is_cut_off: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Frame {
+    from: usize,
+    to: usize,
+    epoch: Epoch,
+    message: Message,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Action {
+    /// The leader has been idle for long enough.
+    Ask,
+    /// A frame arrives.
+    Deliver(usize),
+    /// The leader commits an entry.
+    Write,
+    /// A follower gets all that the leader has.
+    Replicate(usize),
+    /// The first node's heartbeat arrives at the second.
+    Beat(usize, usize),
+    /// The second node's timeout for the first ends, with a reason or without.
+    Lose(usize, usize),
+    /// A node's sweep reaches the group.
+    Check(usize),
+    /// A node restarts.
+    Restart(usize),
+    /// A member fails on a node that runs on.
+    Stop(usize),
+    /// A node loses all its connections, or gets them back.
+    Toggle(usize),
+}
+
+const INVARIANTS: &[Invariant] = &[
+    Invariant {
+        id: "I-Q1",
+        statement: "a follower does not stay asleep when its leader has stopped, has restarted or \
+                    is cut off",
+        source: "cockroachdb/cockroach#9383",
+    },
+    Invariant {
+        id: "I-Q2",
+        statement: "a leader does not stay asleep while a member that it can reach lacks an entry, \
+                    or does not know that it is committed",
+        source: "tikv/tikv#18233",
+    },
+    Invariant {
+        id: "I-Q3",
+        statement: "a leader does not stay asleep without a quorum",
+        source: "dissertation §6.2",
+    },
+];
+
+const SOMETIMES: &[Sometimes] = &[
+    Sometimes { name: "a follower sleeps, and its leader is gone", twin_of: &["I-Q1"] },
+    Sometimes { name: "the leader sleeps, and a member is behind", twin_of: &["I-Q2"] },
+    Sometimes { name: "the leader sleeps without a quorum", twin_of: &["I-Q3"] },
+    Sometimes { name: "all members stay asleep", twin_of: &["I-Q1", "I-Q2", "I-Q3"] },
+];
+const ALL_SLEEP: usize = 3;
+
+impl Model for Sleep {
+    type State = State;
+    type Action = Action;
+
+    const KINDS: &'static [&'static str] = &["group", "node", "fault"];
+
+    fn initial(&self) -> State {
+        State::new(self.budget)
+    }
+
+    fn actions(&self, state: &State, out: &mut Vec<Action>) {
+        let Budget { questions, writes, faults } = state.budget;
+        if state.has_leader() {
+            out.extend((questions > 0).then_some(Action::Ask));
+            out.extend((writes > 0).then_some(Action::Write));
+            out.extend((1..NODES).filter(|to| state.reaches(LEADER, *to)).map(Action::Replicate));
+        }
+        let arrives = |frame: &Frame| state.reaches(frame.from, frame.to);
+        let frames = state.frames.iter().enumerate().filter(|(_, frame)| arrives(frame));
+        out.extend(frames.map(|(at, _)| Action::Deliver(at)));
+        for at in 0..NODES {
+            out.push(Action::Check(at));
+            for from in (0..NODES).filter(|from| *from != at) {
+                let reaches = state.reaches(from, at);
+                out.extend(reaches.then_some(Action::Beat(from, at)));
+                out.extend((!reaches || faults > 0).then_some(Action::Lose(from, at)));
+            }
+            if faults > 0 {
+                out.extend([Action::Restart(at), Action::Stop(at)]);
+            }
+            out.extend((faults > 0 || state.nodes[at].is_cut_off).then_some(Action::Toggle(at)));
+        }
+    }
+
+    fn kind(&self, action: Action) -> usize {
+        match action {
+            Action::Ask | Action::Deliver(_) | Action::Write | Action::Replicate(_) => 0,
+            Action::Beat(..) | Action::Lose(..) | Action::Check(_) => 1,
+            Action::Restart(_) | Action::Stop(_) | Action::Toggle(_) => 2,
+        }
+    }
+
+    fn step(&self, state: &mut State, action: Action, seen: &mut Seen) -> Result<Moved, Broken> {
+        let before = state.clone();
+        state.take(self.decisions, action);
+        if *state == before {
+            return Ok(Moved::No);
+        }
+        state.check(self.decisions, seen)?;
+        Ok(Moved::Yes)
+    }
+
+    fn fingerprint(&self, state: &State) -> u64 {
+        plain_fingerprint(state)
+    }
+
+    fn invariants(&self) -> &'static [Invariant] {
+        INVARIANTS
+    }
+
+    fn sometimes(&self) -> &'static [Sometimes] {
+        SOMETIMES
+    }
+
+    fn tell(&self, before: &State, action: Action, after: &State) -> String {
+        let members = after.nodes.each_ref().map(|node| (node.applied, &node.quiet));
+        match action {
+            Action::Deliver(at) => format!("{:?} arrives: {members:?}", before.frames[at]),
+            _ => format!("{action:?}: {members:?}"),
+        }
+    }
+}
