@@ -46,9 +46,12 @@ impl Nodes {
         }
     }
 
-    /// Starts the node that the options name.
+    /// Starts the node that the options name. Whatever the machine, those with odd ids serve HTTP on
+    /// two further threads, and the others on their own.
     pub async fn launch(&mut self, options: NodeOptions) {
-        self.running.insert(options.node, Launcher::bind(options.listen, options).await.unwrap());
+        let (id, listen) = (options.node, options.listen);
+        let builder = Launcher::builder(options).threads(id.0 as usize % 2 * 2);
+        self.running.insert(id, builder.bind(listen).await.unwrap());
     }
 
     /// Hands a running node over to the caller; it no longer counts as running.

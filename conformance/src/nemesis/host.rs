@@ -65,7 +65,9 @@ pub async fn run(host: &Host) -> Result<(), Box<dyn Error>> {
         }
         hidden.shutdown(deadline).await?;
     }
-    let mut launcher = Launcher::bind(listen, options()).await?;
+    // None, one or two, so that faults meet each way of serving clients on any machine.
+    let threads = config.node.0 as usize % 3;
+    let mut launcher = Launcher::builder(options()).threads(threads).bind(listen).await?;
     select! {
         ended = launcher.ended() => return Ok(ended?),
         _ = end_of_stdin() => {}

@@ -265,6 +265,33 @@ fn an_absent_protocol_ends_with_2_an_error_line_and_the_line_to_add() {
     assert_eq!((code, &line["level"]), (Some(2), &"ERROR".into()));
 }
 
+#[cfg(all(target_os = "linux", feature = "http"))]
+#[test]
+fn http_connections_start_as_many_threads_as_the_file_allows() {
+    for threads in [0, 2] {
+        let node = node(GROUP);
+        let text = fs::read_to_string(&node.config).unwrap();
+        fs::write(&node.config, format!("threads = {threads}\n{text}")).unwrap();
+        let mut child = node.start(&[]);
+        assert!(node.kv(&["put", "a", "1"]).status.success());
+        let connections = [(); 5].map(|()| {
+            let mut connection = std::net::TcpStream::connect(&node.endpoint).unwrap();
+            let request = b"GET /v1/groups HTTP/1.1\r\nHost: localhost\r\n\r\n";
+            std::io::Write::write_all(&mut connection, request).unwrap();
+            let mut status = [0; 12];
+            connection.read_exact(&mut status).unwrap();
+            assert_eq!(&status, b"HTTP/1.1 200");
+            connection
+        });
+        let tasks = fs::read_dir(format!("/proc/{}/task", child.id())).unwrap();
+        let names = tasks.filter_map(|it| fs::read_to_string(it.unwrap().path().join("comm")).ok());
+        assert_eq!(names.filter(|name| name == "clients\n").count(), threads);
+        terminate(&child);
+        assert!(child.wait().unwrap().success());
+        drop(connections);
+    }
+}
+
 #[test]
 fn a_port_in_use_ends_with_1_and_names_the_address() {
     let node = node(GROUP);

@@ -96,6 +96,8 @@ pub struct Extras {
     pub advertised: Option<HostPort>,
     /// When the node saves its groups.
     pub backup: Option<BackupSchedule>,
+    /// How many threads serve HTTP connections, if not the machine's cores decide.
+    pub threads: Option<usize>,
     /// Further addresses to listen on.
     pub listeners: Listeners,
     /// What only etcd's flags can ask for.
@@ -197,8 +199,8 @@ pub const KEYS: &[(&str, &[&str])] = &[
     (
         "",
         &[
-            "node", "cluster", "data", "key", "header", "listen", "peer", "group", "etcd", "route",
-            "jwt", "timers", "limits", "storage", "tls", "admin", "log", "backup",
+            "node", "cluster", "data", "key", "header", "threads", "listen", "peer", "group",
+            "etcd", "route", "jwt", "timers", "limits", "storage", "tls", "admin", "log", "backup",
         ],
     ),
     ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
@@ -282,6 +284,7 @@ impl NodeConfig {
         let data = top.required("data", "\"data\"", data)?;
         let header =
             top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
+        let threads = top.integer("threads", 0, THREADS_MAX)?.map(|threads| threads as usize);
         let has_tls = top.table("tls", &keys_of("tls"))?.is_there();
         let listen = read_listen(&top, has_tls)?;
         let (mut peers, keys) = read_peers(&top, has_tls)?;
@@ -328,10 +331,11 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        Ok((config, Extras { browsers, advertised, backup, ..Extras::default() }))
+        Ok((config, Extras { browsers, advertised, backup, threads, ..Extras::default() }))
     }
 }
 
+const THREADS_MAX: u64 = 1_024;
 /// Whether it fits the disk is seen at the start.
 const RESERVE_MIN: u64 = 16 << 20;
 const RESERVE_MAX: u64 = 1 << 40;

@@ -3,7 +3,7 @@
 //!
 //! A call is decoded, its group is found (`keyspace`), the request is translated (`translate`)
 //! and handed to the group as any other client's, and the answer is translated back (`answer`,
-//! `error`). All of it happens on the node's one thread, in the connection's own task.
+//! `error`). All of it happens on the connection's thread; other connections may have other ones.
 
 mod alarms;
 mod answer;

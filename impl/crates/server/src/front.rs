@@ -1,6 +1,7 @@
 //! Serves the HTTP connections of the shared port: HTTP/1.1, and HTTP/2 with prior knowledge, which
 //! also carries gRPC.
 
+mod pool;
 #[cfg(feature = "etcd")]
 mod turns;
 
@@ -29,7 +30,6 @@ use roadstead_node::{Handle, NodeOptions};
 use std::{
     convert::Infallible,
     pin::{Pin, pin},
-    rc::Rc,
     sync::Arc,
     time::Duration,
 };
@@ -58,6 +58,7 @@ pub(crate) fn serve(
     options: &mut NodeOptions,
     extras: Extras,
 ) -> (HttpHandler, LoginHandler) {
+    let threads = extras.threads.unwrap_or_else(pool::default_threads);
     let front = Front::new(handle, options, extras);
     let Access { users, token, .. } = &*front.access;
     if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()
@@ -73,10 +74,10 @@ pub(crate) fn serve(
             Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
         })
     });
-    (http(front, options.timers.read_timeout), logins)
+    (http(front, threads, options.timers.read_timeout), logins)
 }
 
-fn http(front: Front, read_timeout: Duration) -> HttpHandler {
+fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     let mut builder = auto::Builder::new(LocalExecutor);
     builder
         .http1()
@@ -93,14 +94,14 @@ fn http(front: Front, read_timeout: Duration) -> HttpHandler {
     // A client that stalls keeps its answers in memory; one that does not even answer a ping is
     // gone.
     builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
-    let builder = Rc::new(builder);
-    Box::new(move |connection| {
-        tokio::task::spawn_local(serve_connection(Rc::clone(&builder), front.clone(), connection));
+    let builder = Arc::new(builder);
+    pool::handler(threads, move |connection| {
+        serve_connection(Arc::clone(&builder), front.clone(), connection)
     })
 }
 
 async fn serve_connection(
-    builder: Rc<auto::Builder<LocalExecutor>>,
+    builder: Arc<auto::Builder<LocalExecutor>>,
     front: Front,
     connection: HttpConnection,
 ) {
@@ -142,7 +143,7 @@ async fn serve_connection(
 /// What HTTP requests are given to.
 #[derive(Clone)]
 struct Front {
-    access: Rc<Access>,
+    access: Arc<Access>,
     routes: TowerToHyperService<Router>,
     /// Of all requests to [`services`].
     memory: AtomicQuota,
@@ -191,7 +192,7 @@ impl Front {
         let routes = routes.merge(etcd::router(etcd.clone()));
         let browsers = extras.browsers;
         Self {
-            access: Rc::new(Access { token: options.admin_token.take(), browsers, users }),
+            access: Arc::new(Access { token: options.admin_token.take(), browsers, users }),
             routes: TowerToHyperService::new(routes),
             memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
             #[cfg(feature = "etcd")]
@@ -303,7 +304,7 @@ impl Visited {
             Err(refusal) => return at_once(interface.refuse(refusal)),
         };
         let handled = self.handled(interface, request, Some(&claim));
-        let access = Rc::clone(&self.front.access);
+        let access = Arc::clone(&self.front.access);
         Box::pin(async move {
             match access.authorize(&claim).await {
                 Ok(()) => handled.await,
@@ -340,7 +341,7 @@ impl Visited {
     }
 }
 
-/// Runs HTTP/2 streams on the node's one thread.
+/// Runs HTTP/2 streams on the thread of their connection.
 #[derive(Clone, Copy, Debug)]
 struct LocalExecutor;
 

@@ -204,6 +204,13 @@ impl LauncherBuilder {
         self
     }
 
+    /// Serves HTTP and gRPC connections on at most so many threads; with 0, on the node's own. The
+    /// default is the number of cores less two, and at most 16.
+    pub fn threads(mut self, threads: usize) -> Self {
+        self.extras.threads = Some(threads);
+        self
+    }
+
     /// Saves all groups of the node into a folder, again and again.
     pub fn back_up(mut self, schedule: BackupSchedule) -> Self {
         self.extras.backup = Some(schedule);

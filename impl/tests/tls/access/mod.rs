@@ -51,7 +51,7 @@ impl Site {
         let tls = demands.map(|demands| TlsOptions { demands, ..certificates.options(1) });
         let mut options = NodeOptions { tls, ..options(address) };
         change(&mut options);
-        let node = Launcher::bind(address, options).await.unwrap();
+        let node = Launcher::builder(options).threads(2).bind(address).await.unwrap();
         node.group(GROUP).await.unwrap().query("").await.answer().unwrap();
         Self { certificates, demands, address, node }
     }

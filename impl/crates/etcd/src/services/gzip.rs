@@ -2,7 +2,7 @@
 //! them. Answers are never compressed. Source: gRPC's `doc/compression.md`.
 //!
 //! A message may grow a thousandfold. So it is inflated in steps, each charged to the connection,
-//! and between two steps the node's thread does its other work.
+//! and between two steps the thread does its other work.
 
 use super::HEAD_BYTES;
 use crate::error;

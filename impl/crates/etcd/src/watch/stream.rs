@@ -365,9 +365,13 @@ impl Stream {
     /// One response for all watches if they are at one revision of one group, else one for each
     /// that may have one.
     fn answer_progress(&mut self) {
-        self.progress_asked = false;
         let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.cursor)?, *id));
         let each: Vec<_> = self.watches.iter().filter_map(of).collect();
+        // A feed on another thread may have woken a watch meanwhile.
+        if each.len() < self.watches.len() && !self.waker.is_quiet() {
+            return;
+        }
+        self.progress_asked = false;
         match each.first() {
             Some((at, _)) if self.feeds.len() == 1 && each.len() == self.watches.len() => {
                 self.out.push(&header(*at, NO_WATCH), &[]);

@@ -64,6 +64,15 @@ impl Stream {
         Self { cipher: Some(cipher), ..self }
     }
 
+    /// Takes the stream out of this thread's runtime. The result puts it into that of its caller.
+    ///
+    /// # Errors
+    /// When the operating system refuses either.
+    pub fn detach(self) -> io::Result<impl FnOnce() -> io::Result<Self> + Send> {
+        let (tcp, cipher) = (self.tcp.into_std()?, self.cipher);
+        Ok(move || Ok(Self { tcp: TcpStream::from_std(tcp)?, cipher }))
+    }
+
     /// The first byte that has not been read, which stays there; `None` at the end of the stream.
     pub(crate) async fn peek(&mut self) -> io::Result<Option<u8>> {
         let mut first = None;
