@@ -153,7 +153,8 @@ impl Life {
                     | FEATURE_MEMBERS
                     | FEATURE_HISTORY
                     | FEATURE_DIGESTS
-                    | wire::body::FEATURE_USERS,
+                    | wire::body::FEATURE_USERS
+                    | wire::body::FEATURE_QUIET,
                 policy: birth.policy,
             },
             shard: Shard::new(options, birth.seed),

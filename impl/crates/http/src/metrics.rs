@@ -201,7 +201,10 @@ fn node(registry: &mut Registry, observation: &Observation) {
         "Time since the node started",
         observation.status.uptime_seconds,
     );
+    let asleep = counters.sleeps - counters.wakes;
+    one(registry, Kind::Gauge, "groups_asleep", "Groups whose timers stand still", asleep as f64);
     let counts = [
+        ("wakes", "Groups that have woken", counters.wakes),
         ("writes", "Writes acknowledged", counters.writes),
         ("queries", "Queries answered", counters.queries),
         ("busy", "Requests answered busy, since a queue was full", counters.busy),

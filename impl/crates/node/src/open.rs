@@ -339,7 +339,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_LOGIN
                 | wire::body::FEATURE_EXACT_LIMITS
                 | wire::body::FEATURE_USERS
-                | wire::body::FEATURE_RESTORE,
+                | wire::body::FEATURE_RESTORE
+                | wire::body::FEATURE_QUIET,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

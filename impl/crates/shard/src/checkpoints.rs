@@ -44,6 +44,7 @@ impl Shard {
     #[doc(hidden)]
     pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
         self.ctx.space.state_shrank(now, bytes);
+        self.check_all_sleepers();
         self.checkpoint.wanted = true;
     }
 

@@ -86,7 +86,10 @@ impl Shard {
             let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
             slot.is_some_and(|slot| slot.key == *key && !has_gone(slot))
         });
-        for place in 0..self.slots.len() {
+        let visited = self.visit_sleepers();
+        let awake = self.ctx.sleepers.awake.iter().map(|local| local.0 as usize);
+        let places = Vec::from_iter(awake.filter(|place| !visited.contains(place)));
+        for place in places.into_iter().chain(visited) {
             self.with_rounds(Local(place as u32), Rounds::look);
             if let Some(Some(slot)) = self.slots.get(place)
                 && let Phase::Running(Running::Pbft(replica)) = &slot.phase

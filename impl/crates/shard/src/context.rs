@@ -10,8 +10,10 @@ use super::{
     io::{Outputs, ReplyTo},
     large::LargeWrites,
     legacy::Links,
+    liveness::Nodes,
     pace::Pace,
     queries::Queries,
+    quiet::Sleepers,
     raft::{election::Campaigns, leadership::TransferTargets},
     space::Space,
     timers::{Millis, Timers},
@@ -88,6 +90,10 @@ pub struct Counters {
     pub elections: u64,
     /// Slices of states that were compared with those of other members.
     pub comparisons: u64,
+    /// Members that have fallen asleep.
+    pub sleeps: u64,
+    /// Members that have woken, or have stopped while they slept.
+    pub wakes: u64,
 }
 
 /// How long things took since the node started, for metrics. A shard counts whole milliseconds,
@@ -111,6 +117,8 @@ pub(crate) struct Context {
     pub(crate) timers: Timers,
     pub(crate) campaigns: Campaigns,
     pub(crate) pace: Pace,
+    pub(crate) nodes: Nodes,
+    pub(crate) sleepers: Sleepers,
     pub(crate) features: Features,
     pub(crate) targets: TransferTargets,
     /// This node is shutting down, and takes over no group.
@@ -165,6 +173,8 @@ impl Context {
     pub(crate) fn new(options: ShardOptions, rng: StdRng) -> Self {
         Self {
             records: Keeper::new(options.traced),
+            nodes: Nodes::new(options.node, options.boot),
+            sleepers: Sleepers::default(),
             options,
             now: Millis(0),
             out: Outputs::default(),
@@ -204,6 +214,11 @@ impl Context {
     /// The configured election timeout.
     pub(crate) fn election_ms(&self) -> u64 {
         self.options.timers.election_timeout.as_millis() as u64
+    }
+
+    /// The shortest silence after which a leader may be gone.
+    pub(crate) fn shortest_wait(&self) -> u64 {
+        self.election_ms() + self.pace.extra_wait()
     }
 
     /// The configured heartbeat interval.

@@ -15,6 +15,7 @@ use roadstead_base::{
 use roadstead_spec::{
     GroupId, Incarnation, NodeId, Term,
     dispatch::Unroutable,
+    quiet,
     trace::Dispatched,
     wire::{
         self, ExtendedHeader, Lane, MessageType, WireError,
@@ -34,6 +35,9 @@ impl Shard {
             self.ctx.counters.malformed += 1;
             return;
         };
+        if header.message_type == MessageType::Quiet {
+            return self.quiet_frame(peer, &header, &frame.body);
+        }
         if incarnation == body::Relay::INCARNATION {
             return self.relay_frame(peer, &header, &frame);
         }
@@ -72,6 +76,13 @@ impl Shard {
         frame: &Frame,
         local: Local,
     ) -> Result<(), WireError> {
+        let resting = self.slot_at(local).filter(|slot| !slot.sleep.is_awake());
+        let disturbance = resting.and_then(|slot| match &slot.phase {
+            Phase::Running(it) => Some(it.member().disturbance(peer, header, &frame.body)),
+            _ => None,
+        });
+        // Before the frame: a member that has not missed its leader yet would refuse a pre-vote.
+        disturbance.into_iter().for_each(|event| self.disturb(local, event));
         let mut result = Ok(());
         self.with(local, |replica, ctx| result = replica.frame(ctx, peer, header, frame));
         if matches!(header.message_type, MessageType::AppendEntries | MessageType::PreVote) {
@@ -122,6 +133,7 @@ impl Shard {
             return;
         };
         let Ok(&local) = self.registry.route_any(header.group, self.ctx.now.0) else { return };
+        self.disturb(local, quiet::Event::Activity);
         if header.message_type == MessageType::Busy {
             self.with_raft(local, |replica, ctx| replica.on_refused(ctx, peer, refused));
         } else {

@@ -160,7 +160,7 @@ pub enum Input {
     /// The connection to a peer stands.
     PeerUp(NodeId),
     /// A connection with a peer was negotiated, whichever side dialled; before anything that it
-    /// carries. For the records only.
+    /// carries.
     Linked(Linked),
     /// It broke: what was in flight may be lost.
     PeerDown(NodeId),

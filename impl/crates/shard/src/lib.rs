@@ -25,6 +25,7 @@ mod io;
 mod large;
 mod legacy;
 mod lifecycle;
+mod liveness;
 mod member;
 mod outage;
 mod pace;
@@ -32,6 +33,7 @@ pub mod pbft;
 mod pending;
 mod progress;
 mod queries;
+mod quiet;
 mod raft;
 mod relay;
 mod requests;
@@ -89,7 +91,7 @@ pub struct Shard {
     /// Groups with requests that arrived in this turn.
     dirty: Vec<Local>,
     next_tick: Millis,
-    /// Groups that this node led at the last tick.
+    /// Groups that this node led at the last tick, and that were awake.
     leading: u64,
     checkpoint: Checkpoint,
     comparisons: comparisons::Comparisons,
@@ -213,7 +215,9 @@ impl Shard {
             self.with(local, |replica, ctx| replica.admit_large(ctx));
         }
         while let Some(local) = self.ctx.timers.pop_due(now) {
-            self.with(Local(local), |replica, ctx| replica.on_timer(ctx));
+            if self.ctx.sleepers.awake.contains(&Local(local)) {
+                self.with(Local(local), |replica, ctx| replica.on_timer(ctx));
+            }
         }
         while let Some(local) = self.ctx.campaigns.next(now) {
             self.with(Local(local), |replica, ctx| replica.campaign(ctx));
@@ -256,7 +260,7 @@ impl Shard {
 
     /// The last two groups that had something to do, if that is not long ago.
     pub fn busy_groups(&self) -> [Option<GroupId>; 2] {
-        let group = |local: Local| Some(self.slots.get(local.0 as usize)?.as_ref()?.record.group);
+        let group = |local| Some(self.slot_at(local)?.record.group);
         self.ctx.large.busy(self.ctx.now).map(|busy| group(busy?.0))
     }
 
@@ -268,6 +272,7 @@ impl Shard {
     /// The disk has so much room from now on.
     pub fn set_room(&mut self, now: Millis, room: Room) {
         self.ctx.space.set(now, room);
+        self.check_all_sleepers();
     }
 
     /// Whether nobody waits for anything.
@@ -298,6 +303,8 @@ impl Shard {
             }
             Input::Local { group, request } => self.request(Origin::Client, group, request),
             Input::Linked(linked) => {
+                // What the peer sent on the connection before this one may be lost.
+                self.ctx.nodes.liveness.doubt(linked.peer);
                 self.ctx.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
                 self.ctx.records.linked(linked);
             }
@@ -306,6 +313,7 @@ impl Shard {
             }
             Input::PeerUp(peer) => {
                 self.ctx.links.insert(peer);
+                self.ctx.nodes.liveness.doubt(peer);
                 self.announce(peer);
                 let leads = self.counts().leading > 0;
                 self.ctx.targets.up(self.ctx.now, peer, leads);
@@ -322,6 +330,7 @@ impl Shard {
                 self.ctx.abandon_forwarded(|asked| asked.to == peer && asked.lane == Lane::Bulk);
             }
             Input::LegacyUp { peer, conn } => {
+                self.ctx.nodes.liveness.doubt(peer);
                 self.ctx.legacy.up(self.ctx.now, self.ctx.options.node, peer, conn)
             }
             Input::LegacyDown { peer, conn } => {
@@ -341,6 +350,10 @@ impl Shard {
             Input::Done(done) => done.into_iter().for_each(|done| self.done(done)),
             Input::LogRead { read, entries } => self.log_read(&read, entries),
         }
+    }
+
+    fn slot_at(&self, local: Local) -> Option<&Slot> {
+        self.slots.get(local.0 as usize)?.as_deref()
     }
 
     /// Runs `act` on a running group, and stops the group if an invariant broke meanwhile.
@@ -381,6 +394,8 @@ impl Shard {
         let group = slot.record.group;
         let Some(running) = slot.running() else { return self.ctx.legacy.follow(group, None) };
         act(running, &mut self.ctx);
+        slot.wake_if_moved(&mut self.ctx);
+        let Some(running) = slot.running() else { return };
         let broken = running.member_mut().broken();
         let replica = running.raft().filter(|_| broken.is_none());
         self.ctx.legacy.follow(group, replica.map(|replica| &replica.core));
@@ -413,15 +428,23 @@ impl Shard {
         let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
         self.ctx.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
         let (mut long_log, mut leaderless, mut leading) = (false, 0, 0);
-        self.for_each(|replica, ctx| {
-            replica.on_tick(ctx);
-            leaderless += u64::from(replica.leader().is_none());
-            leading += u64::from(replica.leads());
-            long_log |= replica.wants_checkpoint(ctx);
-        });
+        self.ctx.beat();
+        self.sweep_sleepers();
+        let awake = Vec::from_iter(self.ctx.sleepers.awake.iter().copied());
+        for &local in &awake {
+            self.with(local, |replica, ctx| {
+                replica.on_tick(ctx);
+                leaderless += u64::from(replica.leader().is_none());
+                leading += u64::from(replica.leads());
+                long_log |= replica.wants_checkpoint(ctx);
+            });
+            if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
+                slot.count_idle(&mut self.ctx);
+            }
+        }
         self.compare();
         self.rebalance_leaders();
-        self.close_removed();
+        self.close_removed(&awake);
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;
         self.leading = leading;

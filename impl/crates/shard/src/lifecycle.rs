@@ -7,7 +7,7 @@ use super::{
     slot::{Phase, Running, Slot},
 };
 use roadstead_spec::{
-    GroupId, Incarnation, Index, NodeId,
+    GroupId, Incarnation, Index, NodeId, quiet,
     raft::Goal,
     trace::Dispatched,
     wire::{
@@ -154,6 +154,7 @@ impl Shard {
             Ok((incarnation, message)) => {
                 match self.registry.route(group, incarnation, self.ctx.now.0) {
                     Ok(&local) => {
+                        self.disturb(local, quiet::Event::Activity);
                         self.with_raft(local, |it, ctx| it.on_members(ctx, from, message))
                     }
                     Err(_) if message == Members::Ask => {
@@ -189,10 +190,11 @@ impl Shard {
         }
     }
 
-    /// Closes the groups of which this node has not been a member for long enough.
-    pub(super) fn close_removed(&mut self) {
+    /// Closes the groups of which this node has not been a member for long enough. They are `awake`.
+    pub(super) fn close_removed(&mut self, awake: &[Local]) {
         let keep = self.ctx.options.timers.removed_keep.as_millis() as u64;
-        for slot in self.slots.iter_mut().flatten() {
+        for local in awake {
+            let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { continue };
             let Some(replica) = slot.running().and_then(Running::raft) else { continue };
             let is_due =
                 replica.membership.removed_since().is_some_and(|at| self.ctx.now.since(at) >= keep);
@@ -209,7 +211,6 @@ impl Shard {
 
     /// A group that this node is a member of.
     pub(super) fn slot(&self, group: GroupId) -> Option<&Slot> {
-        let (_, _, local) = self.registry.groups().find(|(other, ..)| *other == group)?;
-        self.slots.get(local.0 as usize)?.as_deref().filter(|slot| !slot.is_removed())
+        self.slot_at(*self.registry.mailbox(group)?).filter(|slot| !slot.is_removed())
     }
 }

@@ -11,6 +11,7 @@ use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,
+    quiet::{Event, Rest},
     wire::{ExtendedHeader, WireError},
 };
 use roadstead_store::entry::Entry;
@@ -91,6 +92,18 @@ pub(crate) trait Member {
     fn condition(&self) -> Condition;
     /// Whether somebody waits for an outcome.
     fn is_busy(&self) -> bool;
+    /// Where it stands, unless it has anything to do for which it needs ticks or timers.
+    fn rest(&self, ctx: &Context) -> Option<Rest>;
+    /// The other members.
+    fn others(&self) -> Vec<NodeId>;
+    /// Whether these nodes make a quorum.
+    fn is_quorum(&self, has: &dyn Fn(NodeId) -> bool) -> bool;
+    /// What a frame means to a member that sleeps.
+    fn disturbance(&self, from: NodeId, header: &ExtendedHeader, body: &[u8]) -> Event;
+    /// A member that sleeps, or is about to, has said so.
+    fn hear_sleeper(&mut self, ctx: &Context, from: NodeId);
+    /// It has slept. Its timers go on as if it had heard each member along with its node.
+    fn wake(&mut self, ctx: &mut Context);
     /// The group stops: whoever waits is answered.
     fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection);
     /// The group stops: it returns its share of the shard's quotas.

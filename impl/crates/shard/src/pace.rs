@@ -25,6 +25,8 @@ pub(crate) struct Pace {
     ticks: u64,
     /// Idle groups get a heartbeat at one of so many ticks.
     beat_every: u64,
+    /// Commits of the groups that this node leads: between the last two ticks, and since.
+    commits: (u64, u64),
 }
 
 impl Pace {
@@ -34,8 +36,15 @@ impl Pace {
         self.lateness = if late.min(self.last) >= heartbeat { late.min(self.last) } else { 0 };
         self.last = late;
         self.ticks += 1;
+        self.commits = (self.commits.1, 0);
         let most = timers.election_timeout.as_millis() as u64 / heartbeat / BEATS_PER_TIMEOUT;
         self.beat_every = (leading / BEATS_PER_TICK).clamp(1, most.max(1));
+    }
+
+    /// Counts a commit, and returns how many there are per tick.
+    pub(crate) const fn note_commit(&mut self) -> u64 {
+        self.commits.1 += 1;
+        self.commits.0
     }
 
     /// Milliseconds by which election timeouts are longer.

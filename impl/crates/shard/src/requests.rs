@@ -4,7 +4,7 @@
 use super::{Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked};
 use roadstead_applier::{GroupKey, QueryId};
 use roadstead_base::restore;
-use roadstead_spec::GroupId;
+use roadstead_spec::{GroupId, quiet};
 use roadstead_store::prefix::Local;
 
 impl Shard {
@@ -36,6 +36,7 @@ impl Shard {
         let is_gated = origin == Origin::Client
             && self.is_gated(group, local, request.reply)
             && !restore::is_message(request.operation.for_machine());
+        self.disturb(local, quiet::Event::Check);
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         match slot.running() {
             // Every client waits for a leader, or tries another member.

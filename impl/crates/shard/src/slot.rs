@@ -6,7 +6,9 @@ use super::{
     context::Context,
     io::Lifecycle,
     member::Member,
-    pbft, raft,
+    pbft,
+    quiet::Sleep,
+    raft,
 };
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work};
 use roadstead_base::{response::Rejection, state_machine::StateMachine};
@@ -37,6 +39,12 @@ pub(crate) enum Phase {
     Failed(String),
     /// Its data is being deleted.
     Removing,
+}
+
+impl Phase {
+    pub(crate) fn running(&mut self) -> Option<&mut Running> {
+        if let Self::Running(running) = self { Some(running) } else { None }
+    }
 }
 
 /// What waits for the state machine.
@@ -99,6 +107,7 @@ pub(crate) struct Slot {
     pub(crate) record: GroupRecord,
     pub(crate) key: GroupKey,
     pub(crate) phase: Phase,
+    pub(crate) sleep: Sleep,
     /// A restore has closed the group.
     pub(crate) is_restoring: bool,
     /// The condition that was reported last.
@@ -118,7 +127,8 @@ impl Slot {
             }
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };
-        let mut slot = Self { record, key, phase, is_restoring: false, reported: None };
+        let sleep = Sleep::default();
+        let mut slot = Self { record, key, phase, sleep, is_restoring: false, reported: None };
         slot.report(ctx);
         slot
     }
@@ -173,6 +183,7 @@ impl Slot {
         self.phase = match Running::begin(ctx, &self.record, self.key, *opening, applied) {
             Ok(running) => {
                 ctx.out.lifecycle.push(Lifecycle::Opened(self.record.group));
+                ctx.sleepers.awake.insert(self.key.local);
                 Phase::Running(running)
             }
             Err(reason) => fail(ctx, &self.record, reason),
@@ -191,23 +202,29 @@ impl Slot {
 
     /// Stops the group permanently.
     pub(crate) fn fail(&mut self, ctx: &mut Context, reason: String) {
-        if let Phase::Running(running) = &mut self.phase {
+        if let Phase::Running(_) = self.phase {
             ctx.dump(|| format!("group {} stopped: {reason}", self.record.group));
-            running.member_mut().dismiss(ctx, &Rejection::GroupFailed(reason.clone()));
-            running.member_mut().release(ctx);
         }
+        self.stop(ctx, &Rejection::GroupFailed(reason.clone()));
         self.phase = fail(ctx, &self.record, reason);
         self.report(ctx);
     }
 
     /// Removes the group: whoever waits is answered.
     pub(crate) fn remove(&mut self, ctx: &mut Context) {
-        if let Phase::Running(running) = &mut self.phase {
-            running.member_mut().dismiss(ctx, &Rejection::NoSuchGroup);
-            running.member_mut().release(ctx);
-        }
+        self.stop(ctx, &Rejection::NoSuchGroup);
         self.phase = Phase::Removing;
         self.report(ctx);
+    }
+
+    fn stop(&mut self, ctx: &mut Context, rejection: &Rejection) {
+        let Some(running) = self.running() else { return };
+        running.member_mut().dismiss(ctx, rejection);
+        running.member_mut().release(ctx);
+        ctx.counters.wakes += u64::from(std::mem::take(&mut self.sleep).is_asleep());
+        ctx.sleepers.awake.remove(&self.key.local);
+        // Other members may sleep, and would not miss this one (I-Q1).
+        ctx.nodes.liveness.withdraw();
     }
 
     /// Whether this node only keeps the data of a group that it was taken out of.
@@ -217,7 +234,7 @@ impl Slot {
 
     /// The running group, if it runs.
     pub(crate) fn running(&mut self) -> Option<&mut Running> {
-        if let Phase::Running(running) = &mut self.phase { Some(running) } else { None }
+        self.phase.running()
     }
 
     /// Why a client's request cannot be served here.

@@ -12,6 +12,7 @@ mod lies;
 mod lifecycle;
 mod logs;
 mod machine;
+mod quiet;
 mod requests;
 mod sent;
 mod transfers;
@@ -24,6 +25,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_applier::{Done, Job, Outcome, StateEpoch, Work};
 use roadstead_base::{
+    api_types::Role,
     frame::Frame,
     response::Response,
     settings::{Limits, Timers},
@@ -324,4 +326,30 @@ fn forwarded_writes_end_with_the_connection_that_carried_them() {
     assert_eq!(unknown(vec![write(1, 10), write(2, SMALL_BYTES_MAX + 1)]), [0; 0]);
     assert_eq!(unknown(vec![Input::BulkDown(leader)]), [2]);
     assert_eq!(unknown(vec![Input::AnswersLost(leader)]), [1]);
+}
+
+/// Goal: many busy groups send no messages only to say what is committed. Method: each group gets a
+/// write every 25 ms, which a single group would follow with a notice.
+#[test]
+fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
+    let per_write = |groups: i32| {
+        let mut cluster = Cluster::new(groups, 1_000, 0, 8);
+        cluster.elect(groups as u64, 10_000);
+        let round = |cluster: &mut Cluster| {
+            for Member { shard, inbox, .. } in cluster.members.values_mut() {
+                for group in shard.statuses().iter().filter(|it| it.role == Role::Leader) {
+                    let (operation, deadline) =
+                        (Operation::Write("a".into()), cluster.now.plus(100));
+                    let request = Request { operation, deadline, reply: ReplyTo::Nobody };
+                    inbox.push(Input::Local { group: GroupId::new(group.id).unwrap(), request });
+                }
+            }
+            cluster.run(25);
+            cluster.members.values().map(|it| it.shard.counters().messages_sent).sum::<u64>()
+        };
+        let sent = Vec::from_iter((0..50).map(|_| round(&mut cluster)));
+        (sent[49] - sent[9]) / 40 / groups as u64
+    };
+    // An append and its answer for each follower, and a heartbeat for every four writes.
+    assert_eq!((per_write(1), per_write(100)), (8, 5));
 }

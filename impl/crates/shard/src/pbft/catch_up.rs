@@ -74,6 +74,10 @@ struct InFlight {
 }
 
 impl CatchUp {
+    pub(super) const fn is_idle(&self) -> bool {
+        self.wanted.is_none() && self.in_flight.is_none()
+    }
+
     pub(super) fn want(&mut self, wanted: Position) {
         self.wanted = Some(wanted);
         self.in_flight.take_if(|it| it.fetch.wanted.is_some_and(|other| other != wanted));

@@ -77,6 +77,11 @@ impl Checkpoints {
         Self { durable, ..Self::default() }
     }
 
+    /// Whether none is under way, or overdue.
+    pub(super) fn is_idle(&self) -> bool {
+        self.ordered.is_empty() && self.hashing.is_none() && self.overdue.is_none()
+    }
+
     /// The index of the stable checkpoint.
     pub(super) fn stable(&self) -> Option<Index> {
         self.stable.as_ref().map(|stable| stable.at.index)

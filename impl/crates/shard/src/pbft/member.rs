@@ -20,6 +20,7 @@ use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,
     pbft::{Event, Hard},
+    quiet::{self, Rest},
     trace::PbftFact,
     wire::{
         ExtendedHeader, WireError,
@@ -283,6 +284,34 @@ impl Member for Replica {
             || self.core.has_uncommitted()
     }
 
+    fn rest(&self, ctx: &Context) -> Option<Rest> {
+        super::quiet::rest(self, ctx)
+    }
+
+    fn others(&self) -> Vec<NodeId> {
+        self.core.others().collect()
+    }
+
+    fn is_quorum(&self, has: &dyn Fn(NodeId) -> bool) -> bool {
+        self.core.params.members().iter().filter(|it| has(*it)).count() >= self.core.quorum()
+    }
+
+    // A status that differs ends the rest.
+    fn disturbance(&self, from: NodeId, header: &ExtendedHeader, body: &[u8]) -> quiet::Event {
+        match PbftBody::decode(header, body) {
+            Ok((_, PbftBody::Standing(_))) => quiet::Event::Heartbeat(from),
+            _ => quiet::Event::Activity,
+        }
+    }
+
+    fn hear_sleeper(&mut self, ctx: &Context, from: NodeId) {
+        self.peers.last_heard.entry(from).and_modify(|heard| *heard = ctx.now);
+    }
+
+    fn wake(&mut self, ctx: &mut Context) {
+        super::quiet::wake(self, ctx);
+    }
+
     fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
         self.clients.abandon_bundles(ctx, STOPPED);
         self.clients.intake.dismiss(ctx, rejection);
@@ -329,7 +358,7 @@ impl Member for Replica {
 
 impl Replica {
     /// This member's status message.
-    fn standing(&self) -> Standing {
+    pub(super) fn standing(&self) -> Standing {
         let Hard { view, entered, .. } = self.core.state.hard;
         let Extent { first, last, commit: committed } = self.extent();
         let is_overdue = self.checkpoints.overdue.is_some();

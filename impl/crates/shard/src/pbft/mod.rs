@@ -23,6 +23,7 @@ mod fetch_server;
 mod log;
 mod member;
 mod peers;
+mod quiet;
 mod receive;
 mod record;
 mod send;

@@ -84,6 +84,10 @@ impl Outgoing {
 }
 
 impl StateSender {
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether a member waits for a snapshot, which takes a checkpoint.
     pub(super) fn wants_checkpoint(&self) -> bool {
         self.0.iter().any(|it| it.snapshot.is_none())
@@ -202,6 +206,10 @@ impl Incoming {
 }
 
 impl StateReceiver {
+    pub(super) const fn is_idle(&self) -> bool {
+        self.incoming.is_none()
+    }
+
     pub(super) fn tick(&mut self, ctx: &mut Context, core: &Core, needs_state: bool) {
         let (now, timeout) = (ctx.now, timeout_ms(ctx));
         let pulling = self.incoming.as_ref().filter(|it| it.staged.is_none());

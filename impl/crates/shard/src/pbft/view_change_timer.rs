@@ -74,6 +74,16 @@ impl ViewChangeTimer {
         self.relayed.entry(by).or_insert((bundle, now));
     }
 
+    /// Whether it waits for no bundle of another member, and has no reason to resign.
+    pub(super) fn is_idle(&self) -> bool {
+        self.relayed.is_empty() && !self.is_slow
+    }
+
+    /// Nothing was open while the member slept.
+    pub(super) const fn on_wake(&mut self, now: Millis) {
+        self.idle = now;
+    }
+
     /// Whether nothing was committed for a whole tick.
     pub(super) fn is_stalled(&self) -> bool {
         self.ticks_since_commit > 1

@@ -6,13 +6,19 @@ use crate::{context::Context, timers::Millis};
 use roadstead_spec::{Index, raft::Event};
 
 /// How long a leader waits for a proposal that would carry the commit index.
-const DELAY_MS: u64 = 2;
+const DELAY_MS_MIN: u64 = 2;
+const DELAY_MS_MAX: u64 = 20;
+/// So many commits of a node per tick allow a millisecond of that. Notices would double the messages
+/// of many busy groups, and cost a few nothing.
+const COMMITS_PER_MS: u64 = 5;
 
 /// The commit index that a leader has sent to all followers, and when the next one is due.
 #[derive(Debug, Default)]
 pub(super) struct CommitNotice {
     told: Index,
     due: Option<Millis>,
+    /// When the last appends went to all followers.
+    broadcast: Millis,
 }
 
 impl CommitNotice {
@@ -21,9 +27,12 @@ impl CommitNotice {
         let has_followers =
             core.state.as_leader().is_some_and(|it| it.peers.iter().next().is_some());
         if has_broadcast || !has_followers {
-            (self.told, self.due) = (core.state.commit, None);
+            *self = Self { told: core.state.commit, due: None, broadcast: ctx.now };
         } else if self.due.is_none() && self.told < core.state.commit {
-            self.due = Some(ctx.now.plus(DELAY_MS));
+            // On a loaded node clients take about as long for their next writes as commits do.
+            let expected = 2 * ctx.now.since(self.broadcast);
+            let delay = expected.min(ctx.pace.note_commit() / COMMITS_PER_MS);
+            self.due = Some(ctx.now.plus(delay.clamp(DELAY_MS_MIN, DELAY_MS_MAX)));
             self.arm(ctx, core);
         }
     }
@@ -35,6 +44,10 @@ impl CommitNotice {
             self.due = Some(ctx.now);
             self.arm(ctx, core);
         }
+    }
+
+    pub(super) const fn is_due(&self) -> bool {
+        self.due.is_some()
     }
 
     /// The event that sends the notice, if it is due.

@@ -88,8 +88,18 @@ impl ElectionTimer {
     }
 
     pub(super) fn reset(&mut self, ctx: &mut Context, core: &Core) {
-        self.minimum = ctx.now.plus(shortest_wait(ctx));
+        self.minimum = ctx.now.plus(ctx.shortest_wait());
         self.draw(ctx, core);
+        self.arm(ctx, core);
+    }
+
+    /// After sleep: the timeouts count from `heard`. Their random part is still ahead, however late
+    /// it is, or all who wake together would campaign together.
+    pub(super) fn resume(&mut self, ctx: &mut Context, core: &Core, heard: Millis) {
+        let passed = ctx.now.since(heard).min(ctx.shortest_wait());
+        self.reset(ctx, core);
+        self.minimum.0 -= passed;
+        self.deadline.0 -= passed;
         self.arm(ctx, core);
     }
 
@@ -100,7 +110,7 @@ impl ElectionTimer {
     /// Draws the next deadline: one to two election timeouts (Raft paper §5.2), or more with
     /// backoff. A member whose disk runs full, or whose node stops, lets the others go first.
     pub(super) fn draw(&mut self, ctx: &mut Context, core: &Core) {
-        let configured = shortest_wait(ctx);
+        let configured = ctx.shortest_wait();
         let is_unfit = ctx.space.is_short() || ctx.is_stopping;
         let late = if is_unfit && !core.leads() { 2 * configured } else { 0 };
         // Each election has raised the term, and the last one is still open.
@@ -177,9 +187,4 @@ impl ElectionTimer {
             }
         }
     }
-}
-
-/// The shortest silence after which a leader may be gone.
-fn shortest_wait(ctx: &Context) -> u64 {
-    ctx.election_ms() + ctx.pace.extra_wait()
 }

@@ -16,9 +16,10 @@ use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId, lease,
     outbox::Ticket,
+    quiet::{self, Rest},
     raft::{Event, Role},
     trace::Fact,
-    wire::{ExtendedHeader, WireError},
+    wire::{ExtendedHeader, MessageType, WireError},
 };
 use roadstead_store::entry::Entry;
 
@@ -263,6 +264,32 @@ impl Member for Replica {
 
     fn is_busy(&self) -> bool {
         !self.intake.is_empty() || self.proposals.len() > 0 || self.outbox.pending() > 0
+    }
+
+    fn rest(&self, ctx: &Context) -> Option<Rest> {
+        super::quiet::rest(self, ctx)
+    }
+
+    fn others(&self) -> Vec<NodeId> {
+        self.core.config().members().filter(|member| *member != self.core.state.id).collect()
+    }
+
+    fn is_quorum(&self, has: &dyn Fn(NodeId) -> bool) -> bool {
+        self.core.config().is_quorum(has)
+    }
+
+    // Heartbeats go on until the last follower sleeps. An append that brings anything ends the rest.
+    fn disturbance(&self, _: NodeId, header: &ExtendedHeader, _: &[u8]) -> quiet::Event {
+        match header.message_type {
+            MessageType::AppendEntries | MessageType::AppendEntriesResponse => quiet::Event::Check,
+            _ => quiet::Event::Activity,
+        }
+    }
+
+    fn hear_sleeper(&mut self, _: &Context, _: NodeId) {}
+
+    fn wake(&mut self, ctx: &mut Context) {
+        super::quiet::wake(self, ctx);
     }
 
     fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {

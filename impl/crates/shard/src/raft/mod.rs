@@ -15,6 +15,7 @@ mod log;
 mod member;
 pub(crate) mod membership;
 mod proposals;
+mod quiet;
 mod receive;
 pub(crate) mod records;
 mod replication;

@@ -21,7 +21,7 @@ use roadstead_base::{
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{
-        Header, Lane, Version,
+        Header, Lane, MessageType, Version,
         body::{Consistency, PbftBody, Route},
     },
 };
@@ -267,7 +267,9 @@ impl Group {
         self.sent.clear();
         self.pass(2_000);
         let idle = ["Heartbeat", "AppendEntries", "AppendEntriesResponse", "Standing"];
-        let needless = self.sent.iter().find(|sent| !idle.contains(&&*sent.name));
+        let quiet = ["NodeHeartbeat", "Sleep", "Asleep", "Wake"];
+        let is_idle = |sent: &Sent| idle.iter().chain(&quiet).any(|name| *name == sent.name);
+        let needless = self.sent.iter().find(|sent| !is_idle(sent));
         assert!(needless.is_none(), "{needless:?}");
         for node in self.nodes() {
             let read = self.read(node, Consistency::Stale);
@@ -334,9 +336,13 @@ impl Group {
         });
         let Some(change) = &self.change else { return frames };
         let mut changed = Vec::new();
-        for Frame { header, body, .. } in frames {
-            let Header::Extended(header) = header else { panic!("no pbft group") };
-            let (_, body) = PbftBody::decode(&header, &body).unwrap();
+        for frame in frames {
+            let Header::Extended(header) = frame.header else { panic!("no pbft group") };
+            if header.message_type == MessageType::Quiet {
+                changed.push(frame);
+                continue;
+            }
+            let (_, body) = PbftBody::decode(&header, &frame.body).unwrap();
             change(from, body, &mut |body| changed.extend(encoded(from, to, &body)));
         }
         changed

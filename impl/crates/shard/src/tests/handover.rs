@@ -4,7 +4,7 @@ use super::{Cluster, Input, Member, Millis, NODES};
 use crate::NotPassedOn;
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::{FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER},
+    wire::{FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER, body::FEATURE_QUIET},
 };
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ impl Cluster {
         self.members.insert(node, gone);
     }
 
-    fn run(&mut self, for_ms: u64) {
+    pub(super) fn run(&mut self, for_ms: u64) {
         let until = self.now.plus(for_ms);
         while self.now < until {
             self.step();
@@ -64,7 +64,7 @@ impl Cluster {
 }
 
 pub(super) fn up(peer: NodeId) -> [Input; 2] {
-    let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS;
+    let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS | FEATURE_QUIET;
     [Input::Introduced { peer, features }, Input::PeerUp(peer)]
 }
 

@@ -98,10 +98,11 @@ fn writes_of_one_turn_share_their_messages(kind: Kind) {
     for (name, count) in expected {
         assert_eq!(group.sent(name).len(), *count, "{name}");
     }
+    group.sent.retain(|sent| sent.name != "NodeHeartbeat");
     let sent = group.sent.iter().filter(|sent| sent.from == leader).count() as u64;
     let received = group.sent.iter().filter(|sent| sent.to == leader).count() as u64;
     assert_eq!(counted(&group), (before.0 + sent, before.1 + received));
-    between(20, group.sent.iter().filter(|it| (it.from, it.to) == (leader, follower)).count(), 24);
+    between(12, group.sent.iter().filter(|it| (it.from, it.to) == (leader, follower)).count(), 18);
     assert_eq!(
         group.hosts[&follower]
             .asked(&format!("Apply({} ", if kind == Kind::Pbft { 52 } else { 50 })),

@@ -6,7 +6,7 @@ use roadstead_spec::{
     raft::Message,
     wire::{
         Header, Lane, Limits, MessageType,
-        body::{PbftBody, RaftBody, StateTransfer},
+        body::{PbftBody, QuietBody, RaftBody, StateTransfer},
     },
 };
 
@@ -45,6 +45,10 @@ pub(super) fn name(frame: &Frame) -> String {
             PbftBody::State(said) => variant(said),
             body => variant(body),
         },
+        MessageType::Quiet => {
+            let message = QuietBody::decode(header, &frame.body).unwrap().1.message;
+            message.map_or("NodeHeartbeat".into(), variant)
+        }
         other => variant(other),
     }
 }

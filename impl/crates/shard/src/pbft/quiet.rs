@@ -1,0 +1,50 @@
+//! When a PBFT member may [sleep](crate::quiet), and how its timers go on afterwards.
+//!
+//! A primary that lies gains nothing by it. A backup sleeps only where a quorum reports to stand,
+//! and not while it waits for any request: with that it wakes the others, as it would complain to
+//! them.
+
+use super::Replica;
+use crate::{condition::Level, context::Context, member::Member};
+use roadstead_spec::{NodeId, pbft::Phase, quiet::Rest, wire::body::Standing};
+
+/// See [`Member::rest`].
+pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
+    let Replica { core, checkpoints, log, .. } = replica;
+    let is_idle = !replica.is_busy()
+        && replica.apply.applied.index == core.committed()
+        && replica.batcher.queue.is_empty()
+        && replica.timer.is_idle()
+        && replica.catch_up.is_idle()
+        && checkpoints.is_idle()
+        && replica.state_sender.is_idle()
+        && replica.state_receiver.is_idle()
+        && replica.lag.level() == Level::KeepsUp
+        && !replica.is_checkpoint_wanted()
+        && !replica.wants_checkpoint(ctx);
+    let must_act = core.leads()
+        && (core.state.phase == Phase::Active { resumed: true }
+            || checkpoints.requested
+            || checkpoints.is_due(ctx, core, log, false));
+    if !is_idle || must_act || !is_agreed(replica, ctx) {
+        return None;
+    }
+    Some(Rest { leader: replica.leader()?, term: core.view(), last: core.committed() })
+}
+
+/// Whether a quorum stands where this member does, and nobody who is connected stands elsewhere.
+fn is_agreed(replica: &Replica, ctx: &Context) -> bool {
+    let place = |it: &Standing| (it.view, it.entered, it.committed, it.last);
+    let (own, standings) = (place(&replica.standing()), replica.peers.standings.iter());
+    let equal = standings.clone().filter(|(_, it)| place(it) == own).count();
+    let differs = |(id, it): (&NodeId, &Standing)| place(it) != own && ctx.links.contains(id);
+    equal + 1 >= replica.core.quorum() && !standings.clone().any(differs)
+}
+
+/// See [`Member::wake`].
+pub(super) fn wake(replica: &mut Replica, ctx: &Context) {
+    replica.timer.on_wake(ctx.now);
+    for (member, last_heard) in &mut replica.peers.last_heard {
+        *last_heard = ctx.node_heard(*member).unwrap_or_default().max(*last_heard);
+    }
+}

@@ -1,0 +1,50 @@
+//! When a Raft member may [sleep](crate::quiet), and how its timers go on afterwards.
+
+use super::Replica;
+use crate::{condition::Level, context::Context, member::Member, timers::Millis};
+use roadstead_spec::{
+    quiet::Rest,
+    raft::{Event, Role},
+};
+
+/// See [`Member::rest`].
+pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
+    let Replica { core, apply, .. } = replica;
+    let (state, last) = (&core.state, core.state.log.last());
+    let is_settled = match &state.role {
+        Role::Leader(leader) => leader.heir.is_none() && leader.reads.is_empty(),
+        Role::Follower { heard, .. } => *heard,
+        Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Recovering(_) => false,
+    };
+    let is_idle = is_settled
+        && (state.commit, apply.applied.index) == (last, last)
+        && replica.leader_commit <= last
+        && !replica.is_busy()
+        && !state.is_changing()
+        && !replica.commit_notice.is_due()
+        && replica.replication.len() == 0
+        && !replica.sending.is_active()
+        && !replica.receiving.is_active()
+        && replica.lag.level() == Level::KeepsUp
+        && !replica.wants_checkpoint(ctx)
+        // A disk that runs full is reported in answer to heartbeats.
+        && !ctx.space.is_short();
+    let condition = is_idle.then(|| replica.condition()).filter(|it| it.trouble.is_none())?;
+    Some(Rest { leader: condition.leader?, term: state.hard.term, last })
+}
+
+/// See [`Member::wake`].
+pub(super) fn wake(replica: &mut Replica, ctx: &mut Context) {
+    let is_up = |node| ctx.nodes.liveness.is_up(node);
+    let has_lost_quorum = replica.leads() && !replica.core.config().is_quorum(is_up);
+    let heard = replica.core.state.leader().and_then(|leader| ctx.node_heard(leader));
+    let mut heard = heard.unwrap_or(ctx.now);
+    if has_lost_quorum {
+        // One check of the quorum forgets who was heard before the sleep, and the next one is soon.
+        replica.step(ctx, Event::ElectionTimeout);
+        heard = Millis(0);
+    }
+    replica.election.resume(ctx, &replica.core, heard);
+    let minimum = replica.election.minimum_timeout(ctx.now);
+    replica.step(ctx, minimum);
+}

@@ -1,0 +1,194 @@
+//! Tests of groups that sleep.
+
+use super::{
+    Cluster,
+    group::{GROUP, Group, Kind, between, on},
+};
+use crate::{Input, Shard};
+use roadstead_spec::{NodeId, wire::body::Consistency};
+use roadstead_store::space::Room;
+
+on! {
+    an_idle_group_sends_nothing: Raft Pbft;
+    the_first_write_takes_no_longer: Raft Pbft;
+    a_stale_read_wakes_nobody: Raft Pbft;
+    a_silent_leader_is_replaced_as_soon_as_an_awake_one: Raft Pbft;
+    a_leader_that_stops_on_a_running_node_is_replaced: Raft Pbft;
+    a_leader_without_a_quorum_says_so: Raft Pbft;
+    a_member_that_was_away_catches_up: Raft Pbft;
+    a_member_that_wakes_alone_deposes_nobody: Raft Pbft;
+    a_member_of_an_older_release_keeps_its_group_awake: Raft Pbft;
+    lost_questions_and_answers_only_delay_sleep: Raft Pbft;
+}
+
+fn asleep(shard: &Shard) -> u64 {
+    shard.counters().sleeps - shard.counters().wakes
+}
+
+fn all_sleep(group: &Group) -> bool {
+    group.nodes().iter().all(|node| asleep(&group.hosts[node].shard) == 1)
+}
+
+fn sleeping(kind: Kind) -> Group {
+    let mut group = Group::new(kind);
+    group.fill(1, 10);
+    group.within(2_500, all_sleep);
+    group.pass(5_000);
+    group.sent.clear();
+    group
+}
+
+fn an_idle_group_sends_nothing(kind: Kind) {
+    let mut group = sleeping(kind);
+    group.pass(30_000);
+    assert_eq!(group.sent("NodeHeartbeat").len(), group.sent.len());
+    for node in group.nodes() {
+        assert_eq!(group.status(node).leader, Some(group.leader.0));
+    }
+    group.rests_with(1);
+}
+
+fn the_first_write_takes_no_longer(kind: Kind) {
+    for through_leader in [true, false] {
+        let mut group = sleeping(kind);
+        let node = if through_leader { group.leader } else { group.follower };
+        let [first, second] = [(); 2].map(|()| {
+            let write = group.write(node, "a");
+            let took = group.within(200, |group| group.answers[write].is_some());
+            group.pass(200);
+            took
+        });
+        assert_eq!(first, second);
+        group.rests_with(3);
+    }
+}
+
+fn a_stale_read_wakes_nobody(kind: Kind) {
+    let mut group = sleeping(kind);
+    let read = group.read(group.follower, Consistency::Stale);
+    assert_eq!(group.count(read, 20), 1);
+    assert!(all_sleep(&group));
+    let read = group.read(group.follower, Consistency::Linearizable);
+    assert_eq!(group.count(read, 80), 1);
+}
+
+fn has_new_leader(group: &Group) -> bool {
+    group.status(group.follower).leader.is_some_and(|leader| leader != group.leader.0)
+}
+
+fn a_silent_leader_is_replaced_as_soon_as_an_awake_one(kind: Kind) {
+    let mut group = sleeping(kind);
+    group.host(group.leader).is_paused = true;
+    between(900, group.within(2_300, has_new_leader), 2_300);
+}
+
+fn a_leader_that_stops_on_a_running_node_is_replaced(kind: Kind) {
+    let mut group = sleeping(kind);
+    let now = group.now;
+    group.host(group.leader).shard.remove(now, GROUP);
+    group.within(2_500, has_new_leader);
+}
+
+fn a_leader_without_a_quorum_says_so(kind: Kind) {
+    let mut group = sleeping(kind);
+    group.host(group.follower).is_paused = true;
+    group.host(group.third).is_paused = true;
+    group.within(2_500, |group| group.status(group.leader).leader.is_none());
+}
+
+fn a_member_that_was_away_catches_up(kind: Kind) {
+    let mut group = sleeping(kind);
+    group.disconnect(group.third);
+    group.pass(100);
+    group.fill(2, 10);
+    group.within(3_500, all_sleep);
+    group.connect(group.third);
+    group.level(1_000);
+    group.within(3_500, all_sleep);
+    assert_eq!(group.leads(), Some(group.leader));
+    group.rests_with(3);
+}
+
+fn a_member_that_wakes_alone_deposes_nobody(kind: Kind) {
+    let mut group = sleeping(kind);
+    let (follower, leader, epoch) =
+        (group.follower, group.leader, group.status(group.leader).epoch);
+    group.lose(|sent| sent.name == "Wake");
+    group.host(follower).inbox.push(Input::PeerUp(leader));
+    group.within(200, |group| !all_sleep(group));
+    group.within(5_000, all_sleep);
+    assert_eq!((group.leads(), group.status(follower).epoch), (Some(leader), epoch));
+}
+
+fn a_member_of_an_older_release_keeps_its_group_awake(kind: Kind) {
+    let mut group = sleeping(kind);
+    let old = group.third;
+    group.lose(move |sent| {
+        sent.from == old && ["NodeHeartbeat", "Asleep", "Wake"].contains(&&*sent.name)
+    });
+    for node in group.nodes().into_iter().filter(|node| *node != old) {
+        let hello = [Input::Introduced { peer: old, features: 0 }, Input::PeerUp(old)];
+        group.host(node).inbox.extend(hello);
+    }
+    group.pass(5_000);
+    group.sent.clear();
+    group.pass(5_000);
+    assert_eq!(asleep(&group.hosts[&group.leader].shard), 0);
+    let quiet = ["NodeHeartbeat", "Sleep", "Asleep", "Wake"];
+    assert!(group.sent.iter().all(|sent| sent.to != old || !quiet.contains(&&*sent.name)));
+    assert_eq!(group.leads(), Some(group.leader));
+}
+
+fn lost_questions_and_answers_only_delay_sleep(kind: Kind) {
+    for lost in ["Sleep", "Asleep"] {
+        let mut group = sleeping(kind);
+        let third = group.third;
+        group.lose(move |sent| sent.name == lost && [sent.from, sent.to].contains(&third));
+        group.fill(1, 10);
+        group.pass(10_000);
+        assert_eq!(asleep(&group.hosts[&group.leader].shard), 0, "{lost}");
+        assert_eq!(group.leads(), Some(group.leader), "{lost}");
+        group.lose(|_| false);
+        group.within(1_500, all_sleep);
+    }
+}
+
+#[test]
+fn a_disk_that_runs_full_wakes_the_leader() {
+    let mut group = sleeping(Kind::Raft);
+    let now = group.now;
+    group.host(group.follower).shard.set_room(now, Room::Full);
+    group.within(500, |group| !group.sent("NoSpace").is_empty());
+}
+
+/// Goal: a primary cannot hide behind sleep. Method: it hears no request, and goes on asking.
+#[test]
+fn a_primary_that_sleeps_through_a_request_is_replaced() {
+    let mut group = sleeping(Kind::Pbft);
+    let primary = group.leader;
+    group.lose(move |sent| {
+        sent.to == primary && !["NodeHeartbeat", "Standing"].contains(&&*sent.name)
+    });
+    let write = group.write(group.follower, "a");
+    assert_eq!(group.count(write, 7_000), 2);
+    assert_eq!(group.status(group.third).epoch, 2);
+}
+
+#[test]
+fn the_groups_of_a_dead_node_wake_in_portions_and_elect() {
+    let mut cluster = Cluster::new(1_500, 1_000, 10, 7);
+    cluster.elect(1_500, 30_000);
+    cluster.run(2_500);
+    assert!(cluster.members.values().all(|member| asleep(&member.shard) == 1_500));
+    cluster.kill_a_leader();
+    cluster.elect(1_500, 5_000);
+    cluster.run(2_500);
+    let (&node, member) = cluster.members.iter_mut().next().unwrap();
+    assert_eq!(asleep(&member.shard), 1_500);
+
+    let other = (1..=3).map(NodeId).find(|it| *it != node && cluster.members.contains_key(it));
+    cluster.members.retain(|it, _| *it == node);
+    cluster.members.get_mut(&node).unwrap().inbox.push(Input::PeerUp(other.unwrap()));
+    cluster.run(100);
+    assert_eq!(asleep(&cluster.members[&node].shard), 1_000);
+}
