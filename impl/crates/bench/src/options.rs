@@ -58,6 +58,12 @@ pub(super) struct Options {
     /// Share of the requests that read, 0 to 1 [default: 0]
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub(super) read_share: Option<f64>,
+    /// etcd targets: each read is a page of so many keys from its key on, with the count of the rest
+    #[arg(long, value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) page: Option<u32>,
+    /// etcd targets: each put is a transaction with a comparison that holds [default: false]
+    #[arg(long, value_name = "BOOL")]
+    pub(super) conditional: Option<bool>,
     /// What reads promise [default: linearizable]
     #[arg(long, value_enum)]
     pub(super) consistency: Option<ReadConsistency>,

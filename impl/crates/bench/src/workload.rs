@@ -30,6 +30,12 @@ pub(super) struct Workload {
     pub(super) service: Option<String>,
     /// Share of reads.
     pub(super) read_share: f64,
+    /// Keys that a read asks for, unless that is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) page: Option<u32>,
+    /// Whether a put comes with a comparison.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) conditional: bool,
     /// What reads promise.
     pub(super) consistency: ReadConsistency,
     /// Length of a key.
@@ -120,6 +126,12 @@ impl Workload {
                         .to_owned(),
                 ));
             }
+            Protocol::Native if options.page.is_some() || options.conditional.is_some() => {
+                return Err(Failure::Usage(
+                    "--page and --conditional are for etcd targets; write --target etcd://HOST:PORT"
+                        .to_owned(),
+                ));
+            }
             Protocol::Native => None,
             Protocol::Etcd => Some(options.endpoint_mode.unwrap_or(EndpointMode::Leader)),
         };
@@ -134,6 +146,8 @@ impl Workload {
                 .filter(|it| *it != roadstead_services::DEFAULT)
                 .map(str::to_owned),
             read_share: options.read_share.unwrap_or(0.0),
+            page: options.page,
+            conditional: options.conditional.unwrap_or(false),
             consistency: options.consistency.unwrap_or(ReadConsistency::Linearizable),
             key_bytes,
             keys,
@@ -191,11 +205,13 @@ impl Workload {
             ReadConsistency::Linearizable => "linearizable",
             ReadConsistency::Serializable => "serializable",
         };
+        let gets = self.page.map_or("gets".to_owned(), |keys| format!("pages of {keys} keys"));
+        let puts = if self.conditional { "conditional puts" } else { "puts" };
         match self.read_share {
             _ if let Some(service) = &self.service => format!("{service} transfers"),
-            0.0 => "puts".to_owned(),
-            1.0 => format!("{consistency} gets"),
-            share => format!("{:.0} % {consistency} gets, rest puts", share * 100.0),
+            0.0 => puts.to_owned(),
+            1.0 => format!("{consistency} {gets}"),
+            share => format!("{:.0} % {consistency} {gets}, rest {puts}", share * 100.0),
         }
     }
 

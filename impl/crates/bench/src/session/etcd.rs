@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-use roadstead_proto::etcdserverpb::{PutRequest, RangeRequest, kv_client::KvClient};
+use bytes::Bytes;
+use roadstead_proto::etcdserverpb::{
+    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    compare::{CompareResult, CompareTarget, TargetUnion},
+    kv_client::KvClient,
+    request_op,
+};
 use tokio::time::timeout;
 use tonic::{
     Code, Status,
@@ -32,6 +38,8 @@ pub(in super::super) struct EtcdSessions {
     groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
     version: String,
     timeout: Duration,
+    page: Option<u32>,
+    conditional: bool,
 }
 
 impl EtcdSessions {
@@ -52,7 +60,15 @@ impl EtcdSessions {
             }
             used.push((endpoint, channels));
         }
-        Ok(Self { used, groups: leaders.groups, version: leaders.version, timeout })
+        let Workload { page, conditional, .. } = *workload;
+        Ok(Self {
+            used,
+            groups: leaders.groups,
+            version: leaders.version,
+            timeout,
+            page,
+            conditional,
+        })
     }
 
     /// The endpoints that take requests.
@@ -80,6 +96,8 @@ impl Sessions for EtcdSessions {
             kv: KvClient::new(channel.clone()),
             group: group.clone(),
             timeout: self.timeout,
+            page: self.page,
+            conditional: self.conditional,
         }
     }
 }
@@ -109,6 +127,8 @@ pub(in super::super) struct EtcdSession {
     kv: KvClient<Channel>,
     group: Option<MetadataValue<Ascii>>,
     timeout: Duration,
+    page: Option<u32>,
+    conditional: bool,
 }
 
 impl EtcdSession {
@@ -126,6 +146,10 @@ impl Ask for EtcdSession {
         // Cheap: a channel is a handle, and each call needs one of its own.
         let mut kv = self.kv.clone();
         let (is_write, outcome) = match request {
+            Request::Put { key, value } if self.conditional => {
+                let txn = self.request(conditional_put(key.into(), value));
+                (true, timeout(self.timeout, kv.txn(txn)).await.map(|answer| answer.map(|_| ())))
+            }
             Request::Put { key, value } => {
                 let put =
                     self.request(PutRequest { key: key.into(), value, ..PutRequest::default() });
@@ -135,6 +159,8 @@ impl Ask for EtcdSession {
                 let serializable = consistency == ReadConsistency::Serializable;
                 let range = self.request(RangeRequest {
                     key: key.into(),
+                    range_end: self.page.map_or(Bytes::new(), |_| Bytes::from_static(&[0])),
+                    limit: self.page.map_or(0, i64::from),
                     serializable,
                     ..RangeRequest::default()
                 });
@@ -155,6 +181,20 @@ impl Ask for EtcdSession {
             text: text(&status),
         })
     }
+}
+
+/// A put behind a comparison of its key's revision, as Kubernetes updates an object.
+fn conditional_put(key: Bytes, value: Bytes) -> TxnRequest {
+    let compare = Compare {
+        key: key.clone(),
+        result: CompareResult::Less.into(),
+        target: CompareTarget::Mod.into(),
+        target_union: Some(TargetUnion::ModRevision(i64::MAX)),
+        ..Compare::default()
+    };
+    let put = request_op::Request::RequestPut(PutRequest { key, value, ..PutRequest::default() });
+    let success = vec![RequestOp { request: Some(put) }];
+    TxnRequest { compare: vec![compare], success, failure: Vec::new() }
 }
 
 /// Whether a put that ended so may have been committed. Of *Unavailable*, only what etcd says
