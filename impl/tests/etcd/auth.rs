@@ -394,3 +394,19 @@ on_both_protocols! {
     users_hold_everywhere,
     sessions_are_those_with_etcd,
 }
+
+#[tokio::test]
+async fn a_login_waits_for_a_leader() {
+    let mut cluster = Cluster::with(Protocol::Raft, Duration::from_secs(20)).await;
+    let client = crate::users::Client::at(&cluster, NODES[0]).await;
+    client.turn_users_on().await;
+    cluster.stop_node(NODES[1]).await;
+    cluster.stop_node(NODES[2]).await;
+    until("no leader", || async { cluster.leader_now(1).await.is_none().then_some(()) }).await;
+    let mut login = std::pin::pin!(client.login("root"));
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut login).await;
+    assert!(early.is_err(), "it is answered without a quorum");
+    let (root, ()) = tokio::join!(login, cluster.start_node(NODES[1]));
+    assert!(root.token.is_some());
+    cluster.shutdown().await;
+}

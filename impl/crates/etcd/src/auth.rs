@@ -48,14 +48,14 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
         let by = self.0.password_account(&request);
-        let group = Asked::of(&request, &self.0.policy)?.group;
+        let Asked { group, timeout, require_leader, .. } = Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked { timeout, require_leader, ..Asked::by_this_node() };
         let pb::AuthenticateRequest { name, password } = request.into_inner();
-        let (header, token) = match group {
-            Some(group) if self.has_logins_of_its_own(group).await => {
-                self.login_at(group, &by, name, password).await?
-            }
-            _ => self.login(&by, name, password).await?,
+        let group = match group {
+            Some(group) if self.has_logins_of_its_own(group).await => group,
+            _ => self.0.first_group()?,
         };
+        let (header, token) = self.login(asked, group, &by, name, password).await?;
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
 

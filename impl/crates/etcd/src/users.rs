@@ -104,19 +104,12 @@ impl Etcd {
         join_all(self.0.other_groups().into_iter().map(hurry)).await;
     }
 
-    /// A token for a password.
-    pub(super) async fn login(
-        &self,
-        by: &Account,
-        name: String,
-        password: String,
-    ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
-        self.login_at(self.0.first_group()?, by, name, password).await
-    }
-
     /// Before a login: a token of a key that is about to be replaced would end within seconds.
     pub async fn replace_due_key(&self, group: GroupId) -> Result<(), Status> {
-        let asked = &Asked::by_this_node();
+        self.replace_key_if_due(&Asked::by_this_node(), group).await
+    }
+
+    async fn replace_key_if_due(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
         let version = self.users_version(asked, group, false).await?;
         if needs_key(version) && !matches!(version.origin(), Some(Origin::Copy(_))) {
             let _ = if self.0.first_group().is_ok_and(|first| first == group) {
@@ -128,17 +121,17 @@ impl Etcd {
         Ok(())
     }
 
-    /// Logs in by the users of one group.
-    pub(super) async fn login_at(
+    /// Logs in by the users of one group. This node asks, and waits for a leader as the client would.
+    pub(super) async fn login(
         &self,
+        asked: &Asked,
         group: GroupId,
         by: &Account,
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let request = Request::Auth(AuthRequest::Login(name.clone()));
-        let asked = &Asked::by_this_node();
-        self.replace_due_key(group).await?;
+        self.replace_key_if_due(asked, group).await?;
         let (header, answer) =
             answer(&self.0.query_anywhere(asked, group, &request, false).await?)?;
         let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;
