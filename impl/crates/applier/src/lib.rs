@@ -60,7 +60,7 @@ pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
 pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};
 #[doc(hidden)]
-pub use transaction::read_state;
+pub use {thread::lower_priority, transaction::read_state};
 
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.

@@ -173,7 +173,8 @@ fn background_threads(
 
 /// Lowers this thread's priority, so that it gets a third of what others get of a busy processor.
 /// Only on Linux threads have priorities of their own. If it fails they share equally.
-fn lower_priority() {
+#[doc(hidden)]
+pub fn lower_priority() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 5);
 }

@@ -54,6 +54,7 @@ pub(super) async fn save(
     let (sender, mut records) = mpsc::channel(RECORDS_MAX);
     // After an error the backup lacks its end, by which the client knows.
     let write = move || {
+        roadstead_node::lower_priority();
         let mut writer = Writer::new(Answering(sender))?;
         saving.write_to(&mut writer)?;
         writer.finish().map(drop)

@@ -43,3 +43,5 @@ pub use members::Remembered;
 #[doc(hidden)]
 pub use open::open;
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
+#[doc(hidden)]
+pub use roadstead_applier::lower_priority;

@@ -57,7 +57,10 @@ pub fn keep_schedule(
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         node.set_last_backup(since_1970());
         let span = tracing::Span::current();
-        let run = move || span.in_scope(|| runtime.block_on(schedule.run(&node)));
+        let run = move || {
+            crate::lower_priority();
+            span.in_scope(|| runtime.block_on(schedule.run(&node)))
+        };
         std::thread::Builder::new().name("backups".to_owned()).spawn(run).map(drop)
     })
 }
