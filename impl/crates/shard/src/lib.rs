@@ -317,7 +317,7 @@ impl Shard {
                 self.announce(peer);
                 let leads = self.counts().leading > 0;
                 self.ctx.targets.up(self.ctx.now, peer, leads);
-                self.for_each_raft(|replica, ctx| replica.reachable(ctx, peer));
+                self.for_each(|replica, ctx| replica.reachable(ctx, peer));
             }
             Input::PeerDown(peer) => {
                 self.ctx.links.remove(&peer);

@@ -68,6 +68,8 @@ pub(crate) trait Member {
     fn on_timer(&mut self, ctx: &mut Context);
     /// A permit is free for the campaign that the group had asked for.
     fn campaign(&mut self, ctx: &mut Context);
+    /// The connection to a peer stands, again or for the first time.
+    fn reachable(&mut self, ctx: &mut Context, peer: NodeId);
     /// The connection to a member broke: what was on its way may be lost.
     fn unreachable(&mut self, ctx: &mut Context, peer: NodeId);
     /// The same of the connection for bulk data.

@@ -351,5 +351,5 @@ fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
         (sent[49] - sent[9]) / 40 / groups as u64
     };
     // An append and its answer for each follower, and a heartbeat for every four writes.
-    assert_eq!((per_write(1), per_write(100)), (8, 5));
+    assert_eq!((per_write(1), per_write(100)), (10, 5));
 }

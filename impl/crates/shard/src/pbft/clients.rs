@@ -115,8 +115,8 @@ impl Clients {
         to.iter().for_each(|to| core.send(ctx, *to, lane, &PbftBody::Requests(&packed)));
     }
 
-    /// The new primary gets the bundles that are not in the log.
-    pub(super) fn on_new_view(&self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
+    /// The primary is new, or newly connected: it gets the bundles that are not in the log.
+    pub(super) fn resubmit(&self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
         self.bundles.unlogged().for_each(|bundle| self.submit(ctx, core, batcher, bundle.to_vec()));
     }
 

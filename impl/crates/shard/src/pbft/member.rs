@@ -218,6 +218,13 @@ impl Member for Replica {
 
     fn campaign(&mut self, _: &mut Context) {}
 
+    // A bundle that the primary never got would be repeated only along with a complaint.
+    fn reachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        if peer == self.core.primary() {
+            self.clients.resubmit(ctx, &self.core, &mut self.batcher);
+        }
+    }
+
     // Retransmission covers the frames that were lost.
     fn unreachable(&mut self, _: &mut Context, peer: NodeId) {
         self.checkpoints.has_lost_member |= self.core.others().any(|other| other == peer);

@@ -88,7 +88,7 @@ impl Replica {
             if entered {
                 // Unlike a term, a view begins without an entry that would tell the machine.
                 self.clients.intake.report_outage(ctx);
-                self.clients.on_new_view(ctx, core, &mut self.batcher);
+                self.clients.resubmit(ctx, core, &mut self.batcher);
             }
         }
     }

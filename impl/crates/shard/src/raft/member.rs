@@ -195,6 +195,12 @@ impl Member for Replica {
         }
     }
 
+    fn reachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        if self.core.config().is_voter(peer) {
+            self.election.end_backoff(ctx, &self.core);
+        }
+    }
+
     fn unreachable(&mut self, ctx: &mut Context, peer: NodeId) {
         self.replication.forget(ctx, &self.core, peer);
         if self.leads() {

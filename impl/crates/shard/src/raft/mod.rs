@@ -163,13 +163,6 @@ impl Replica {
         self.leader_commit = self.leader_commit.max(index);
     }
 
-    /// The connection to a peer stands again.
-    pub(crate) fn reachable(&mut self, ctx: &mut Context, peer: NodeId) {
-        if self.core.config().is_voter(peer) {
-            self.election.end_backoff(ctx, &self.core);
-        }
-    }
-
     fn admission(&mut self) -> Admission<'_> {
         let Self { intake, core, membership, histories, apply, .. } = self;
         let (proposed, is_congested) = (self.proposals.len(), self.outbox.is_congested());

@@ -265,3 +265,14 @@ fn a_member_enters_a_view_that_began_before_the_state_that_it_gets() {
     group.fill(1, 10);
     group.rests_with(11);
 }
+
+#[test]
+fn a_request_from_before_the_connection_to_the_primary_changes_no_view() {
+    let mut group = Group::new(Pbft);
+    group.disconnect(group.follower);
+    let write = group.write(group.follower, "a");
+    group.pass(200);
+    group.connect(group.follower);
+    assert_eq!((group.count(write, 100), group.sent("Complaint").len()), (1, 0));
+    group.rests_with(1);
+}
