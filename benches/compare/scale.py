@@ -72,7 +72,8 @@ def threads(comparison: Json) -> str:
     costs = (one["b"]["cost"]["processes"] for one in comparison["rounds"])
     busiest = [dict(max(all_, key=lambda it: it["cpu_seconds_per_operation"])["by_thread"]) for all_ in costs]
     names = {name for one in busiest for name in one}
-    times = sorted(((statistics.median(one.get(name, 0) for one in busiest) * 1e6, name) for name in names), reverse=True)
+    medians = ((statistics.median(one.get(name, 0) for one in busiest) * 1e6, name) for name in names)
+    times = sorted(medians, reverse=True)
     return ", ".join(f"`{name}` {micros:.1f}" for micros, name in times if micros >= 0.1)
 
 
