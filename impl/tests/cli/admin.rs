@@ -277,7 +277,7 @@ fn an_unknown_member_costs_no_request() {
             .contains("node 4 is unknown to the cluster; it has nodes 1, 2, 3"),
         "{output:?}"
     );
-    assert_eq!(*nodes[0].seen.lock().unwrap(), ["GET /v1/status"]);
+    assert_eq!(*nodes[0].seen.lock().unwrap(), ["GET /v1/status", "GET /v1/client-addresses"]);
 }
 
 #[test]
