@@ -66,7 +66,8 @@ fn keys_must_be_known() {
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         listen, peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup",
+         threads, listen, peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, \
+         backup",
     );
     append(
         "[timers]\nheartbeat = 3\n",
