@@ -60,7 +60,9 @@ fn wait_for_transfer(cluster: &Cluster, to: u32) -> u32 {
 
 #[test]
 fn a_member_that_missed_more_than_the_log_holds_gets_a_snapshot_under_load() {
-    let mut cluster = Cluster::start(&[1], LIMITS);
+    // A transfer begins anew when the writes outrun ten times what the log keeps.
+    let limits = LIMITS.replace("keep_entries = 5", "keep_entries = 300");
+    let mut cluster = Cluster::start(&[1], &limits);
     let mut load = Load::new(&cluster, &[1], 2, Duration::from_secs(5));
     let away = with_a_member_far_behind(&mut load, &mut cluster);
     cluster.node(away).start();
