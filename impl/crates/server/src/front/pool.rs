@@ -56,7 +56,7 @@ pub(super) fn handler<F: Future<Output = ()> + 'static>(
 type Moving = Box<dyn FnOnce() -> io::Result<HttpConnection> + Send>;
 
 struct Worker {
-    /// `None` tells the thread to end.
+    /// `None` ends the thread.
     queue: mpsc::UnboundedSender<Option<(Moving, Arc<()>)>>,
     /// Each of its connections holds a clone. Their slots bound the queue.
     load: Arc<()>,
