@@ -61,19 +61,22 @@ type Heard = Rc<RefCell<Vec<(bool, Bytes)>>>;
 struct Scripted {
     address: SocketAddr,
     heard: Heard,
+    least_timeout_ms: Rc<Cell<u32>>,
     port: Port,
 }
 
 fn scripted(id: u32, mut script: impl FnMut(usize) -> Act + 'static) -> Scripted {
     let mut node = Node::start(options(id));
     let (address, port, heard) = (node.address(), node.port.clone(), Heard::default());
-    let noted = Rc::clone(&heard);
+    let least_timeout_ms = Rc::new(Cell::new(u32::MAX));
+    let (noted, least) = (Rc::clone(&heard), Rc::clone(&least_timeout_ms));
     tokio::task::spawn_local(async move {
         while let Some(event) = node.events.recv().await {
             let PortEvent::ClientFrames { conn, frames } = event else { continue };
             for frame in &frames {
                 let number = noted.borrow().len();
                 noted.borrow_mut().push(read(frame));
+                least.set(least.get().min(parts(frame).1.timeout_ms));
                 match script(number) {
                     Act::Answer(said) => answer(&node.port, id, conn, frame, &said),
                     Act::HangUp => {
@@ -85,7 +88,7 @@ fn scripted(id: u32, mut script: impl FnMut(usize) -> Act + 'static) -> Scripted
             }
         }
     });
-    Scripted { address, heard, port }
+    Scripted { address, heard, least_timeout_ms, port }
 }
 
 fn parts(frame: &Frame) -> (roadstead_spec::wire::ExtendedHeader, ClientRequest<'_>) {
@@ -513,6 +516,22 @@ fn nodes_that_do_not_fit_are_refused_with_the_reason() {
             roadstead_spec::wire::negotiation::Local { policy: Policy::Legacy, ..local(2) };
         let legacy_between_nodes = Node::start(node_options);
         let _client = Hand::client(legacy_between_nodes.address()).await;
+    });
+}
+
+#[test]
+fn a_refused_write_is_not_sent_again_just_before_its_deadline() {
+    run(async {
+        let node = scripted(1, |_| Act::Answer(Said::Rejected(Rejection::Busy)));
+        let group = client(&[node.address]).with_timeout(Duration::from_secs(2));
+        let mut writes = tokio::task::JoinSet::new();
+        for _ in 0..20 {
+            let group = group.clone();
+            writes.spawn_local(async move { group.write("w").await });
+        }
+        writes.join_all().await;
+        assert!(node.heard.borrow().len() > 20);
+        assert!(node.least_timeout_ms.get() > 100, "{:?}", node.least_timeout_ms);
     });
 }
 

@@ -24,12 +24,15 @@ use roadstead_spec::{
     },
 };
 use std::{sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// First wait before another attempt.
 const RETRY_MIN: Duration = Duration::from_millis(2);
 /// Longest such wait: a new leader is found at most this late.
 const RETRY_MAX: Duration = Duration::from_millis(200);
+/// A refused write is not sent again in the last tenth of its time, up to so much. An attempt that
+/// the deadline cuts short would turn a certain refusal into an unknown outcome.
+const LAST_ATTEMPT_MAX: Duration = Duration::from_millis(200);
 /// Added to the wait after a busy node has refused a request: to receive it again is work, too.
 const BUSY_PER_KIB: Duration = Duration::from_millis(1);
 
@@ -145,6 +148,8 @@ impl<'a> Attempts<'a> {
     }
 
     async fn repeat(&mut self) -> End {
+        let deadline = self.request.deadline;
+        let spared = LAST_ATTEMPT_MAX.min(deadline.saturating_duration_since(Instant::now()) / 10);
         loop {
             let outcome = self.attempt().await;
             let bytes = self.request.operation.bytes();
@@ -176,10 +181,12 @@ impl<'a> Attempts<'a> {
             if wait {
                 let longer = BUSY_PER_KIB * (refused >> 10) as u32;
                 let until = Instant::now() + self.nodes.wait(&mut self.backoff) + longer;
-                sleep(until.min(self.request.deadline).saturating_duration_since(Instant::now()))
-                    .await;
+                sleep_until(until.min(deadline)).await;
+                if self.is_write() && self.doubt.is_none() && Instant::now() + spared >= deadline {
+                    sleep_until(deadline).await;
+                }
             }
-            if Instant::now() >= self.request.deadline {
+            if Instant::now() >= deadline {
                 return self.timed_out(why);
             }
             self.last_failure = why;
