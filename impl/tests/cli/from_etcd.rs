@@ -160,6 +160,14 @@ fn a_snapshot_of_etcd_moves_in_whole() {
         fs::write(&bad, content).unwrap();
         assert_eq!((import(&bad).status.code(), member.data.exists()), (Some(1), false));
     }
+    for name in ["import.db", "import.plan"] {
+        assert!(import(&file).status.success());
+        let mut staged = fs::read(member.data.join(name)).unwrap();
+        staged[30] ^= 1;
+        fs::write(member.data.join(name), staged).unwrap();
+        let refused = ours().args(member.flags(&[&member], "")).output().unwrap();
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("has changed"), "{refused:?}");
+    }
     assert!(import(&file).status.success());
     for _start in 0..2 {
         let _running = member.start(ours(), &[&member], "");

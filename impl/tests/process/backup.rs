@@ -92,7 +92,7 @@ async fn a_restore_goes_on_after_its_command_and_its_leader_have_died() {
     let targets = [mortal(&cluster, cluster.follower(9), 2)];
     plan.close(&targets, &mut progress, TIME).await.unwrap();
     plan.load(&targets, &mut progress, TIME, || ()).await.unwrap_err();
-    assert_eq!(progress, [Progress::Loading(2)]);
+    assert!(matches!(progress, [Progress::Loading(1 | 2)]), "{progress:?}");
 
     let leader = cluster.leader(9);
     cluster.node(leader).kill();
@@ -100,8 +100,12 @@ async fn a_restore_goes_on_after_its_command_and_its_leader_have_died() {
     let survivor = cluster.nodes.iter().find(|node| node.id != leader).unwrap();
     for request in ["get k0", "get k0 --consistency stale", "put early bird"] {
         let words = format!("kv {request} --group 9 --timeout 1 --endpoints {}", survivor.endpoint);
-        let refused = roadstead(&Vec::from_iter(words.split(' ')));
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("being restored"), "{refused:?}");
+        // On a busy machine the time may end during an attempt, which then has no answer.
+        until("a refusal that names the restore", || {
+            let refused = roadstead(&Vec::from_iter(words.split(' ')));
+            assert!(!refused.status.success(), "{refused:?}");
+            String::from_utf8_lossy(&refused.stderr).contains("being restored").then_some(())
+        });
     }
     let restore = format!("backup restore {file} --to 9");
     assert!(survivor.group(9).unwrap()["unavailable"].to_string().contains("being restored"));

@@ -164,6 +164,7 @@ pub struct Reader<R> {
     position: u64,
     /// While a group has begun.
     sum: Option<Sum>,
+    checks_digests: bool,
 }
 
 impl<R: Read> Reader<R> {
@@ -176,10 +177,17 @@ impl<R: Read> Reader<R> {
         }
         let number = line.strip_prefix(MAGIC).ok_or(Error::Foreign)?.strip_suffix(b"\n");
         match number.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok()) {
-            Some(FORMAT) => Ok(Self { from, position: line.len() as u64, sum: None }),
+            Some(FORMAT) => {
+                Ok(Self { from, position: line.len() as u64, sum: None, checks_digests: true })
+            }
             Some(later) if later > FORMAT => Err(Error::Later(later)),
             _ => Err(damaged("its first line names no format; was it copied as text?")),
         }
+    }
+
+    /// For a file whose digests were checked before: they cost more than all the rest of reading.
+    pub(super) fn by_crc_alone(self) -> Self {
+        Self { checks_digests: false, ..self }
     }
 
     /// The next record; `None` at the end of a whole backup.
@@ -203,11 +211,13 @@ impl<R: Read> Reader<R> {
         self.sum = match (&record, self.sum.take()) {
             (Record::Group(_), None) => Some(Sum::default()),
             (Record::Items(items), Some(mut sum)) => {
-                sum.add(items);
+                if self.checks_digests {
+                    sum.add(items);
+                }
                 Some(sum)
             }
             (Record::Whole(totals), Some(sum)) => {
-                if *totals != sum.totals() {
+                if self.checks_digests && *totals != sum.totals() {
                     return Err(wrong("names another digest than its group has"));
                 }
                 None

@@ -3,6 +3,7 @@
 
 use super::{Error, Plan};
 use bytes::Bytes;
+use futures_util::future::join_all;
 use roadstead_base::restore::{Begin, Message, Progress};
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -12,6 +13,8 @@ use tokio::{
 
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Pieces that are sent together, so that members apply one while the next is replicated.
+const PIECES_AT_ONCE: usize = 4;
 
 /// Why a step has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -92,47 +95,162 @@ impl Plan {
     ) -> Result<(), Fault> {
         let unread = |error: Error| Fault::Final(format!("the file cannot be read again: {error}"));
         let mut pieces = self.read_ahead().map_err(|error| unread(error.into()))?;
-        let mut sent = vec![0; targets.len()];
-        while let Some(piece) = pieces.recv().await {
-            let (part, body) = piece.map_err(unread)?;
-            let (chain, target, number) = (&self.chains[part], &targets[part], sent[part]);
-            sent[part] += 1;
-            if progress[part] == Progress::Loading(number) {
-                let next = chain.next.get(number as usize).copied().unwrap_or_default();
-                let piece = Message::Piece { id: chain.begin.id(), next, body }.encode();
-                progress[part] = persist(time, async || target.write(piece.clone()).await).await?;
-            }
-            match progress[part] {
-                Progress::Done | Progress::Changed => step(),
-                Progress::Loading(has) if has > number => step(),
-                Progress::Loading(_) => {
-                    return Err(Fault::Final("the file has changed meanwhile".to_owned()));
+        let mut read = Vec::new();
+        while pieces.recv_many(&mut read, PIECES_AT_ONCE).await > 0 {
+            let together = read.drain(..).collect::<Result<Vec<_>, _>>().map_err(unread)?;
+            let answers = join_all(together.iter().map(async |piece| {
+                let progress = progress[piece.part];
+                if !piece.is_lacking(progress) {
+                    return Ok(progress);
                 }
-                _ => {
-                    return Err(Fault::Final(format!(
-                        "group {}: another restore has taken its place",
-                        target.group()
-                    )));
-                }
+                targets[piece.part].write(piece.message.clone()).await
+            }));
+            for (piece, answer) in together.iter().zip(answers.await) {
+                piece.finish(answer, &targets[piece.part], &mut progress[piece.part], time).await?;
+                step();
             }
         }
         let is_whole = progress.iter().all(|it| matches!(it, Progress::Done | Progress::Changed));
         is_whole.then_some(()).ok_or_else(|| unread(Error::Cut))
     }
 
-    /// The file is read on a thread, while the piece before is replicated.
-    fn read_ahead(
-        self: &Arc<Self>,
-    ) -> std::io::Result<mpsc::Receiver<Result<(usize, Bytes), Error>>> {
-        let (plan, (sender, pieces)) = (Arc::clone(self), mpsc::channel(2));
+    /// The file is read on a thread, while the pieces before are replicated.
+    fn read_ahead(self: &Arc<Self>) -> std::io::Result<mpsc::Receiver<Result<Piece, Error>>> {
+        let (plan, (sender, pieces)) = (Arc::clone(self), mpsc::channel(PIECES_AT_ONCE));
         std::thread::Builder::new().name("restore".to_owned()).spawn(move || {
-            // Nobody hears this error: the receiver has gone.
-            let mut emit =
-                |part, body| sender.blocking_send(Ok((part, body))).map_err(|_| Error::Cut);
+            let mut counts = vec![0; plan.chains.len()];
+            let mut emit = |part: usize, body| {
+                let (chain, number) = (&plan.chains[part], counts[part]);
+                counts[part] += 1;
+                let next = chain.next.get(number as usize).copied().unwrap_or_default();
+                let message = Message::Piece { id: chain.begin.id(), next, body }.encode();
+                // Nobody hears this error: the receiver has gone.
+                sender.blocking_send(Ok(Piece { part, number, message })).map_err(|_| Error::Cut)
+            };
             if let Err(error) = plan.pieces(&mut emit) {
                 let _ = sender.blocking_send(Err(error));
             }
         })?;
         Ok(pieces)
+    }
+}
+
+struct Piece {
+    part: usize,
+    /// How many of its part come before it.
+    number: u64,
+    message: Bytes,
+}
+
+impl Piece {
+    const fn is_lacking(&self, progress: Progress) -> bool {
+        matches!(progress, Progress::Loading(has) if has <= self.number)
+    }
+
+    /// Takes the answer to the first attempt, when the group has all pieces before. A piece that
+    /// was lost, or that overtook one of those, is sent again.
+    async fn finish(
+        &self,
+        answer: Result<Progress, Fault>,
+        target: &impl Target,
+        progress: &mut Progress,
+        time: Duration,
+    ) -> Result<(), Fault> {
+        match answer {
+            Ok(reached) if !self.is_lacking(reached) => *progress = reached,
+            Ok(_) | Err(Fault::Transient(_)) => {}
+            Err(fault) => return Err(fault),
+        }
+        if self.is_lacking(*progress) {
+            *progress = persist(time, async || target.write(self.message.clone()).await).await?;
+        }
+        match *progress {
+            now if self.is_lacking(now) => {
+                Err(Fault::Final("the file has changed meanwhile".to_owned()))
+            }
+            Progress::Loading(_) | Progress::Done | Progress::Changed => Ok(()),
+            _ => Err(Fault::Final(format!(
+                "group {}: another restore has taken its place",
+                target.group()
+            ))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Source,
+        file::{Header, Record, Writer},
+    };
+    use roadstead_base::restore::{Hash, Origin, link};
+    use sha2::{Digest, Sha256};
+    use std::cell::Cell;
+
+    /// A group that takes only the next piece of its chain. Of three writes, one is slow and one
+    /// is lost.
+    struct Unordered {
+        wanted: Cell<Hash>,
+        has: Cell<u64>,
+        writes: Cell<u64>,
+    }
+
+    impl Target for Unordered {
+        fn group(&self) -> i32 {
+            1
+        }
+
+        async fn begin(&self, begin: &Begin) -> Result<Progress, Fault> {
+            self.wanted.set(begin.first);
+            Ok(Progress::Loading(0))
+        }
+
+        async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
+            match self.writes.replace(self.writes.get() + 1) % 3 {
+                0 => tokio::task::yield_now().await,
+                1 => {}
+                _ => return Err(Fault::Transient("lost".to_owned())),
+            }
+            let Some(Message::Piece { next, body, .. }) = Message::decode(&piece) else {
+                panic!("no piece")
+            };
+            if link(&Sha256::digest(body).into(), &next) == self.wanted.get() {
+                self.wanted.set(next);
+                self.has.set(self.has.get() + 1);
+            }
+            let is_done = self.wanted.get() == [0; 32];
+            Ok(if is_done { Progress::Done } else { Progress::Loading(self.has.get()) })
+        }
+    }
+
+    #[tokio::test]
+    async fn pieces_that_are_lost_or_overtake_others_are_sent_again() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut writer = Writer::new(&file).unwrap();
+        let header = Header {
+            group: 1,
+            generation: 1,
+            service: "other".to_owned(),
+            protocol: "raft".to_owned(),
+            members: vec![1],
+            origin: Origin { incarnation: 9, genesis: String::new() },
+            node: 1,
+            applied: 5,
+            saved_at: 7,
+        };
+        writer.record(&Record::Group(header)).unwrap();
+        for key in 0..9 {
+            writer.item(&[key], &vec![key; 600_000]).unwrap();
+        }
+        writer.end_group().unwrap();
+        writer.finish().unwrap();
+
+        let plan = Arc::new(Plan::new(Source::open(file.path(), true).unwrap(), 0).unwrap());
+        let group = [Unordered { wanted: Cell::default(), has: 0.into(), writes: 0.into() }];
+        let (mut progress, mut steps, time) = ([Progress::NotBegun], 0, Duration::from_secs(60));
+        plan.close(&group, &mut progress, time).await.unwrap();
+        plan.load(&group, &mut progress, time, || steps += 1).await.unwrap();
+        assert_eq!((progress, group[0].has.get(), steps), ([Progress::Done], 10, 10));
     }
 }

@@ -20,14 +20,14 @@ const ITEM_BYTES: usize = 64;
 /// All that a restore will write.
 #[derive(Debug)]
 pub struct Plan {
-    source: Source,
-    bump: i64,
+    pub(super) source: Source,
+    pub(super) bump: i64,
     /// For each part.
     pub(super) chains: Vec<Chain>,
 }
 
 /// The pieces of one group.
-#[derive(Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub(super) struct Chain {
     pub(super) begin: Begin,
     /// For each piece, the link of the one behind it.

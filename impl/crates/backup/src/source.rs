@@ -57,7 +57,7 @@ pub type Routes = BTreeMap<Bytes, Option<i32>>;
 /// A file whose checksums are right.
 #[derive(Debug)]
 pub struct Source {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// Its format.
     pub format: Format,
     /// Its groups. Those that are taken out are not restored.
@@ -114,13 +114,7 @@ impl Source {
         };
         #[cfg(feature = "etcd")]
         if super::etcd::is_database(&start) {
-            let etcd = Some(super::etcd::Snapshot::open(path, needs_hash)?);
-            return Ok(Self {
-                format: Format::Etcd,
-                parts: vec![Part::of_keys(0, 1)],
-                etcd,
-                ..source
-            });
+            return Ok(Self::of_etcd(path, super::etcd::Snapshot::open(path, needs_hash)?));
         }
         if start.starts_with(file::MAGIC) || file::MAGIC.starts_with(&start) {
             let Contents { groups, gaps } = Contents::of(BufReader::new(File::open(path)?))?;
@@ -136,6 +130,12 @@ impl Source {
             }
         }
         Ok(Self { format: Format::Keys, ..source })
+    }
+
+    #[cfg(feature = "etcd")]
+    pub(super) fn of_etcd(path: &Path, snapshot: super::etcd::Snapshot) -> Self {
+        let (path, parts) = (path.to_owned(), vec![Part::of_keys(0, 1)]);
+        Self { path, format: Format::Etcd, parts, gaps: Vec::new(), etcd: Some(snapshot) }
     }
 
     /// Spreads the keys of a snapshot of etcd over groups. The first one grants the leases.
@@ -181,7 +181,7 @@ impl Source {
     }
 
     fn read_backup(&self, wanted: &BTreeMap<usize, usize>, sink: Sink<'_>) -> Result<(), Error> {
-        let mut reader = Reader::new(BufReader::new(File::open(&self.path)?))?;
+        let mut reader = Reader::new(BufReader::new(File::open(&self.path)?))?.by_crc_alone();
         let (mut places, mut part, mut opening) = (0.., None, None);
         while let Some(record) = reader.record()? {
             match (record, part) {

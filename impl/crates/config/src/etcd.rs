@@ -41,10 +41,9 @@ pub struct EtcdExtras {
     pub quota_bytes: Option<u64>,
     /// So many of the newest revisions stay readable, and older ones are compacted.
     pub history_revisions: Option<i64>,
-    /// A snapshot of etcd that is loaded before clients are let in, and then deleted.
-    pub import: Option<PathBuf>,
-    /// What that adds to the revision.
-    pub bump: i64,
+    /// A snapshot of etcd that is loaded before clients are let in, and its plan. Both are
+    /// deleted then.
+    pub import: Option<[PathBuf; 2]>,
 }
 
 /// All keys with a prefix belong to a group. The group need not be on this node: requests for it

@@ -1,13 +1,18 @@
 //! Loads the snapshot that `roadstead etcd import` has put into a node's folder. Every member has
 //! the same pieces, and the leader sends them. Clients wait until the group has all.
 
-use roadstead_backup::{Fault, Plan, Source, persist};
+use roadstead_backup::{Fault, Plan, persist};
 use roadstead_base::{api_types::Role, restore::Progress};
 use roadstead_command::failure::Failure;
 use roadstead_config::Extras;
 use roadstead_node::{Handle, Restoring};
 use roadstead_spec::{GroupId, wire::body::Consistency};
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    fmt::Display,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -19,35 +24,38 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Time between two looks at the progress of another member.
 const POLL: Duration = Duration::from_millis(100);
 
-/// The file with its plan, if there is one; and what lets clients in.
-pub(crate) struct Import(Option<(PathBuf, Arc<Plan>)>, watch::Sender<bool>);
+/// The files of a snapshot with its plan, if there is one; and what lets clients in.
+pub(crate) struct Import(Option<([PathBuf; 2], Arc<Plan>)>, watch::Sender<bool>);
 
 impl Import {
     /// Reads the file that `extras` name, and makes the addresses of clients wait for it.
     pub(crate) fn of(mut extras: Extras) -> Result<(Self, Extras), Failure> {
         let (opens, is_open) = watch::channel(false);
-        let Some(file) = extras.etcd.import.take() else { return Ok((Self(None, opens), extras)) };
-        let plan =
-            Source::open(&file, false).and_then(|source| Plan::new(source, extras.etcd.bump));
-        let plan =
-            plan.map_err(|error| Failure::logged(1, &format!("{}: {error}", file.display())))?;
+        let Some(files) = extras.etcd.import.take() else { return Ok((Self(None, opens), extras)) };
+        let failure = |file: &Path, error: &dyn Display| {
+            Failure::logged(1, &format!("{}: {error}", file.display()))
+        };
+        let [snapshot, plan] = &files;
+        let stored = std::fs::read(plan).map_err(|error| failure(plan, &error))?;
+        let plan = Plan::of_stored(snapshot, &stored).map_err(|error| failure(snapshot, &error))?;
         let of_peers = extras.listeners.terms;
         for listener in extras.listeners.further.iter_mut().filter(|it| Some(it.terms) != of_peers)
         {
             listener.is_open = Some(is_open.clone());
         }
-        Ok((Self(Some((file, Arc::new(plan))), opens), extras))
+        Ok((Self(Some((files, Arc::new(plan))), opens), extras))
     }
 
     pub(crate) async fn run(self, handle: Handle) -> Result<(), Failure> {
-        let Self(Some((file, plan)), opens) = self else { return Ok(()) };
+        let Self(Some((files, plan)), opens) = self else { return Ok(()) };
         let group = plan
             .parts()
             .first()
             .and_then(|part| GroupId::new(part.group))
             .unwrap_or(GroupId::DEFAULT);
         let target = Restoring { handle, group, service: roadstead_services::DEFAULT.to_owned() };
-        tracing::info!(file = %file.display(), "importing the snapshot; clients wait until then");
+        let file = files[0].display();
+        tracing::info!(%file, "importing the snapshot; clients wait until then");
         let mut said = None;
         loop {
             match load(&plan, &target).await {
@@ -66,8 +74,8 @@ impl Import {
         opens.send_replace(true);
         tracing::info!(items = plan.items(0), "the snapshot is imported");
         // The next start would find the import done, and try this again.
-        if let Err(error) = std::fs::remove_file(&file) {
-            tracing::warn!(file = %file.display(), %error, "the imported file cannot be deleted");
+        if let Err(error) = files.iter().try_for_each(std::fs::remove_file) {
+            tracing::warn!(%file, %error, "the imported file cannot be deleted");
         }
         Ok(())
     }

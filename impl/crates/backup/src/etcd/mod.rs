@@ -2,6 +2,7 @@
 //! `server/storage/schema`, and `restore` in `server/storage/mvcc/kvstore.go`.
 
 mod bolt;
+mod stored_plan;
 
 use self::bolt::Database;
 use super::{

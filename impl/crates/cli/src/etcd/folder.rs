@@ -5,6 +5,7 @@
 //! roadstead/    the node's data folder
 //! import.json   what `roadstead etcd import` has found
 //! import.db     its snapshot, until the group has loaded it
+//! import.plan   the hashes of that snapshot's pieces, for as long
 //! ```
 
 use super::member::Member;
@@ -12,7 +13,7 @@ use roadstead_backup::Destination;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fs::{self, File},
-    io,
+    io::{self, Write},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
@@ -20,6 +21,7 @@ use std::{
 const MEMBER: &str = "member.json";
 const IMPORTED: &str = "import.json";
 const SNAPSHOT: &str = "import.db";
+const PLAN: &str = "import.plan";
 
 /// The content of `import.json`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -27,7 +29,6 @@ pub(super) struct Imported {
     pub(super) sha256: String,
     /// Where the founders of the new cluster reach each other.
     pub(super) peers: Vec<String>,
-    pub(super) bump: i64,
 }
 
 #[derive(Debug)]
@@ -57,9 +58,9 @@ impl Folder {
         self.0.join("roadstead")
     }
 
-    /// The snapshot that is still to be loaded.
-    pub(super) fn snapshot(&self) -> Option<PathBuf> {
-        Some(self.0.join(SNAPSHOT)).filter(|file| file.exists())
+    /// The snapshot that is still to be loaded, and its plan.
+    pub(super) fn snapshot(&self) -> Option<[PathBuf; 2]> {
+        Some([SNAPSHOT, PLAN].map(|name| self.0.join(name))).filter(|[file, _]| file.exists())
     }
 
     pub(super) fn member(&self) -> Result<Option<Member>, String> {
@@ -92,7 +93,12 @@ impl Folder {
         self.write(MEMBER, |to| Ok(serde_json::to_writer_pretty(to, member)?))
     }
 
-    pub(super) fn stage(&self, snapshot: &Path, imported: &Imported) -> Result<(), String> {
+    pub(super) fn stage(
+        &self,
+        snapshot: &Path,
+        plan: &[u8],
+        imported: &Imported,
+    ) -> Result<(), String> {
         if self.data().exists() {
             return Err(format!(
                 "a node has run in {}, and nothing was written; move the folder aside, or name \
@@ -105,6 +111,7 @@ impl Folder {
             let _ = fs::remove_file(self.0.join(name));
         }
         self.write(SNAPSHOT, |to| io::copy(&mut File::open(snapshot)?, to).map(drop))?;
+        self.write(PLAN, |to| to.write_all(plan))?;
         self.write(IMPORTED, |to| Ok(serde_json::to_writer_pretty(to, imported)?))
     }
 

@@ -150,13 +150,11 @@ impl Member {
         });
         config.groups.extend(group);
         extras.advertised = config.peers.remove(&config.node);
-        (extras.etcd.import, extras.etcd.bump) =
-            (folder.snapshot(), folder.imported()?.map_or(0, |it| it.bump));
+        extras.etcd.import = folder.snapshot();
         Ok(())
     }
 }
 
-/// Asks the others which id `etcdctl member add` has given to this address.
 /// What each of the other members says of itself.
 fn ask(
     own: &str,

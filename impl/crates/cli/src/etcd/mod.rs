@@ -115,14 +115,12 @@ fn import(
             .filter_map(|url| roadstead_base::input::url(url).0.parse().ok())
             .collect::<Vec<_>>(),
     };
-    let items = reading.plan(snapshot, source)?.items(0);
+    let plan = reading.plan(snapshot, source)?;
+    let (items, stored) = (plan.items(0), plan.stored());
+    let stored = stored.map_err(|error| Failure::of_file(snapshot, &error))?;
     let peers = Vec::from_iter(peers.iter().map(ToString::to_string));
-    let imported = folder::Imported {
-        sha256: roadstead_base::hex::encode(&sha256),
-        peers,
-        bump: reading.bump_revision.unwrap_or(0),
-    };
-    folder.stage(snapshot, &imported).map_err(Failure::failed)?;
+    let imported = folder::Imported { sha256: roadstead_base::hex::encode(&sha256), peers };
+    folder.stage(snapshot, &stored, &imported).map_err(Failure::failed)?;
     output.answer(
         || serde_json::json!({ "items": items, "peers": imported.peers, "sha256": imported.sha256 }),
         || format!("{}: {items} items, for the members {}; `roadstead etcd` loads \

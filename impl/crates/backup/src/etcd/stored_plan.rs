@@ -1,0 +1,46 @@
+//! The plan of a snapshot as a file, so that a node need not hash the snapshot again at its start.
+//!
+//! ```text
+//! the snapshot's SHA-256, the raise of its revision and its chains, in postcard
+//! CRC-32 u32 of the snapshot and of the above; little endian
+//! ```
+
+use super::{Database, Snapshot};
+use crate::{Error, Plan, Source, damaged, plan::Chain};
+use roadstead_base::restore::Hash;
+use std::{fs::File, io::Read, path::Path};
+
+type Stored = (Hash, i64, Vec<Chain>);
+
+fn checksum(snapshot: &Path, stored: &[u8]) -> Result<[u8; 4], Error> {
+    let (mut file, mut buffer) = (File::open(snapshot)?, vec![0; 1 << 16]);
+    let mut hasher = crc32fast::Hasher::new();
+    while let length @ 1.. = file.read(&mut buffer)? {
+        hasher.update(&buffer[..length]);
+    }
+    hasher.update(stored);
+    Ok(hasher.finalize().to_le_bytes())
+}
+
+impl Plan {
+    /// The plan of a snapshot of etcd that becomes one group, for [`Plan::of_stored`].
+    pub fn stored(&self) -> Result<Vec<u8>, Error> {
+        let stored: Stored = (self.source.etcd_cluster()?.1, self.bump, self.chains.clone());
+        let mut bytes = postcard::to_extend(&stored, Vec::new()).map_err(std::io::Error::other)?;
+        bytes.extend(checksum(&self.source.path, &bytes)?);
+        Ok(bytes)
+    }
+
+    /// The plan again, if neither it nor its snapshot has changed.
+    pub fn of_stored(snapshot: &Path, stored: &[u8]) -> Result<Self, Error> {
+        let changed = || damaged("it or its plan has changed since `roadstead etcd import`");
+        let (stored, crc) = stored.split_last_chunk().ok_or_else(changed)?;
+        if *crc != checksum(snapshot, stored)? {
+            return Err(changed());
+        }
+        let (sha256, bump, chains): Stored = postcard::from_bytes(stored).map_err(|_| changed())?;
+        let database = Database::open(File::open(snapshot)?)?;
+        let source = Source::of_etcd(snapshot, Snapshot { database, sha256, routes: None });
+        Ok(Self { source, bump, chains })
+    }
+}
