@@ -4,10 +4,10 @@
 
 use super::{
     prefix,
-    prefix::{Local, NODE, PEERS, Prefix, Purpose, REGISTRY, TOMBSTONES},
+    prefix::{LENGTH_MAX, Local, NODE, PEERS, Prefix, Purpose, REGISTRY, TOMBSTONES},
 };
 use roadstead_base::engine::Space;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// Why a claim was refused. A bug in the program, never of its user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,36 +60,50 @@ pub struct Owner {
 /// The ledger of all prefixes in use.
 #[derive(Clone, Debug, Default)]
 pub struct Prefixes {
-    taken: BTreeMap<(Space, Vec<u8>), Owner>,
+    taken: BTreeSet<Claim>,
+}
+
+/// The head of some keys, in their order. It has no allocation: each group has seven.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Claim {
+    space: Space,
+    /// The bytes from the highest one down, and their number in the lowest one.
+    bytes: [u64; 2],
+}
+
+impl Claim {
+    /// Bytes beyond the longest prefix and one more change nothing of the order among prefixes.
+    fn new(space: Space, bytes: &[u8]) -> Self {
+        let (mut padded, length) = ([0; 16], bytes.len().min(LENGTH_MAX + 1));
+        padded[..length].copy_from_slice(&bytes[..length]);
+        let number = u128::from_be_bytes(padded) | length as u128;
+        Self { space, bytes: [(number >> 64) as u64, number as u64] }
+    }
+
+    fn of(prefix: &Prefix) -> Self {
+        Self::new(prefix.space(), prefix.as_slice())
+    }
+
+    /// Of one that was accepted.
+    fn prefix(&self) -> Option<Prefix> {
+        Prefix::of_key(self.bytes.map(u64::to_be_bytes).as_flattened())
+    }
 }
 
 impl Prefixes {
     /// A ledger with the node's own prefixes.
     pub fn new() -> Self {
-        let node = [NODE, REGISTRY, TOMBSTONES, PEERS];
-        let taken = node.into_iter().map(|prefix| {
-            let owner = Owner { local: Local::NODE, purpose: prefix.purpose() };
-            ((prefix.space(), prefix.as_slice().to_vec()), owner)
-        });
-        Self { taken: taken.collect() }
+        Self { taken: [NODE, REGISTRY, TOMBSTONES, PEERS].iter().map(Claim::of).collect() }
     }
 
     /// Claims all prefixes of a group and of the state epoch under which its data lies. On an error
     /// nothing is claimed.
     pub fn claim_group(&mut self, local: Local, epoch: u64) -> Result<(), Clash> {
-        let wanted = [
-            prefix::hard_state(local),
-            prefix::snapshot_meta(local),
-            prefix::kept(local),
-            prefix::log(local),
-            prefix::state_data(local, epoch),
-            prefix::state_applied(local, epoch),
-            prefix::staging(local, epoch),
-        ];
+        let wanted = of_group(local, epoch);
         for (at, prefix) in wanted.iter().enumerate() {
             if let Err(clash) = self.claim(local, prefix.space(), prefix.as_slice()) {
                 for done in wanted.iter().take(at) {
-                    self.taken.remove(&(done.space(), done.as_slice().to_vec()));
+                    self.taken.remove(&Claim::of(done));
                 }
                 return Err(clash);
             }
@@ -99,42 +113,56 @@ impl Prefixes {
 
     /// Claims the keys of `space` that begin with `bytes` for a group.
     pub fn claim(&mut self, local: Local, space: Space, bytes: &[u8]) -> Result<(), Clash> {
-        let claimed = bytes.to_vec();
-        if let Some(owner) = self.taken.get(&(space, claimed.clone())) {
-            return Err(Clash::Equal { claimed, owner: *owner });
-        }
-        if let Some((taken, owner)) = self.nested(space, bytes) {
-            return Err(Clash::Nested { claimed, taken, owner });
+        let claimed = || bytes.to_vec();
+        if let Some(taken) = self.overlapping(space, bytes) {
+            let owner = Owner { local: taken.local(), purpose: taken.purpose() };
+            return Err(match taken.as_slice() {
+                taken if taken == bytes => Clash::Equal { claimed: claimed(), owner },
+                taken => Clash::Nested { claimed: claimed(), taken: taken.to_vec(), owner },
+            });
         }
         let Some(prefix) = Prefix::of_key(bytes)
             .filter(|prefix| prefix.as_slice() == bytes && prefix.space() == space)
         else {
-            return Err(Clash::Unknown { claimed });
+            return Err(Clash::Unknown { claimed: claimed() });
         };
-        if prefix.local() != local {
-            return Err(Clash::CrossGroup { claimed, claimant: local, named: prefix.local() });
+        let named = prefix.local();
+        if named != local {
+            return Err(Clash::CrossGroup { claimed: claimed(), claimant: local, named });
         }
-        self.taken.insert((space, claimed), Owner { local, purpose: prefix.purpose() });
+        self.taken.insert(Claim::of(&prefix));
         Ok(())
     }
 
     /// Gives back everything of a group.
     pub fn release_group(&mut self, local: Local) {
-        self.taken.retain(|_, owner| owner.local != local);
+        for (first, last) in of_group(local, 0).iter().zip(&of_group(local, u64::MAX)) {
+            self.taken.extract_if(Claim::of(first)..=Claim::of(last), |_| true).for_each(drop);
+        }
     }
 
-    /// A claim that contains these bytes, or that lies within them.
-    fn nested(&self, space: Space, bytes: &[u8]) -> Option<(Vec<u8>, Owner)> {
-        let outer = (0..bytes.len()).filter_map(|end| bytes.get(..end)).find_map(|head| {
-            let key = (space, head.to_vec());
-            self.taken.get(&key).map(|owner| (key.1, *owner))
-        });
-        // Keys inside `bytes` sort right behind it.
-        outer.or_else(|| {
-            let next = self.taken.range((space, bytes.to_vec())..).next()?;
-            (next.0.0 == space && next.0.1.starts_with(bytes)).then(|| (next.0.1.clone(), *next.1))
+    /// A claim that contains these bytes, or that lies within them. No claim contains another, so
+    /// only the two neighbours can.
+    fn overlapping(&self, space: Space, bytes: &[u8]) -> Option<Prefix> {
+        let claim = Claim::new(space, bytes);
+        let neighbours = [self.taken.range(..claim).next_back(), self.taken.range(claim..).next()];
+        neighbours.into_iter().filter_map(|it| it?.prefix()).find(|taken| {
+            taken.space() == space
+                && (bytes.starts_with(taken.as_slice()) || taken.as_slice().starts_with(bytes))
         })
     }
+}
+
+fn of_group(local: Local, epoch: u64) -> [Prefix; 7] {
+    [
+        prefix::hard_state(local),
+        prefix::snapshot_meta(local),
+        prefix::kept(local),
+        prefix::log(local),
+        prefix::state_data(local, epoch),
+        prefix::state_applied(local, epoch),
+        prefix::staging(local, epoch),
+    ]
 }
 
 #[cfg(test)]
@@ -175,6 +203,7 @@ mod tests {
         ledger.claim(Local(2), Space::Log, log(Local(2)).as_slice()).unwrap();
         ledger.release_group(Local(1));
         ledger.claim_group(Local(1), 7).unwrap();
+        assert!(ledger.claim(Local(2), Space::Log, log(Local(2)).as_slice()).is_err());
     }
 
     proptest! {
