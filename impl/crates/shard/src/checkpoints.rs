@@ -1,6 +1,6 @@
 //! Decides when the state database is synced, and compacts the logs behind what is then durable.
 
-use super::{Lifecycle, Millis, Rejection, Shard, slot::Phase};
+use super::{LOOKS_MAX, Lifecycle, Millis, Rejection, Shard, slot::Phase};
 use roadstead_applier::{GroupKey, Job};
 use roadstead_spec::{EntryId, GroupId};
 use roadstead_store::prefix::Local;
@@ -18,6 +18,8 @@ pub(super) struct Checkpoint {
     /// that runs.
     asked: Vec<Local>,
     forced: Vec<Local>,
+    /// The place from which on the next one looks at groups that have not moved.
+    next_place: usize,
 }
 
 impl Shard {
@@ -56,6 +58,7 @@ impl Shard {
                 running: true,
                 last: self.ctx.now,
                 forced: std::mem::take(&mut self.checkpoint.asked),
+                next_place: self.checkpoint.next_place,
                 ..Checkpoint::default()
             };
             self.ctx.out.jobs.push(Job::Checkpoint);
@@ -66,12 +69,19 @@ impl Shard {
         self.checkpoint.running = false;
         for (key, at) in durable {
             if self.is_current(key.local, key.incarnation) {
-                self.with(key.local, |replica, _| replica.state_durable(at));
+                self.with(key.local, |replica, ctx| {
+                    replica.state_durable(at);
+                    replica.compact_if_long(ctx);
+                });
             }
         }
         // The applier tells of groups that moved; of the others everything was durable before, and
         // may be too long for a disk that runs full now.
-        self.for_each(|replica, ctx| replica.compact_if_long(ctx));
+        let (places, next) = self.places_from(self.checkpoint.next_place, LOOKS_MAX);
+        self.checkpoint.next_place = next;
+        for place in places {
+            self.with(Local(place as u32), |replica, ctx| replica.compact_if_long(ctx));
+        }
         for local in std::mem::take(&mut self.checkpoint.forced) {
             let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
             let Some(group) = slot.map(|slot| slot.record.group) else { continue };

@@ -63,15 +63,22 @@ struct Compared {
 impl Shard {
     /// The alarms of states that differ.
     pub fn corruptions(&self) -> Vec<NamedAlarm> {
-        let groups = self.comparisons.groups.values();
-        groups.flat_map(|compared| compared.alarms.list(self.ctx.now)).collect()
+        let mut all = Vec::new();
+        for (key, compared) in &self.comparisons.groups {
+            let known = all.len();
+            all.extend(compared.alarms.list(self.ctx.now));
+            if all.len() > known && self.slot_at(key.local).is_none_or(has_gone) {
+                all.truncate(known);
+            }
+        }
+        all
     }
 
-    /// Once per tick.
-    pub(super) fn compare(&mut self) {
+    /// Once per tick, with the groups that have got it.
+    pub(super) fn compare(&mut self, awake: &[Local]) {
         if self.ctx.now >= self.comparisons.next_look {
             self.comparisons.next_look = self.ctx.now.plus(self.ctx.election_ms());
-            self.look_at_comparisons();
+            self.look_at_comparisons(awake);
         }
         if self.ctx.now >= self.comparisons.rests_until
             && let Some(key) = self.comparisons.due.pop_front()
@@ -81,15 +88,19 @@ impl Shard {
         }
     }
 
-    fn look_at_comparisons(&mut self) {
-        self.comparisons.groups.retain(|key, _| {
-            let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
-            slot.is_some_and(|slot| slot.key == *key && !has_gone(slot))
-        });
+    /// The group has gone.
+    pub(super) fn forget_comparisons(&mut self, key: GroupKey) {
+        self.comparisons.groups.remove(&key);
+    }
+
+    fn look_at_comparisons(&mut self, awake: &[Local]) {
         let visited = self.visit_sleepers();
-        let awake = self.ctx.sleepers.awake.iter().map(|local| local.0 as usize);
+        let awake = awake.iter().map(|local| local.0 as usize);
         let places = Vec::from_iter(awake.filter(|place| !visited.contains(place)));
         for place in places.into_iter().chain(visited) {
+            if let Some(slot) = self.slot_at(Local(place as u32)).filter(|slot| has_gone(slot)) {
+                self.forget_comparisons(slot.key);
+            }
             self.with_rounds(Local(place as u32), Rounds::look);
             if let Some(Some(slot)) = self.slots.get(place)
                 && let Phase::Running(Running::Pbft(replica)) = &slot.phase

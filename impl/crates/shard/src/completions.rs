@@ -63,6 +63,7 @@ impl Shard {
         {
             *place = None;
         }
+        self.forget_comparisons(key);
         self.ctx.out.lifecycle.push(Lifecycle::Destroyed(key));
     }
 

@@ -80,6 +80,10 @@ use std::{
     sync::Arc,
 };
 
+/// Groups that a pass over all of them looks at in one turn, if the rest can wait. Each look misses
+/// the processor's caches, so a hundred thousand would delay the node's heartbeats.
+const LOOKS_MAX: usize = 2_000;
+
 /// An event loop's groups.
 pub struct Shard {
     ctx: Context,
@@ -317,7 +321,7 @@ impl Shard {
                 self.announce(peer);
                 let leads = self.counts().leading > 0;
                 self.ctx.targets.up(self.ctx.now, peer, leads);
-                self.for_each(|replica, ctx| replica.reachable(ctx, peer));
+                self.for_each_awake(|replica, ctx| replica.reachable(ctx, peer));
             }
             Input::PeerDown(peer) => {
                 self.ctx.links.remove(&peer);
@@ -326,7 +330,7 @@ impl Shard {
             }
             Input::AnswersLost(peer) => self.ctx.abandon_forwarded(|asked| asked.to == peer),
             Input::BulkDown(peer) => {
-                self.for_each(|replica, ctx| replica.bulk_lost(ctx, peer));
+                self.for_each_awake(|replica, ctx| replica.bulk_lost(ctx, peer));
                 self.ctx.abandon_forwarded(|asked| asked.to == peer && asked.lane == Lane::Bulk);
             }
             Input::LegacyUp { peer, conn } => {
@@ -411,6 +415,19 @@ impl Shard {
         }
     }
 
+    /// For what concerns only a group that has something under way.
+    fn for_each_awake(&mut self, mut act: impl FnMut(&mut dyn Member, &mut Context)) {
+        for local in self.ctx.sleepers.awake.clone() {
+            self.with(local, &mut act);
+        }
+    }
+
+    /// The next places of a round robin that goes on at `first`, and where it goes on then.
+    fn places_from(&self, first: usize, count: usize) -> (std::ops::Range<usize>, usize) {
+        let end = self.slots.len().min(first + count);
+        (first..end, if end == self.slots.len() { 0 } else { end })
+    }
+
     fn for_each_raft(&mut self, mut act: impl FnMut(&mut raft::Replica, &mut Context)) {
         for number in 0..self.slots.len() {
             self.with_raft(Local(number as u32), &mut act);
@@ -427,10 +444,10 @@ impl Shard {
         let heartbeat = self.ctx.heartbeat_ms();
         let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
         self.ctx.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
-        let (mut long_log, mut leaderless, mut leading) = (false, 0, 0);
+        let (mut long_log, mut leading) = (false, 0);
         self.ctx.beat();
         self.sweep_sleepers();
-        let awake = Vec::from_iter(self.ctx.sleepers.awake.iter().copied());
+        let (awake, mut leaderless) = self.ctx.sleepers.next_tick();
         for &local in &awake {
             self.with(local, |replica, ctx| {
                 replica.on_tick(ctx);
@@ -442,7 +459,7 @@ impl Shard {
                 slot.count_idle(&mut self.ctx);
             }
         }
-        self.compare();
+        self.compare(&awake);
         self.rebalance_leaders();
         self.close_removed(&awake);
         self.checkpoint.wanted |= long_log;

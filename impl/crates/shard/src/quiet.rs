@@ -4,7 +4,7 @@
 //! After each call the member's [rest](crate::member::Member::rest) is compared with the one that it
 //! sleeps at, so no caller has to know what must wake a group.
 
-use crate::{Shard, context::Context, member::Member, slot::Slot};
+use crate::{LOOKS_MAX, Shard, context::Context, member::Member, slot::Slot};
 use roadstead_spec::{
     NodeId,
     quiet::{Event, Message, Quiet, Rest, Situation},
@@ -14,7 +14,10 @@ use roadstead_spec::{
     },
 };
 use roadstead_store::prefix::Local;
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::BTreeSet,
+    ops::{Bound, Range},
+};
 
 /// Ticks at the same rest after which a leader asks its followers to sleep, and asks again.
 const IDLE_TICKS: u8 = 10;
@@ -47,12 +50,40 @@ impl Sleep {
 pub(crate) struct Sleepers {
     /// The groups that run and do not sleep.
     pub(crate) awake: BTreeSet<Local>,
+    /// The groups that know no leader.
+    leaderless: BTreeSet<Local>,
+    /// The last of those that has got a tick.
+    ticked: Local,
     /// What was known of the nodes when the last sweep began.
     version: u64,
     /// The place that the sweep has reached, and how many it still has to check.
     sweep: (usize, usize),
     /// The place at which the next visits begin.
     visited: usize,
+}
+
+impl Sleepers {
+    pub(crate) fn set_leaderless(&mut self, local: Local, is_leaderless: bool) {
+        if is_leaderless {
+            self.leaderless.insert(local);
+        } else {
+            self.leaderless.remove(&local);
+        }
+    }
+
+    /// The groups that get this tick, ascending, and how many are left out. Those without a leader
+    /// take turns: they wait for their timers and for votes.
+    pub(crate) fn next_tick(&mut self) -> (Vec<Local>, u64) {
+        let is_awake = |local: &&Local| self.awake.contains(local);
+        let (later, earlier) = ((Bound::Excluded(self.ticked), Bound::Unbounded), ..=self.ticked);
+        let in_turn = self.leaderless.range(later).chain(self.leaderless.range(earlier));
+        let mut due = Vec::from_iter(in_turn.filter(is_awake).take(LOOKS_MAX).copied());
+        self.ticked = due.last().copied().unwrap_or_default();
+        due.extend(self.awake.difference(&self.leaderless));
+        due.sort_unstable();
+        let left_out = (self.awake.len() - due.len()) as u64;
+        (due, left_out)
+    }
 }
 
 impl Slot {
@@ -158,7 +189,9 @@ impl Shard {
             self.check_all_sleepers();
         }
         let awake_max = self.ctx.sleepers.awake.len() + WAKES_MAX;
-        while let (place, left @ 1..) = self.ctx.sleepers.sweep
+        let left_min = self.ctx.sleepers.sweep.1.saturating_sub(LOOKS_MAX);
+        while let (place, left) = self.ctx.sleepers.sweep
+            && left > left_min
             && self.ctx.sleepers.awake.len() < awake_max
         {
             self.ctx.sleepers.sweep = ((place + 1) % self.slots.len(), left - 1);
@@ -169,10 +202,29 @@ impl Shard {
     /// Once per election timeout: checks the next groups, for what becomes due by time alone.
     /// Returns their places.
     pub(super) fn visit_sleepers(&mut self) -> Range<usize> {
-        let first = self.ctx.sleepers.visited;
-        let places = first..self.slots.len().min(first + VISITS_MAX);
-        self.ctx.sleepers.visited = if places.end == self.slots.len() { 0 } else { places.end };
+        let (places, next) = self.places_from(self.ctx.sleepers.visited, VISITS_MAX);
+        self.ctx.sleepers.visited = next;
         places.clone().for_each(|place| self.disturb(Local(place as u32), Event::Check));
         places
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_with_a_leader_get_every_tick_and_the_others_take_turns() {
+        let mut sleepers =
+            Sleepers { awake: (1..=6_000).map(Local).collect(), ..Sleepers::default() };
+        // Group 6,001 does not run.
+        (1_001..=6_001).for_each(|local| sleepers.set_leaderless(Local(local), true));
+        let mut ticks = vec![0; 6_002];
+        for _ in 0..5 {
+            let (due, left_out) = sleepers.next_tick();
+            assert_eq!((due.len(), left_out), (3_000, 3_000));
+            due.iter().for_each(|local| ticks[local.0 as usize] += 1);
+        }
+        assert_eq!(ticks, [&[0][..], &[5; 1_000], &[2; 5_000], &[0]].concat());
     }
 }

@@ -155,6 +155,8 @@ impl Slot {
         };
         if std::mem::replace(&mut self.reported, condition) != condition {
             ctx.conditions.insert(self.record.group, condition);
+            let is_leaderless = condition.is_some_and(|it| it.leader.is_none());
+            ctx.sleepers.set_leaderless(self.key.local, is_leaderless);
         }
     }
 

@@ -9,7 +9,7 @@
 
 use super::core::Core;
 use crate::{
-    Shard,
+    LOOKS_MAX, Shard,
     context::{Context, encoded},
     timers::Millis,
 };
@@ -19,7 +19,8 @@ use roadstead_spec::{
     raft::{Event, Flow},
     wire::{ExtendedHeader, FEATURE_TRANSFER, Lane, body::NotTaken},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use roadstead_store::prefix::Local;
+use std::collections::BTreeMap;
 
 /// Entries that a transfer target may lack: the group accepts no writes until it has them.
 const LAG_MAX: u64 = 1_000;
@@ -27,7 +28,7 @@ const LAG_MAX: u64 = 1_000;
 const DECLINED_MS: u64 = 5_000;
 /// A node that has come back leads again after this long: it may be restarted once more.
 const SETTLED_MS: u64 = 30_000;
-/// Transfers to preferred leaders that begin with one tick.
+/// Transfers to one preferred leader that begin with one tick.
 const REBALANCED_MAX: usize = 10;
 
 /// What a node knows of its peers as transfer targets.
@@ -35,8 +36,15 @@ const REBALANCED_MAX: usize = 10;
 pub(crate) struct TransferTargets {
     /// Those that are stopping, and until when that is assumed.
     stopping: BTreeMap<NodeId, Millis>,
-    /// Those that have come back and have not got their groups yet, and when they connected.
-    back: BTreeMap<NodeId, Millis>,
+    /// Those that have come back and have not got their groups yet.
+    back: BTreeMap<NodeId, Back>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Back {
+    connected: Millis,
+    /// The groups before this place were offered to it.
+    next_place: usize,
 }
 
 impl TransferTargets {
@@ -44,7 +52,7 @@ impl TransferTargets {
     /// elections from now on. So no leader moves in a cluster whose nodes have started together.
     pub(crate) fn up(&mut self, now: Millis, peer: NodeId, leads: bool) {
         if leads {
-            self.back.insert(peer, now);
+            self.back.insert(peer, Back { connected: now, next_place: 0 });
         }
         self.stopping.remove(&peer);
     }
@@ -63,9 +71,9 @@ impl TransferTargets {
     }
 
     /// Those that have been there for long enough to lead again.
-    fn settled(&self, now: Millis) -> BTreeSet<NodeId> {
-        let settled = |(_, since): &(&NodeId, &Millis)| now.since(**since) >= SETTLED_MS;
-        self.back.iter().filter(settled).map(|(peer, _)| *peer).collect()
+    fn settled(&self, now: Millis) -> Vec<(NodeId, Back)> {
+        let all = self.back.iter().map(|(peer, back)| (*peer, *back));
+        all.filter(|(_, back)| now.since(back.connected) >= SETTLED_MS).collect()
     }
 }
 
@@ -113,21 +121,26 @@ impl Shard {
     /// Gives peers that have come back the groups that they should lead. This happens once per
     /// return, so it does not undo an operator's transfer before the next one.
     pub(crate) fn rebalance_leaders(&mut self) {
-        let settled = self.ctx.targets.settled(self.ctx.now);
-        if settled.is_empty() || self.ctx.is_stopping {
+        if self.ctx.is_stopping {
             return;
         }
-        let mut begun = 0;
-        self.for_each_raft(|replica, ctx| {
-            if begun < REBALANCED_MAX
-                && let Some(to) = preferred(ctx, &replica.core).filter(|to| settled.contains(to))
+        for (peer, back) in self.ctx.targets.settled(self.ctx.now) {
+            let (mut places, mut begun) = (self.places_from(back.next_place, LOOKS_MAX).0, 0);
+            while begun < REBALANCED_MAX
+                && let Some(place) = places.next()
             {
-                begun += 1;
-                replica.step(ctx, transfer(&replica.core, to));
+                self.with_raft(Local(place as u32), |replica, ctx| {
+                    if preferred(ctx, &replica.core) == Some(peer) {
+                        begun += 1;
+                        replica.step(ctx, transfer(&replica.core, peer));
+                    }
+                });
             }
-        });
-        if begun < REBALANCED_MAX {
-            self.ctx.targets.back.retain(|peer, _| !settled.contains(peer));
+            if places.start < self.slots.len() {
+                self.ctx.targets.back.insert(peer, Back { next_place: places.start, ..back });
+            } else {
+                self.ctx.targets.back.remove(&peer);
+            }
         }
     }
 
