@@ -87,6 +87,7 @@ impl EventLoop {
             Command::Request { group, operation, timeout, reply } => {
                 self.request(group, operation, timeout, reply)
             }
+            Command::Batch(all) => all.into_iter().for_each(|command| self.command(command)),
             Command::Add { options, machine, reply } => self.add(options, machine, reply),
             Command::Remove { group, reply } => self.remove(group, reply),
             Command::Group { group, reply } => drop(reply.send(self.parts.shard.status(group))),

@@ -37,6 +37,7 @@ pub(crate) enum Command {
         timeout: Duration,
         reply: oneshot::Sender<Response>,
     },
+    Batch(Vec<Self>),
     Add {
         options: GroupOptions,
         machine: Option<Box<dyn StateMachine>>,
@@ -180,8 +181,9 @@ impl Handle {
     ) -> Response {
         let write = !matches!(operation, Operation::Query { .. });
         let (reply, answer) = oneshot::channel();
-        if self.commands.send(Command::Request { group, operation, timeout, reply }).await.is_err()
-        {
+        let (request, batching) =
+            (Command::Request { group, operation, timeout, reply }, self.batching());
+        if batching.as_ref().unwrap_or(&self.commands).send(request).await.is_err() {
             return Response::Rejected(Rejection::ShuttingDown);
         }
         match answer.await {

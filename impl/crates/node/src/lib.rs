@@ -6,6 +6,7 @@
 
 mod alarms;
 mod backup;
+mod batches;
 mod changes;
 mod conditions;
 mod control;

@@ -74,10 +74,10 @@ pub(crate) fn serve(
             Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
         })
     });
-    (http(front, threads, options.timers.read_timeout), logins)
+    (http(front, handle.clone(), threads, options.timers.read_timeout), logins)
 }
 
-fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
+fn http(front: Front, node: Handle, threads: usize, read_timeout: Duration) -> HttpHandler {
     let mut builder = auto::Builder::new(LocalExecutor);
     builder
         .http1()
@@ -95,7 +95,7 @@ fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     // gone.
     builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
     let builder = Arc::new(builder);
-    pool::handler(threads, move |connection| {
+    pool::handler(threads, node, move |connection| {
         serve_connection(Arc::clone(&builder), front.clone(), connection)
     })
 }

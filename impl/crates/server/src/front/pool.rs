@@ -6,6 +6,7 @@
 //! starts when a connection finds all others in use.
 
 use roadstead_net::port::{HttpConnection, HttpHandler};
+use roadstead_node::Handle;
 use std::{
     cell::RefCell,
     io,
@@ -34,13 +35,14 @@ pub(super) fn default_threads() -> usize {
 /// threads end, with their connections, when the handler is dropped.
 pub(super) fn handler<F: Future<Output = ()> + 'static>(
     threads: usize,
+    node: Handle,
     serve: impl Fn(HttpConnection) -> F + Clone + Send + 'static,
 ) -> HttpHandler {
     let workers = RefCell::new(Vec::<Worker>::new());
     Box::new(move |connection| {
         let mut workers = workers.borrow_mut();
         if workers.len() < threads && workers.iter().all(|worker| worker.connections() > 0) {
-            match Worker::start(serve.clone()) {
+            match Worker::start(node.clone(), serve.clone()) {
                 Ok(worker) => workers.push(worker),
                 Err(error) => tracing::warn!(%error, "no further thread for clients can start"),
             }
@@ -65,11 +67,13 @@ struct Worker {
 
 impl Worker {
     fn start<F: Future<Output = ()> + 'static>(
+        node: Handle,
         serve: impl Fn(HttpConnection) -> F + Send + 'static,
     ) -> io::Result<Self> {
         let (queue, mut queued) = mpsc::unbounded_channel::<Option<(Moving, Arc<()>)>>();
         let (span, (started, has_started)) = (tracing::Span::current(), std::sync::mpsc::channel());
         let accept = move || async move {
+            spawn_local(node.batch_requests());
             while let Some(Some((moving, load))) = queued.recv().await {
                 match moving().map(&serve) {
                     Ok(serving) => drop(spawn_local(async move { (serving.await, load) })),

@@ -1,0 +1,37 @@
+//! A thread that serves many clients hands their requests to the event loop in batches. Otherwise
+//! the first one would wake the loop, which would spend a turn and its system calls on each.
+
+use super::handle::{COMMANDS_MAX, Command, Handle};
+use std::cell::RefCell;
+use tokio::sync::mpsc::{self, Sender};
+
+/// Requests of one batch.
+const BATCH_MAX: usize = 256;
+
+thread_local! {
+    /// The channel of an event loop, and that of the task which batches for it on this thread.
+    static BATCHING: RefCell<Option<[Sender<Command>; 2]>> = const { RefCell::new(None) };
+}
+
+impl Handle {
+    /// Batches the requests of this thread, until the node ends. As a task it runs behind those
+    /// that are ready, so a batch holds what has arrived together, and nothing waits for more.
+    #[doc(hidden)]
+    pub async fn batch_requests(self) {
+        let (sender, mut requests) = mpsc::channel(COMMANDS_MAX);
+        BATCHING.set(Some([self.commands.clone(), sender]));
+        let mut batch = Vec::new();
+        while requests.recv_many(&mut batch, BATCH_MAX).await > 0
+            && self.commands.send(Command::Batch(std::mem::take(&mut batch))).await.is_ok()
+        {
+        }
+    }
+
+    /// Where this thread sends requests, unless that is the event loop itself.
+    pub(super) fn batching(&self) -> Option<Sender<Command>> {
+        BATCHING.with_borrow(|batching| {
+            let [of_loop, of_task] = batching.as_ref()?;
+            of_loop.same_channel(&self.commands).then(|| of_task.clone())
+        })
+    }
+}
