@@ -136,16 +136,18 @@ impl View<'_> {
         max: usize,
         values: bool,
     ) -> Result<(Vec<KeyValue>, usize), StateMachineError> {
-        let puts = self.index.puts_at(span, at);
-        let load = |revision| -> Result<KeyValue, StateMachineError> {
-            let mut kv = self.load(revision)?;
+        let mut puts = Vec::from_iter(self.index.puts_at(span, at).take(max).zip(0_usize..));
+        // In the store's order, each of its blocks is read once.
+        puts.sort_unstable();
+        let mut kvs = vec![KeyValue::default(); puts.len()];
+        for (revision, place) in puts {
+            let kv = &mut kvs[place];
+            *kv = self.load(revision)?;
             if !values {
                 // The key is a part of the stored item: as such it would keep the value in memory.
                 (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), Bytes::new());
             }
-            Ok(kv)
-        };
-        let kvs = puts.take(max).map(load).collect::<Result<Vec<_>, _>>()?;
+        }
         let count = if kvs.len() < max { kvs.len() } else { self.index.count_at(span, at).live };
         Ok((kvs, count))
     }
