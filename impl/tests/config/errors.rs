@@ -61,13 +61,23 @@ fn the_good_file_is_good() {
 }
 
 #[test]
+fn too_little_memory_is_refused_with_what_would_do() {
+    check(
+        "data = \"data\"\n",
+        "data = \"data\"\nmemory_bytes = \"100MiB\"\n",
+        "folder/n1.toml:4: memory_bytes: 104857600 does not fit: with these peers and [limits] \
+         it must be at least \"203MiB\"",
+    );
+}
+
+#[test]
 fn keys_must_be_known() {
     check(
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         threads, listen, peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, \
-         backup",
+         threads, memory_bytes, listen, peer, group, etcd, route, jwt, timers, limits, storage, \
+         tls, admin, log, backup",
     );
     append(
         "[timers]\nheartbeat = 3\n",

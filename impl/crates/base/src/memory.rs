@@ -1,6 +1,7 @@
-//! The fixed limits on a node's memory, and the [`bound`] that follows from them and [`Limits`].
+//! The fixed limits on a node's memory, the [`bound`] that follows from them and [`Limits`], and
+//! how they [`fit`] into less or more.
 
-use crate::settings::Limits;
+use crate::settings::{FRAME_OVERHEAD, Limits};
 
 /// Entries that wait for the storage thread. One turn of the event loop may exceed it: a persist
 /// cannot be refused after a step, so the shard asks before it steps.
@@ -42,6 +43,87 @@ pub const WATCH_SCANS_BYTES_MAX: usize = 16 << 20;
 /// All requests, answers and subscriptions of JSON-RPC and GraphQL.
 pub const HTTP_SERVICES_BYTES_MAX: usize = 256 << 20;
 
+/// What the databases keep in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Databases {
+    /// At most [`LOG_MEMTABLE_BYTES`].
+    pub log_memtable: u64,
+    /// At most [`META_MEMTABLE_BYTES`].
+    pub meta_memtable: u64,
+    /// At most [`STATE_MEMTABLE_BYTES`].
+    pub state_memtable: u64,
+    /// Block cache of the log database.
+    pub log_cache: u64,
+    /// Block cache of the state database.
+    pub state_cache: u64,
+}
+
+impl Default for Databases {
+    fn default() -> Self {
+        Self::of_parts(PARTS)
+    }
+}
+
+impl Databases {
+    const fn of_parts(parts: u64) -> Self {
+        Self {
+            log_memtable: LOG_MEMTABLE_BYTES / PARTS * parts,
+            meta_memtable: META_MEMTABLE_BYTES / PARTS * parts,
+            state_memtable: STATE_MEMTABLE_BYTES / PARTS * parts,
+            log_cache: LOG_BLOCK_CACHE_BYTES / PARTS * parts,
+            state_cache: STATE_BLOCK_CACHE_BYTES / PARTS * parts,
+        }
+    }
+
+    /// Block caches, and all memtables of a disk that is behind with its flushes.
+    const fn bytes(&self) -> u64 {
+        let memtables = self.log_memtable + self.meta_memtable + self.state_memtable;
+        (1 + SEALED_MEMTABLES_MAX as u64) * memtables + self.log_cache + self.state_cache
+    }
+}
+
+/// [`fit`] lowers sizes in steps of one of so many parts.
+const PARTS: u64 = 64;
+/// With fewer parts the databases would do little but flush.
+const PARTS_LEAST: u64 = 4;
+
+/// Sizes of queues, memtables and caches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fitted {
+    /// None is higher than it was.
+    pub limits: Limits,
+    /// Their sizes.
+    pub databases: Databases,
+    /// What replication and databases hold at most with them.
+    pub bytes: u64,
+}
+
+/// Lowers all sizes by one factor until they fit into `bytes`, or as far as they go. What is left
+/// goes to the cache of the state database, the only one that gains from any size.
+pub fn fit(limits: &Limits, peers: u64, bytes: u64) -> Fitted {
+    let of_parts = |parts: u64| {
+        let lower = |size: usize, least: usize| {
+            ((size as u64 * parts / PARTS) as usize).max(least.max(1 << 20)).min(size)
+        };
+        let frame = limits.max_entry_bytes.max(limits.max_frame_bytes) + FRAME_OVERHEAD;
+        let limits = Limits {
+            peer_queue_bytes: lower(
+                limits.peer_queue_bytes,
+                frame.max(2 * limits.snapshot_window_bytes),
+            ),
+            apply_queue_bytes: lower(limits.apply_queue_bytes, limits.max_entry_bytes),
+            log_cache_bytes: lower(limits.log_cache_bytes, 0),
+            ..*limits
+        };
+        let databases = Databases::of_parts(parts);
+        Fitted { bytes: bound(&limits, peers).replication + databases.bytes(), limits, databases }
+    };
+    let fitting = (PARTS_LEAST..=PARTS).rev().map(of_parts).find(|it| it.bytes <= bytes);
+    let Some(mut fitted) = fitting else { return of_parts(PARTS_LEAST) };
+    fitted.databases.state_cache += bytes - fitted.bytes;
+    Fitted { bytes, ..fitted }
+}
+
 /// Bytes that a node may hold under the heaviest load, without its state machines' own memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound {
@@ -63,8 +145,6 @@ pub fn bound(limits: &Limits, peers: u64) -> Bound {
     // Each of the two lanes has a queue, an entry beyond it, and an entry that is being read.
     let lane = sum(&[limits.peer_queue_bytes, 2 * limits.max_entry_bytes]);
     let queues = sum(&[limits.apply_queue_bytes, DISK_QUEUE_BYTES_MAX, APPLIER_ANSWERS_BYTES_MAX]);
-    let memtables = LOG_MEMTABLE_BYTES + META_MEMTABLE_BYTES + STATE_MEMTABLE_BYTES;
-    let caches = LOG_BLOCK_CACHE_BYTES + STATE_BLOCK_CACHE_BYTES;
     let etcd = sum(&[
         ETCD_CALLS_BYTES_MAX,
         WATCHES_BYTES_MAX,
@@ -74,7 +154,7 @@ pub fn bound(limits: &Limits, peers: u64) -> Bound {
     let peer = 2 * lane + limits.snapshot_window_bytes as u64;
     Bound {
         replication: peers * peer + queues + limits.log_cache_bytes as u64,
-        databases: (1 + SEALED_MEMTABLES_MAX as u64) * memtables + caches,
+        databases: Databases::default().bytes(),
         clients: etcd + sum(&[CLIENT_ANSWERS_BYTES_MAX, HTTP_SERVICES_BYTES_MAX]),
         per_group: 2 * limits.group_write_bytes as u64,
         per_connection: CLIENT_QUEUE_BYTES as u64,
@@ -96,6 +176,21 @@ mod tests {
             per_connection: 16 << 20,
         };
         assert_eq!(bound(&Limits::default(), 2), expected);
+    }
+
+    #[test]
+    fn sizes_fit_any_memory_from_the_least_on_and_stay_valid() {
+        let limits = Limits::default();
+        let least = fit(&limits, 2, 0).bytes;
+        assert_eq!(least.div_ceil(1 << 20), 203);
+        for bytes in (least..2 << 30).step_by(7 << 20) {
+            let Fitted { limits, databases, .. } = fit(&limits, 2, bytes);
+            assert_eq!(bound(&limits, 2).replication + databases.bytes(), bytes);
+            assert_eq!(limits.check(), Ok(()));
+            assert!(databases.log_memtable <= LOG_MEMTABLE_BYTES);
+        }
+        let usual = fit(&limits, 2, 782 << 20);
+        assert_eq!((usual.limits, usual.databases), (limits, Databases::default()));
     }
 
     #[test]

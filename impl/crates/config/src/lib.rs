@@ -98,6 +98,8 @@ pub struct Extras {
     pub backup: Option<BackupSchedule>,
     /// How many threads serve HTTP connections, if not the machine's cores decide.
     pub threads: Option<usize>,
+    /// What replication and databases may hold, if not the limits decide.
+    pub memory_bytes: Option<u64>,
     /// Further addresses to listen on.
     pub listeners: Listeners,
     /// What only etcd's flags can ask for.
@@ -199,8 +201,26 @@ pub const KEYS: &[(&str, &[&str])] = &[
     (
         "",
         &[
-            "node", "cluster", "data", "key", "header", "threads", "listen", "peer", "group",
-            "etcd", "route", "jwt", "timers", "limits", "storage", "tls", "admin", "log", "backup",
+            "node",
+            "cluster",
+            "data",
+            "key",
+            "header",
+            "threads",
+            "memory_bytes",
+            "listen",
+            "peer",
+            "group",
+            "etcd",
+            "route",
+            "jwt",
+            "timers",
+            "limits",
+            "storage",
+            "tls",
+            "admin",
+            "log",
+            "backup",
         ],
     ),
     ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
@@ -294,6 +314,7 @@ impl NodeConfig {
         let etcd = EtcdConfig::read(&top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
+        let memory_bytes = read_memory(&top, &limits, peers.len())?;
         if groups.len() > limits.max_groups {
             let rule = format!("the file has {} groups", groups.len());
             return Err(top.refuse(
@@ -331,11 +352,34 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        Ok((config, Extras { browsers, advertised, backup, threads, ..Extras::default() }))
+        Ok((
+            config,
+            Extras { browsers, advertised, backup, threads, memory_bytes, ..Extras::default() },
+        ))
     }
 }
 
+fn read_memory(
+    top: &Section<'_>,
+    limits: &Limits,
+    peers: usize,
+) -> Result<Option<u64>, ConfigError> {
+    let Some(bytes) = top.integer("memory_bytes", 1, MEMORY_MAX)? else { return Ok(None) };
+    let least = roadstead_base::memory::fit(limits, peers as u64, bytes).bytes;
+    if bytes < least {
+        let rule = format!(
+            "with these peers and [limits] it must be at least \"{}MiB\"",
+            least.div_ceil(1 << 20)
+        );
+        return Err(
+            top.refuse("memory_bytes", Problem::Conflict { value: bytes.to_string(), rule })
+        );
+    }
+    Ok(Some(bytes))
+}
+
 const THREADS_MAX: u64 = 1_024;
+const MEMORY_MAX: u64 = 1 << 40;
 /// Whether it fits the disk is seen at the start.
 const RESERVE_MIN: u64 = 16 << 20;
 const RESERVE_MAX: u64 = 1 << 40;

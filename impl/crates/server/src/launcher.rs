@@ -211,6 +211,13 @@ impl LauncherBuilder {
         self
     }
 
+    /// Fits the queues of replication, and the databases' memtables and caches, into so many bytes.
+    /// If even their least sizes need more, the node takes those, and warns.
+    pub fn memory_bytes(mut self, bytes: u64) -> Self {
+        self.extras.memory_bytes = Some(bytes);
+        self
+    }
+
     /// Saves all groups of the node into a folder, again and again.
     pub fn back_up(mut self, schedule: BackupSchedule) -> Self {
         self.extras.backup = Some(schedule);
@@ -275,9 +282,18 @@ fn run(options: NodeOptions, extras: Extras, opened: oneshot::Sender<Opened>) ->
 
 /// Returns the node's handle and address, and what runs it.
 async fn open(
-    options: NodeOptions,
+    mut options: NodeOptions,
     mut extras: Extras,
 ) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
+    if let Some(bytes) = extras.memory_bytes {
+        let fitted =
+            roadstead_base::memory::fit(&options.limits, options.peers.len() as u64, bytes);
+        if fitted.bytes > bytes {
+            tracing::warn!("memory_bytes is {bytes}, and the node needs {}", fitted.bytes);
+        }
+        options.limits = fitted.limits;
+        options.engines.set_sizes(fitted.databases);
+    }
     let schedule = match extras.backup.take() {
         Some(plan) => Some(node::keep_schedule(plan, &options)?),
         None => None,

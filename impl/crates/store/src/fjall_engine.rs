@@ -24,8 +24,7 @@ use fjall::{
 };
 use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use roadstead_base::memory::{
-    LOG_BLOCK_CACHE_BYTES, LOG_MEMTABLE_BYTES, META_MEMTABLE_BYTES, SEALED_MEMTABLES_MAX,
-    STATE_BLOCK_CACHE_BYTES, STATE_MEMTABLE_BYTES,
+    Databases, LOG_MEMTABLE_BYTES, META_MEMTABLE_BYTES, SEALED_MEMTABLES_MAX, STATE_MEMTABLE_BYTES,
 };
 use std::{
     error::Error,
@@ -72,6 +71,7 @@ pub struct FjallEngine {
     database: Database,
     spaces: Spaces,
     path: PathBuf,
+    sizes: Databases,
     /// Held during a commit.
     committing: Mutex<()>,
     /// Since [`Engine::tidy`] has looked.
@@ -93,10 +93,16 @@ enum Spaces {
 impl FjallEngine {
     /// Opens the database in `path`, creating it if there is none.
     pub fn open(path: &Path, kind: Kind) -> Result<Self, EngineError> {
+        Self::open_with(path, kind, Databases::default())
+    }
+
+    /// The same with other sizes. They are not stored, so the next start may have larger ones.
+    #[doc(hidden)]
+    pub fn open_with(path: &Path, kind: Kind, sizes: Databases) -> Result<Self, EngineError> {
         let opened = (|| {
             let (cache, files) = match kind {
-                Kind::Log => (LOG_BLOCK_CACHE_BYTES, LOG_FILES),
-                Kind::State => (STATE_BLOCK_CACHE_BYTES, STATE_FILES),
+                Kind::Log => (sizes.log_cache, LOG_FILES),
+                Kind::State => (sizes.state_cache, STATE_FILES),
             };
             let builder = Database::builder(path).cache_size(cache).max_cached_files(Some(files));
             let database =
@@ -119,7 +125,17 @@ impl FjallEngine {
         let (database, spaces) = opened.map_err(|source| error("open", path, source))?;
         let (committing, written, upkeep, did_not_fit, unflushed) = Default::default();
         let path = path.to_owned();
-        Ok(Self { database, spaces, path, committing, written, upkeep, did_not_fit, unflushed })
+        Ok(Self {
+            database,
+            spaces,
+            path,
+            sizes,
+            committing,
+            written,
+            upkeep,
+            did_not_fit,
+            unflushed,
+        })
     }
 
     /// Bytes on disk, journals included.
@@ -130,7 +146,7 @@ impl FjallEngine {
     /// Rotates full memtables, if fjall's worker has not got to it, and waits while too many are
     /// not flushed. That bounds memory, whatever the worker does.
     fn make_room(&self) -> Result<(), fjall::Error> {
-        for (keyspace, bytes_max) in self.spaces.with_sizes() {
+        for (keyspace, bytes_max) in self.spaces.with_sizes(self.sizes) {
             while keyspace.tree.active_memtable().size() > bytes_max {
                 if keyspace.sealed_memtable_count() < SEALED_MEMTABLES_MAX {
                     keyspace.rotate_memtable()?;
@@ -205,16 +221,16 @@ impl Cause {
 
 impl Spaces {
     fn all(&self) -> impl Iterator<Item = &Keyspace> {
-        self.with_sizes().map(|(keyspace, _)| keyspace)
+        self.with_sizes(Databases::default()).map(|(keyspace, _)| keyspace)
     }
 
     /// Each with the size of its memtable.
-    fn with_sizes(&self) -> impl Iterator<Item = (&Keyspace, u64)> {
+    fn with_sizes(&self, sizes: Databases) -> impl Iterator<Item = (&Keyspace, u64)> {
         match self {
             Self::Log { meta, log } => {
-                [Some((meta, META_MEMTABLE_BYTES)), Some((log, LOG_MEMTABLE_BYTES))]
+                [Some((meta, sizes.meta_memtable)), Some((log, sizes.log_memtable))]
             }
-            Self::State(state) => [Some((state, STATE_MEMTABLE_BYTES)), None],
+            Self::State(state) => [Some((state, sizes.state_memtable)), None],
         }
         .into_iter()
         .flatten()
@@ -388,6 +404,25 @@ mod tests {
             assert!(cause.to_string().starts_with(expected), "{cause}");
         }
         assert!(Cause::of(&refused(io::ErrorKind::NotFound), || 0).is_none());
+    }
+
+    #[test]
+    fn a_smaller_memtable_holds_for_one_start() {
+        let folder = tempfile::tempdir().unwrap();
+        let largest = |state_memtable| {
+            let sizes = Databases { state_memtable, ..Databases::default() };
+            let engine = FjallEngine::open_with(folder.path(), Kind::State, sizes).unwrap();
+            let state = engine.spaces.get(Space::State, folder.path()).unwrap();
+            let sizes = (0..1_000_u32).map(|key| {
+                let mut batch = Batch::default();
+                batch.put(Space::State, key.to_be_bytes().to_vec(), vec![7; 4 << 10]);
+                engine.commit(batch, Durability::Buffered).unwrap();
+                state.tree.active_memtable().size()
+            });
+            sizes.max().unwrap() >> 20
+        };
+        assert_eq!(largest(1 << 20), 1);
+        assert!(largest(STATE_MEMTABLE_BYTES) >= 3);
     }
 
     /// Commits more than the memory for Meta holds while its flush hangs. When the commits have

@@ -25,7 +25,10 @@ use super::{
     witness_file::{DiskFile, MemoryFile, WitnessFile},
 };
 use rand::{TryRng, rngs::SysRng};
-use roadstead_base::engine::{Batch, Durability, Engine, EngineError};
+use roadstead_base::{
+    engine::{Batch, Durability, Engine, EngineError},
+    memory::Databases,
+};
 use std::{
     fmt, fs, io,
     os::unix::fs::DirBuilderExt,
@@ -138,7 +141,10 @@ pub struct Seams {
 /// What an embedding program puts between a node and its databases: a disk that fails in a test, a
 /// recorder, a brake. Nothing, unless told.
 #[derive(Clone, Default)]
-pub struct Engines(Option<Arc<Wrap>>);
+pub struct Engines {
+    wrap: Option<Arc<Wrap>>,
+    sizes: Databases,
+}
 
 type Wrap = dyn Fn(Kind, Arc<dyn Engine>) -> Arc<dyn Engine> + Send + Sync;
 
@@ -148,20 +154,27 @@ impl Engines {
     pub fn wrapped(
         wrap: impl Fn(Kind, Arc<dyn Engine>) -> Arc<dyn Engine> + Send + Sync + 'static,
     ) -> Self {
-        Self(Some(Arc::new(wrap)))
+        Self { wrap: Some(Arc::new(wrap)), ..Self::default() }
     }
 
-    fn through(&self, kind: Kind, engine: Arc<dyn Engine>) -> Arc<dyn Engine> {
-        match &self.0 {
+    /// The databases get these sizes.
+    #[doc(hidden)]
+    pub const fn set_sizes(&mut self, sizes: Databases) {
+        self.sizes = sizes;
+    }
+
+    fn open(&self, path: &Path, kind: Kind) -> Result<Arc<dyn Engine>, EngineError> {
+        let engine = Arc::new(FjallEngine::open_with(path, kind, self.sizes)?);
+        Ok(match &self.wrap {
             None => engine,
             Some(wrap) => wrap(kind, engine),
-        }
+        })
     }
 }
 
 impl fmt::Debug for Engines {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "wrapped" } else { "as they are" })
+        f.write_str(if self.wrap.is_some() { "wrapped" } else { "as they are" })
     }
 }
 
@@ -236,14 +249,12 @@ impl Store {
         // Before fjall opens the journal: it would cut off what it cannot read, and with it the
         // evidence.
         journal::examine(&folder.log(), witness.newest(), dir)?;
-        let log =
-            engines.through(Kind::Log, Arc::new(FjallEngine::open(&folder.log(), Kind::Log)?));
+        let log = engines.open(&folder.log(), Kind::Log)?;
         if is_old {
             identity = migration::migrate(dir, identity, &*log, &mut witness)?;
         }
         journal::cut_state(&folder.state())?;
-        let state = engines
-            .through(Kind::State, Arc::new(FjallEngine::open(&folder.state(), Kind::State)?));
+        let state = engines.open(&folder.state(), Kind::State)?;
         Ok(Self {
             lock: Some(lock),
             ..Self::recover(identity, log, state, witness, random()? as u64)?

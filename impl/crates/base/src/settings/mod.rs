@@ -7,6 +7,7 @@ mod identity;
 mod parameters;
 pub mod section;
 
+pub(crate) use self::parameters::FRAME_OVERHEAD;
 pub use self::{
     error::{ConfigError, Invalid, Problem},
     identity::{ClusterId, HostPort, NotHostPort, Token},
