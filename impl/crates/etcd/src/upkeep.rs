@@ -91,12 +91,8 @@ async fn sweep(shared: Weak<Shared>, routed: Vec<GroupId>) {
         sleep(SWEEP_INTERVAL).await;
         let Some(etcd) = shared.upgrade().map(Etcd) else { return };
         let before = std::mem::take(&mut settled);
-        for status in etcd.0.handle.groups().await {
-            let Some(group) = GroupId::new(status.id) else { continue };
-            if status.service != KV_SERVICE || !etcd.leads(&status) || routed.contains(&group) {
-                continue;
-            }
-            let at = (status.generation, status.applied);
+        let led = etcd.0.handle.led_groups(KV_SERVICE).await;
+        for (group, at) in led.into_iter().filter(|(group, _)| !routed.contains(group)) {
             if before.get(&group) == Some(&at) || etcd.settle(group).await.unwrap_or(false) {
                 settled.insert(group, at);
             }

@@ -92,6 +92,9 @@ impl EventLoop {
             Command::Remove { group, reply } => self.remove(group, reply),
             Command::Group { group, reply } => drop(reply.send(self.parts.shard.status(group))),
             Command::Groups { reply } => drop(reply.send(self.parts.shard.statuses())),
+            Command::LedGroups { service, reply } => {
+                drop(reply.send(self.parts.shard.led_groups(service)))
+            }
             Command::Status { reply } => drop(reply.send(self.status())),
             Command::NamedAlarms { reply } => drop(reply.send(self.named_alarms())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),

@@ -54,6 +54,10 @@ pub(crate) enum Command {
     Groups {
         reply: oneshot::Sender<Vec<GroupStatus>>,
     },
+    LedGroups {
+        service: &'static str,
+        reply: oneshot::Sender<Vec<(GroupId, [u64; 2])>>,
+    },
     Status {
         reply: oneshot::Sender<NodeStatus>,
     },
@@ -193,6 +197,12 @@ impl Handle {
             }
             Err(_) => Response::Rejected(Rejection::ShuttingDown),
         }
+    }
+
+    /// See [`roadstead_shard::Shard::led_groups`].
+    #[doc(hidden)]
+    pub async fn led_groups(&self, service: &'static str) -> Vec<(GroupId, [u64; 2])> {
+        self.ask(|reply| Command::LedGroups { service, reply }).await.unwrap_or_default()
     }
 
     /// Adds a group, durably, and opens it. Without a `machine` its service makes one.

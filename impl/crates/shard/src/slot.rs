@@ -12,7 +12,7 @@ use super::{
 };
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work};
 use roadstead_base::{response::Rejection, state_machine::StateMachine};
-use roadstead_spec::EntryId;
+use roadstead_spec::{EntryId, NodeId};
 use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
@@ -110,6 +110,8 @@ pub(crate) struct Slot {
     pub(crate) sleep: Sleep,
     /// A restore has closed the group.
     pub(crate) is_restoring: bool,
+    /// Jobs that the applier has done for it, queries aside.
+    pub(crate) jobs_done: u64,
     /// The condition that was reported last.
     reported: Option<Condition>,
 }
@@ -128,7 +130,8 @@ impl Slot {
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };
         let sleep = Sleep::default();
-        let mut slot = Self { record, key, phase, sleep, is_restoring: false, reported: None };
+        let mut slot =
+            Self { record, key, phase, sleep, is_restoring: false, jobs_done: 0, reported: None };
         slot.report(ctx);
         slot
     }
@@ -160,8 +163,14 @@ impl Slot {
         }
     }
 
+    /// Who leads, as it was reported last.
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.reported?.leader
+    }
+
     /// The applier did something for this group.
     pub(crate) fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
+        self.jobs_done += 1;
         match (&mut self.phase, outcome) {
             (_, Outcome::Restoring(is_restoring)) => {
                 let step = if is_restoring { "closes" } else { "opens" };

@@ -27,6 +27,17 @@ impl Shard {
         slots.filter(|slot| !slot.is_removed()).map(|slot| self.slot_status(slot)).collect()
     }
 
+    /// The groups of a service that this node leads, each with a mark that changes when its data
+    /// does. It takes a small part of the time of [`Shard::statuses`].
+    #[doc(hidden)]
+    pub fn led_groups(&self, service: &str) -> Vec<(GroupId, [u64; 2])> {
+        let slots = self.slots.iter().flatten();
+        slots
+            .filter(|it| it.leader() == Some(self.ctx.options.node) && it.record.service == service)
+            .map(|it| (it.record.group, [it.key.local.0.into(), it.jobs_done]))
+            .collect()
+    }
+
     /// How many groups are in which state.
     pub fn counts(&self) -> GroupCounts {
         let mut counts = GroupCounts::default();
