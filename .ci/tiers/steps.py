@@ -269,6 +269,12 @@ PARTS = {
         light("move", "Kubernetes moves from etcd by the manual", f"{AS_BUILT} conformance/kubernetes/move", BUILT),
         light("chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", BUILT),
         Step("packages", "each way to install gives a program that serves", "packaging/check deb image git crates", 75),
+        Step(
+            "instructions",
+            "no request takes a tenth more instructions than recorded",
+            "cargo build --release -p roadstead; benches/compare/instructions",
+            45,
+        ),
     ],
     "searches": [
         Step("optimized", "the programs build with optimizations", "cargo build --profile checked --workspace", 25),
