@@ -165,8 +165,17 @@ fn a_snapshot_of_etcd_moves_in_whole() {
         let mut staged = fs::read(member.data.join(name)).unwrap();
         staged[30] ^= 1;
         fs::write(member.data.join(name), staged).unwrap();
-        let refused = ours().args(member.flags(&[&member], "")).output().unwrap();
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("has changed"), "{refused:?}");
+        let refuses = |why: &str| {
+            let refused = ours().args(member.flags(&[&member], "")).output().unwrap();
+            let said = String::from_utf8_lossy(&refused.stderr);
+            assert!(
+                said.contains(why) && said.contains("repeat `roadstead etcd import`"),
+                "{said}"
+            );
+        };
+        refuses("has changed");
+        fs::remove_file(member.data.join(name)).unwrap();
+        refuses("is not whole");
     }
     assert!(import(&file).status.success());
     for _start in 0..2 {

@@ -364,7 +364,7 @@ fn read_memory(
     limits: &Limits,
     peers: usize,
 ) -> Result<Option<u64>, ConfigError> {
-    let Some(bytes) = top.integer("memory_bytes", 1, MEMORY_MAX)? else { return Ok(None) };
+    let Some(bytes) = top.integer("memory_bytes", 0, MEMORY_MAX)? else { return Ok(None) };
     let least = roadstead_base::memory::fit(limits, peers as u64, bytes).bytes;
     if bytes < least {
         let rule = format!(

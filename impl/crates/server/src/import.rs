@@ -64,9 +64,9 @@ impl Import {
                 Err(why) if said.replace(why.clone()).as_ref() == Some(&why) => {}
                 Err(why) => tracing::warn!(
                     %why,
-                    "the import waits for all members. One that was started without this snapshot \
-                     has another cluster id: stop it, delete its folder, and run `roadstead etcd \
-                     import` there"
+                    "the import waits for all members. Start those that are down. One that runs \
+                     without this snapshot has another cluster id: stop it, delete its folder, and \
+                     run `roadstead etcd import` there"
                 ),
             }
             sleep(PAUSE).await;

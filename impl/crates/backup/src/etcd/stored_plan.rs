@@ -6,7 +6,7 @@
 //! ```
 
 use super::{Database, Snapshot};
-use crate::{Error, Plan, Source, damaged, plan::Chain};
+use crate::{Error, Plan, Source, plan::Chain};
 use roadstead_base::restore::Hash;
 use std::{fs::File, io::Read, path::Path};
 
@@ -33,7 +33,13 @@ impl Plan {
 
     /// The plan again, if neither it nor its snapshot has changed.
     pub fn of_stored(snapshot: &Path, stored: &[u8]) -> Result<Self, Error> {
-        let changed = || damaged("it or its plan has changed since `roadstead etcd import`");
+        let changed = || {
+            Error::Unfit(
+                "it, or the plan beside it, has changed since the import; repeat `roadstead etcd \
+                 import` with the snapshot that the other members have"
+                    .to_owned(),
+            )
+        };
         let (stored, crc) = stored.split_last_chunk().ok_or_else(changed)?;
         if *crc != checksum(snapshot, stored)? {
             return Err(changed());

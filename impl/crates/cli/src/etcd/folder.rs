@@ -78,8 +78,9 @@ impl Folder {
     /// An import that has broken off must not pass for an empty cluster.
     pub(super) fn imported(&self) -> Result<Option<Imported>, String> {
         let imported = self.read(IMPORTED)?;
-        let is_whole = imported.is_some() == self.snapshot().is_some()
-            && !self.0.join("import.db.part").exists();
+        let is_whole =
+            [SNAPSHOT, PLAN].iter().all(|it| self.0.join(it).exists() == imported.is_some())
+                && !self.0.join("import.db.part").exists();
         if !is_whole && !self.data().exists() {
             return Err(format!(
                 "the import into {} is not whole; repeat `roadstead etcd import`",
