@@ -17,6 +17,11 @@ use std::{
 #[path = "../../../impl/crates/base/src/flow/atomic_quota.rs"]
 #[expect(dead_code, reason = "not all of it is asked")]
 mod atomic_quota;
+mod entrances {
+    /// A slot only carries these, and the real ones would bring TLS.
+    #[derive(Clone, Copy, Debug, Default)]
+    pub struct Terms(());
+}
 #[path = "../../../impl/crates/net/src/port/slots.rs"]
 #[expect(dead_code, reason = "not all of it is asked")]
 mod slots;
