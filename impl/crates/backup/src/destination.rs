@@ -12,7 +12,7 @@ use std::{
 /// Links that are followed, as by Linux.
 const LINKS_MAX: usize = 40;
 
-/// See the [module](self). Dropped before it is kept, it leaves no file behind.
+/// Where a backup is written. Dropped before it is kept, it leaves no file behind.
 #[derive(Debug)]
 pub struct Destination {
     file: File,
