@@ -1,5 +1,5 @@
-//! Background jobs: long queries, and all work of slow state machines, run on other threads so
-//! that other groups do not wait for them.
+//! Background jobs: long queries, large applies, and all work of slow state machines run on other
+//! threads so that other groups do not wait for them.
 //!
 //! The group moves to that thread with its machine, so that nothing changes what it reads. Only its
 //! own jobs wait meanwhile. Its writes come back with it and are committed here.
@@ -8,8 +8,8 @@
 mod tests;
 
 use super::{
-    SLOW_THREADS,
-    group::Group,
+    SLOW_THREADS, TURN_COST_MAX,
+    group::{Buffers, Group},
     host::Applier,
     job::{Done, GroupKey, Outcome, StateEpoch, TransferId, Work},
     queries::{self, Query},
@@ -36,15 +36,28 @@ const WAITING_QUERIES_MAX: usize = 1024;
 /// A query that has waited so long for a thread is refused: its client has probably gone.
 const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
 
+/// The threads that a group is lent to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pool {
+    LongQueries,
+    SlowMachines,
+    /// For a group that is not slow, and has much to apply.
+    Machines,
+}
+
 #[derive(Default)]
 pub(super) struct Background {
     /// Whether anybody calls [`Applier::background_job`]. If not, the applier does all work.
     pub(super) has_threads: bool,
+    /// Threads of [`Pool::Machines`]. Without any, the applier does their work.
+    pub(super) machine_threads: usize,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
     held: BTreeMap<Local, Held>,
     /// Slow groups that have something to do.
     pub(super) waiting: FairQueue<Local>,
+    /// Other groups that have much to apply.
+    pub(super) loaded: FairQueue<Local>,
     /// To be picked up.
     ready: Vec<BackgroundJob>,
 }
@@ -64,7 +77,7 @@ pub(super) struct Away {
     pub(super) reported: EntryId,
     /// Snapshots that became durable meanwhile.
     pub(super) staged: Vec<(GroupKey, TransferId, StateEpoch)>,
-    is_slow: bool,
+    pool: Pool,
 }
 
 impl Background {
@@ -75,13 +88,18 @@ impl Background {
 
     /// Whether the thread for long queries of other groups has nothing to do.
     pub(super) fn is_reader_free(&self) -> bool {
-        self.away.values().all(|away| away.is_slow)
+        self.lent_to(Pool::LongQueries) == 0
+    }
+
+    fn lent_to(&self, pool: Pool) -> usize {
+        self.away.values().filter(|away| away.pool == pool).count()
     }
 }
 
 /// A group with what it has to do.
 pub(super) struct BackgroundJob {
-    group: Group,
+    pub(super) pool: Pool,
+    group: Box<Group>,
     /// A long query of a group that is not slow.
     long: Option<Query>,
     /// How many of its own queries a slow group may answer.
@@ -92,19 +110,15 @@ pub(super) struct BackgroundJob {
 
 /// A [`BackgroundJob`] that is done.
 pub(super) struct Returned {
-    group: Group,
+    group: Box<Group>,
     batch: Batch,
     done: Vec<Done>,
 }
 
 impl BackgroundJob {
-    pub(super) const fn is_slow(&self) -> bool {
-        self.group.is_slow
-    }
-
     /// Queries come first: they read only what is committed.
     pub(super) fn run(self, slice: Duration) -> Returned {
-        let Self { mut group, long, room, engine, traced } = self;
+        let Self { mut group, long, room, engine, traced, .. } = self;
         let mut done = Vec::from_iter(long.map(|it| queries::answer(&mut group, &it, &*engine)));
         let until = Instant::now() + slice;
         while done.len() < room
@@ -116,8 +130,12 @@ impl BackgroundJob {
             }
         }
         let mut batch = Batch::default();
-        if group.is_busy() {
+        if group.is_busy() && group.is_slow {
             group.apply_until(Instant::now() + slice, traced, &*engine, &mut batch, &mut done);
+        } else if group.is_busy() {
+            let mut buffers = Buffers::default();
+            buffers.traced = traced;
+            group.apply(TURN_COST_MAX, &*engine, &mut buffers, &mut batch, &mut done);
         }
         Returned { group, batch, done }
     }
@@ -125,8 +143,9 @@ impl BackgroundJob {
 
 impl Applier {
     /// From now on the caller runs each [`Applier::background_job`], after each turn.
-    pub(super) fn lending(mut self) -> Self {
+    pub(super) fn lending(mut self, machine_threads: usize) -> Self {
         self.background.has_threads = true;
+        self.background.machine_threads = machine_threads;
         self
     }
 
@@ -185,7 +204,7 @@ impl Applier {
             Work::SnapshotOpen { .. }
             | Work::Install { .. }
             | Work::Digest(_)
-            | Work::MarkCorrupt { .. } => slow().is_some_and(Group::is_busy),
+            | Work::MarkCorrupt { .. } => slow().is_some_and(|group| group.is_busy()),
             Work::Open { .. } | Work::Close | Work::Destroy => {
                 slow().is_some_and(|group| group.is_busy() || !group.queries.is_empty())
             }
@@ -195,7 +214,8 @@ impl Applier {
 
     /// Keeps a job until its group comes back the next time.
     pub(super) fn hold(&mut self, key: GroupKey, work: Work, since: Duration) {
-        let away = self.background.away.get(&key.local).map(|it| (it.is_slow, it.applied));
+        let away = self.background.away.get(&key.local);
+        let away = away.map(|it| (it.pool == Pool::SlowMachines, it.applied));
         let group = away.or_else(|| self.groups.get(&key.local).map(|it| (it.is_slow, it.applied)));
         let is_expired = self.is_expired(since);
         let held = self.background.held.entry(key.local).or_default();
@@ -231,31 +251,42 @@ impl Applier {
     /// Starts background jobs for slow groups, round robin, while threads are free.
     pub(super) fn lend_slow(&mut self) {
         for _ in 0..self.background.waiting.order().len() {
-            if self.background.away.values().filter(|away| away.is_slow).count() >= SLOW_THREADS {
+            if self.background.lent_to(Pool::SlowMachines) >= SLOW_THREADS {
                 return;
             }
             let Some(local) = self.background.waiting.pop() else { return };
             let Some(group) = self.groups.get(&local) else { continue };
             if group.is_busy() || (!group.queries.is_empty() && self.queries.answer_room > 0) {
-                self.lend(local, None);
+                self.lend(local, Pool::SlowMachines, None);
             } else if !group.queries.is_empty() {
                 self.background.waiting.wake(local);
             }
         }
     }
 
+    /// The same for other groups that have much to apply.
+    pub(super) fn lend_loaded(&mut self) {
+        while self.background.lent_to(Pool::Machines) < self.background.machine_threads
+            && let Some(local) = self.background.loaded.pop()
+        {
+            if self.groups.get(&local).is_some_and(|group| group.is_busy() && !group.is_slow) {
+                self.lend(local, Pool::Machines, None);
+            }
+        }
+    }
+
     /// Moves a group into a background job. All that it has applied must be committed.
-    pub(super) fn lend(&mut self, local: Local, long: Option<Query>) {
+    pub(super) fn lend(&mut self, local: Local, pool: Pool, long: Option<Query>) {
         // If it is not here any more, that is the answer.
         let Some(group) = self.groups.remove(&local) else {
             return long.iter().for_each(|query| self.ask(query));
         };
-        let Group { key, applied, reported, is_slow, .. } = group;
+        let Group { key, applied, reported, .. } = *group;
         self.background
             .away
-            .insert(local, Away { key, applied, reported, staged: Vec::new(), is_slow });
+            .insert(local, Away { key, applied, reported, staged: Vec::new(), pool });
         let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
         let (engine, traced) = (self.engine.clone(), self.buffers.traced);
-        self.background.ready.push(BackgroundJob { group, long, room, engine, traced });
+        self.background.ready.push(BackgroundJob { pool, group, long, room, engine, traced });
     }
 }

@@ -27,13 +27,14 @@ use roadstead_base::{
 };
 use roadstead_store::prefix::Local;
 
-/// A group with less than this to apply has little to do.
+/// A group with less than this to apply has little to do: another thread would not pay.
 const LITTLE_COST: usize = TURN_COST_MAX / 16;
 
 /// Owns the state database and all machines. See the [module](super).
 pub struct Applier {
     pub(super) engine: Arc<dyn Engine>,
-    pub(super) groups: BTreeMap<Local, Group>,
+    /// Boxed, since the nodes of a tree that grows in order stay half empty.
+    pub(super) groups: BTreeMap<Local, Box<Group>>,
     pub(super) views: Views,
     pub(super) sweeper: Sweeper,
     pub(super) syncs: Syncs,
@@ -171,7 +172,7 @@ impl Applier {
                 Err(failed) => self.done.push(failed),
             },
             Work::Query { id, min_applied, query } => {
-                let behind = self.groups.get(&key.local).map_or(Index(0), Group::queued_through);
+                let behind = self.groups.get(&key.local).map_or(Index(0), |it| it.queued_through());
                 self.queue_query(Query { group: key, id, min_applied, behind, query, since });
             }
             Work::SnapshotOpen { transfer, to, chunk_bytes } => {
@@ -211,6 +212,10 @@ impl Applier {
                 continue;
             }
             let before = group.queued_cost();
+            if self.background.machine_threads > 0 && before > LITTLE_COST {
+                self.background.loaded.wake(local);
+                continue;
+            }
             if spent >= TURN_COST_MAX && before > LITTLE_COST {
                 left_out.push(local);
                 continue;
@@ -274,7 +279,7 @@ impl Applier {
             }
             (None, Some(reason)) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
         };
-        self.groups.insert(key.local, group);
+        self.groups.insert(key.local, Box::new(group));
         self.after_call(key.local);
         self.answer(key, outcome);
         Ok(())

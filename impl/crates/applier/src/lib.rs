@@ -12,7 +12,8 @@
 //! * *Isolated*: an error or a panic of a machine stops its group ([`Failure`]) and no other. Only
 //!   a failed commit or sync ends the process.
 //! * *Fair*: no group holds up the others. Large applies are done in slices, leftovers are
-//!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it.
+//!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it,
+//!   and so do large applies where there are threads for them.
 //!
 //! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`roadstead_store::prefix`]).
 //! An epoch is one generation of a group's data; a snapshot is received under a fresh one, the log

@@ -6,6 +6,7 @@ use roadstead_spec::Index;
 use std::{mem::take, time::Duration};
 
 use super::{
+    background::Pool,
     group::Group,
     host::Applier,
     job::{Done, GroupKey, JobName, Outcome, QueryId},
@@ -83,6 +84,7 @@ impl Applier {
         self.queries.waiting = waiting;
         self.lend_reader();
         self.lend_slow();
+        self.lend_loaded();
     }
 
     fn is_ready(&self, query: &Query) -> bool {
@@ -103,18 +105,23 @@ impl Applier {
         if !self.background.is_reader_free() || self.queries.answer_room == 0 {
             return;
         }
-        // Entries go first, and so do the chunks of a snapshot.
+        // Entries go first, and so do the chunks of a snapshot. A group that applies on other
+        // threads may never be here without entries, so it takes them along.
         let may_go = |applier: &Self, query: &Query| {
-            let group = applier.groups.get(&query.group.local);
-            group.is_none_or(|group| !group.is_busy() && group.staging.is_none())
+            let (local, background) = (query.group.local, &applier.background);
+            let may_leave = |group: &Group| {
+                (!group.is_busy() || background.machine_threads > 0) && group.staging.is_none()
+            };
+            !background.away.contains_key(&local)
+                && applier.groups.get(&local).is_none_or(|group| may_leave(group))
         };
         let mut long = take(&mut self.queries.long);
         while let Some(query) = long.pop_if(|query| may_go(self, query)) {
             let Query { group: key, id, since, .. } = query;
             match self.groups.get(&key.local).filter(|_| self.is_expired(since)) {
-                Some(&Group { applied, .. }) => self.answer(key, Outcome::Behind { id, applied }),
+                Some(group) => self.answer(key, Outcome::Behind { id, applied: group.applied }),
                 None => {
-                    self.lend(key.local, Some(query));
+                    self.lend(key.local, Pool::LongQueries, Some(query));
                     break;
                 }
             }

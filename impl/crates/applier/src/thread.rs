@@ -13,7 +13,7 @@ use std::{
 
 use super::{
     SLOW_THREADS,
-    background::{BackgroundJob, Returned, SLICE},
+    background::{BackgroundJob, Pool, Returned, SLICE},
     digest::Reading,
     host::Applier,
     job::{Done, Job},
@@ -73,6 +73,16 @@ impl ApplierThread {
         on_done: impl Fn(Vec<Done>) + Send + 'static,
         on_fatal: impl FnOnce(EngineError) + Send + 'static,
     ) -> io::Result<Self> {
+        Self::spawn_with(0, applier, on_done, on_fatal)
+    }
+
+    /// The same, with so many further threads for groups that have much to apply.
+    pub fn spawn_with(
+        machine_threads: usize,
+        applier: Applier,
+        on_done: impl Fn(Vec<Done>) + Send + 'static,
+        on_fatal: impl FnOnce(EngineError) + Send + 'static,
+    ) -> io::Result<Self> {
         let (inbox, jobs) = sync_channel(QUEUED_BATCHES_MAX);
         // One slot: the applier asks for one sync at a time.
         let (to_syncer, tickets) = sync_channel(1);
@@ -83,19 +93,22 @@ impl ApplierThread {
         let (to_reader, readers) = background_threads("long-queries", 1, || (), &inbox)?;
         let (to_slow, slow) =
             background_threads("slow-machines", SLOW_THREADS, lower_priority, &inbox)?;
+        let (to_machines, machines) =
+            background_threads("machines", machine_threads, || (), &inbox)?;
         let ((to_digests, readings), digested) = (sync_channel(READINGS_MAX), inbox.clone());
         let digests = Builder::new().name("comparisons".to_owned()).spawn(move || {
             let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
             readings.into_iter().try_for_each(read);
         })?;
         let answers = AtomicQuota::new(APPLIER_ANSWERS_BYTES_MAX);
-        let applier = applier.lending();
+        let applier = applier.lending(machine_threads);
         let main = Main {
             applier,
             jobs,
             to_syncer,
             to_reader,
             to_slow,
+            to_machines,
             to_digests,
             started: Instant::now(),
             answers: answers.clone(),
@@ -105,7 +118,8 @@ impl ApplierThread {
                 on_fatal(error);
             }
         })?;
-        let threads = [host, syncer, digests].into_iter().chain(readers).chain(slow).collect();
+        let threads =
+            [vec![host, syncer, digests], readers, slow, machines].into_iter().flatten().collect();
         Ok(Self { inbox, answers, threads })
     }
 
@@ -115,7 +129,7 @@ impl ApplierThread {
     }
 
     /// Does what is queued, then ends the threads. It does not sync: ask for a [`Job::Checkpoint`]
-    /// before, to start faster the next time. Slow machines only end their slice of time.
+    /// before, to start faster the next time. Groups on other threads only end their slice.
     pub fn stop(self) {
         drop(self);
     }
@@ -195,6 +209,7 @@ struct Main {
     to_syncer: SyncSender<SyncTicket>,
     to_reader: SyncSender<BackgroundJob>,
     to_slow: SyncSender<BackgroundJob>,
+    to_machines: SyncSender<BackgroundJob>,
     to_digests: SyncSender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
@@ -227,7 +242,11 @@ impl Main {
                 let _ = self.to_syncer.send(ticket);
             }
             while let Some(job) = self.applier.background_job() {
-                let threads = if job.is_slow() { &self.to_slow } else { &self.to_reader };
+                let threads = match job.pool {
+                    Pool::LongQueries => &self.to_reader,
+                    Pool::SlowMachines => &self.to_slow,
+                    Pool::Machines => &self.to_machines,
+                };
                 let _ = threads.send(job);
             }
         }

@@ -70,6 +70,30 @@ impl StateMachine for Echo {
     }
 }
 
+/// [`Text`], but not slow. A query that is not empty takes long.
+#[derive(Default)]
+struct Fast(Text);
+
+impl StateMachine for Fast {
+    fn apply(
+        &mut self,
+        commands: &[Command],
+        state: &mut dyn StateWrite,
+        answers: &mut Vec<Bytes>,
+    ) -> Result<(), StateMachineError> {
+        self.0.apply(commands, state, answers)
+    }
+
+    fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        Ok(self.0.query(query, state)?.len().to_string().into())
+    }
+
+    fn takes_long(&self, query: &[u8], _: &dyn StateRead) -> bool {
+        !query.is_empty()
+    }
+}
+
+const MACHINE_THREADS: usize = 2;
 const TRANSFER: TransferId = TransferId { sender: NodeId(1), number: 1 };
 const VIEW: Work = Work::SnapshotOpen { transfer: TRANSFER, to: NodeId(2), chunk_bytes: 1_000 };
 const READ: Work = Work::SnapshotRead { transfer: TRANSFER, sequence: 0 };
@@ -108,9 +132,18 @@ struct Node(Applier);
 
 impl Node {
     fn new() -> Self {
-        let mut node = Self(Applier::new(Arc::new(MemoryEngine::new())).lending());
+        let mut node = Self(Applier::new(Arc::new(MemoryEngine::new())).lending(MACHINE_THREADS));
         for local in 0..=SLOW_THREADS {
             node.ask(local, [open()]);
+        }
+        node
+    }
+
+    fn with_fast_groups() -> Self {
+        let mut node = Self::new();
+        for local in 0..=SLOW_THREADS {
+            let machine = Box::<Fast>::default();
+            node.ask(local, [Work::Open { machine, epoch: StateEpoch(1), log_base: Index(0) }]);
         }
         node
     }
@@ -218,4 +251,51 @@ fn a_group_that_receives_a_snapshot_still_works_on_other_threads() {
     assert_eq!(node.slices(1), ["=", "Staged"]);
     node.ask(0, [Work::Install { epoch: StateEpoch(2) }, query()]);
     assert_eq!(node.slices(3), ["Applied 3", "Installed", "=abcd"]);
+}
+
+fn much(first: u64) -> Work {
+    apply(first, &"a".repeat(100))
+}
+
+#[test]
+fn groups_with_much_to_apply_take_turns_on_the_pool_and_hold_up_no_other() {
+    let mut node = Node::with_fast_groups();
+    for local in 1..=MACHINE_THREADS + 1 {
+        assert!(node.ask(local, [much(1), query()]).is_empty());
+    }
+    assert_eq!(words(node.ask(0, [apply(1, "ab"), query()])), ["Applied 2", "=2"]);
+    assert_eq!(node.slices(1), ["Applied 100", "Applied 100", "=100", "=100"]);
+    assert_eq!(node.slices(1), ["Applied 100", "=100"]);
+    assert_eq!(node.0.background_due(), None);
+}
+
+#[test]
+fn a_group_that_always_has_much_to_apply_answers_short_and_long_queries() {
+    let mut node = Node::with_fast_groups();
+    let long = Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    assert!(node.ask(0, [much(1), query(), long]).is_empty());
+    assert!(node.ask(0, [much(101)]).is_empty());
+    assert_eq!(node.slices(1), ["Applied 100", "=100"]);
+    assert!(node.ask(0, [much(201), VIEW]).is_empty());
+    assert_eq!(node.slices(1), ["=100", "Applied 100", "Applied 100", "SnapshotOpened"]);
+}
+
+#[test]
+fn a_long_query_waits_for_its_group_to_come_back_from_the_pool() {
+    let mut node = Node::with_fast_groups();
+    let long = || Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    node.ask(1, [long()]);
+    node.ask(0, [long(), much(1)]);
+    let reader = node.0.background.ready.remove(0);
+    node.0.returned(reader.run(Duration::ZERO)).unwrap();
+    assert_eq!(words(node.ask(0, [])), ["=0"]);
+    assert_eq!(node.slices(2), ["Applied 100", "=100"]);
+}
+
+#[test]
+fn a_failure_on_the_pool_leaves_nothing() {
+    let mut node = Node::with_fast_groups();
+    node.ask(0, [much(1), apply(101, "!")]);
+    node.ask(0, [open(), query()]);
+    assert_eq!(node.slices(2), ["Failed", "Failed", "Opened", "="]);
 }
