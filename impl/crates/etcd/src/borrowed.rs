@@ -31,7 +31,7 @@ impl Etcd {
         }
         ids.remove(&0);
         if asked.asker.is_some() && !ids.is_empty() {
-            self.may_attach(asked, group, &Vec::from_iter(ids.iter().copied())).await?;
+            Box::pin(self.may_attach(asked, group, &Vec::from_iter(ids.iter().copied()))).await?;
         }
         let answered = self.0.write(asked, group, request).await?;
         if answered.refusal() != Some(KvError::LeaseNotFound)
@@ -42,9 +42,9 @@ impl Etcd {
         // A request that is refused has changed nothing.
         let mut has_more = false;
         for id in ids {
-            has_more |= self.borrow(asked, group, id).await?;
+            has_more |= Box::pin(self.borrow(asked, group, id)).await?;
         }
-        if has_more { self.0.write(asked, group, request).await } else { Ok(answered) }
+        if has_more { Box::pin(self.0.write(asked, group, request)).await } else { Ok(answered) }
     }
 
     /// Whether the user may write the keys that these leases have in other groups than this one.

@@ -27,6 +27,9 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// What the services share.
+///
+/// A call's future is as large as its largest branch, and is moved several times. So branches that
+/// few requests take are boxed.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) handle: Handle,
@@ -173,7 +176,7 @@ impl Shared {
             return Ok(answered);
         }
         let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
-        match Group::of(self.handle.clone(), group, asked.timeout).request(exact).await {
+        match Box::pin(Group::of(self.handle.clone(), group, asked.timeout).request(exact)).await {
             // A member may run an earlier release, whose limit holds for all.
             Response::Rejected(Rejection::Malformed(_)) => Ok(answered),
             response => self.answered(asked, group, response),
@@ -214,7 +217,7 @@ impl Shared {
     ) -> Result<Answered, Status> {
         let is_own = asked.asker.as_deref() == Some(&Asker::Node);
         let response = if is_own {
-            self.ask_members(asked, group, operation, false).await
+            Box::pin(self.ask_members(asked, group, operation, false)).await
         } else if asked.require_leader {
             self.ask_with_leader(asked, group, operation).await
         } else {
@@ -222,7 +225,7 @@ impl Shared {
         };
         if !is_own
             && matches!(response, Response::Rejected(Rejection::NotLeader { .. }))
-            && self.waits_for_users(group).await
+            && Box::pin(self.waits_for_users(group)).await
         {
             return Err(error::waits_for_users(group));
         }

@@ -36,6 +36,9 @@ pub struct Malformed;
 /// Largest message that is copied out of its buffer; a larger one takes the buffer along.
 const COPIED_MAX: usize = 4096;
 
+/// Most messages are smaller, so their buffer never grows.
+const USUAL_BYTES: usize = 256;
+
 /// Encodes a request or an answer.
 pub(super) fn encode<T: Serialize>(message: &T) -> Bytes {
     encode_with(&mut Vec::new(), message)
@@ -60,6 +63,7 @@ pub(super) fn encode_with<T: Serialize>(buffer: &mut Vec<u8>, message: &T) -> By
 
 pub(super) fn encode_as<T: Serialize>(format: u8, buffer: &mut Vec<u8>, message: &T) -> Bytes {
     buffer.clear();
+    buffer.reserve(USUAL_BYTES);
     buffer.push(format);
     // A vector takes everything, and all our sequences know their length, so there is nothing that
     // could fail; if there were, the empty message is one that every reader refuses.

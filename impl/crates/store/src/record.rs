@@ -40,8 +40,12 @@ pub(crate) fn encode_as(
     key: &[u8],
     record: &impl Serialize,
 ) -> Result<Bytes, RecordError> {
-    let mut value =
-        postcard::to_extend(record, vec![0, 0, 0, 0, version]).map_err(|_| RecordError::Content)?;
+    // Counting first costs less than a buffer that grows, and a memtable keeps no spare room.
+    let head = [0, 0, 0, 0, version];
+    let bytes = postcard::serialize_with_flavor(record, postcard::ser_flavors::Size::default());
+    let mut value = Vec::with_capacity(head.len() + bytes.map_err(|_| RecordError::Content)?);
+    value.extend(head);
+    let mut value = postcard::to_extend(record, value).map_err(|_| RecordError::Content)?;
     let crc = checksum(key, value.get(4..).unwrap_or_default());
     value.iter_mut().zip(crc.to_le_bytes()).for_each(|(to, from)| *to = from);
     Ok(Bytes::from(value))
