@@ -235,6 +235,7 @@ impl Node {
             clients,
             mut jobs,
             log_reads,
+            checks: _,
             local,
             applied,
             lifecycle,

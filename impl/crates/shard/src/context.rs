@@ -12,9 +12,10 @@ use super::{
     legacy::Links,
     liveness::Nodes,
     pace::Pace,
+    pbft::check::Lent,
     queries::Queries,
     quiet::Sleepers,
-    raft::{election::Campaigns, leadership::TransferTargets},
+    raft::{copies::Bandwidth, election::Campaigns, leadership::TransferTargets},
     space::Space,
     timers::{Millis, Timers},
 };
@@ -158,6 +159,9 @@ pub(crate) struct Context {
     pub(crate) backlog: Backlog,
     /// Bytes of bulk data that go to a peer with this turn.
     pub(crate) bulk_room: BTreeMap<NodeId, usize>,
+    /// Of copies to learners.
+    pub(crate) bandwidth: Bandwidth,
+    pub(crate) checks: Lent,
     /// Room on the disks.
     pub(crate) space: Space,
     /// Reused between steps, so that a step allocates nothing.
@@ -203,6 +207,8 @@ impl Context {
             tail_bytes: 0,
             backlog: Backlog::default(),
             bulk_room: BTreeMap::new(),
+            bandwidth: Bandwidth::default(),
+            checks: Lent::default(),
             space: Space::default(),
             effects: Vec::new(),
             actions: Vec::new(),

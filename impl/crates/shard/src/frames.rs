@@ -6,7 +6,8 @@ use super::{
     context::encoded,
     io::{Operation, ReplyTo, Request},
     member::Origin,
-    slot::Phase,
+    pbft::check::Checked,
+    slot::{Phase, Running},
 };
 use roadstead_base::{
     frame::{ConnId, Frame},
@@ -89,6 +90,16 @@ impl Shard {
             self.say_if_failed(peer, header, local);
         }
         result
+    }
+
+    /// A frame's way goes on, after another thread has checked its signatures.
+    pub(super) fn checked(&mut self, checked: Checked) {
+        self.ctx.checks.returned(&checked.check);
+        self.with_running(checked.check.key.local, |running, ctx| {
+            if let Running::Pbft(replica) = running {
+                replica.on_checked(ctx, checked);
+            }
+        });
     }
 
     /// A leader or candidate must not count on a member that is connected, but has stopped.

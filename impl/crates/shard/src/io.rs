@@ -220,6 +220,8 @@ pub enum Input {
     Durable(Vec<store::submission::Completion>),
     /// What the applier did.
     Done(Vec<applier::Done>),
+    /// Messages whose signatures were checked.
+    Checked(Vec<crate::pbft::check::Checked>),
     /// Entries that were read.
     LogRead {
         /// The question.
@@ -251,6 +253,8 @@ pub struct Outputs {
     pub jobs: Vec<applier::Job>,
     /// For the log reader.
     pub log_reads: Vec<LogRead>,
+    /// For other threads, once [`super::Shard::lend_checks`] was called. Each must come back.
+    pub checks: Vec<crate::pbft::check::Check>,
     /// Answers for callers in this process.
     pub local: Vec<(u64, Response)>,
     /// What groups have applied, once [`super::Shard::tell_applied`] was called.

@@ -77,6 +77,7 @@ use shutdown::{Clients, Shutdown};
 use slot::{Phase, Running, Slot};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    num::NonZero,
     sync::Arc,
 };
 
@@ -273,6 +274,17 @@ impl Shard {
         self.ctx.tells_applied = true;
     }
 
+    /// From now on outputs hand the signatures of PBFT's messages to the caller, to be checked.
+    pub fn lend_checks(&mut self) {
+        self.ctx.checks.has_threads = true;
+    }
+
+    /// Copies to learners take at most so many bytes per second, over all groups. Without this call
+    /// they are not bounded.
+    pub fn set_copy_bandwidth(&mut self, bytes_per_second: NonZero<u64>) {
+        self.ctx.bandwidth.bytes_per_second = Some(bytes_per_second);
+    }
+
     /// The disk has so much room from now on.
     pub fn set_room(&mut self, now: Millis, room: Room) {
         self.ctx.space.set(now, room);
@@ -352,6 +364,7 @@ impl Shard {
             }
             Input::Durable(all) => all.into_iter().for_each(|one| self.durable(one)),
             Input::Done(done) => done.into_iter().for_each(|done| self.done(done)),
+            Input::Checked(all) => all.into_iter().for_each(|one| self.checked(one)),
             Input::LogRead { read, entries } => self.log_read(&read, entries),
         }
     }

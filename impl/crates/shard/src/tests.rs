@@ -2,7 +2,9 @@
 //! with a disk that takes longer the more it is given. The tests of one group have a real applier:
 //! see `group`.
 
+mod checks;
 mod comparisons;
+mod copies;
 mod disks;
 mod group;
 mod handover;

@@ -13,13 +13,14 @@ use roadstead_spec::{
         body::{PbftBody, Route},
     },
 };
+use std::sync::Arc;
 
 pub(super) struct Core {
     pub(super) group: GroupId,
     pub(super) key: GroupKey,
     pub(super) params: Params,
     pub(super) state: State,
-    pub(super) signer: Signer,
+    pub(super) signer: Arc<Signer>,
 }
 
 impl Core {

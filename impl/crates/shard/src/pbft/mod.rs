@@ -15,6 +15,7 @@ mod batcher;
 mod bundles;
 mod catch_up;
 pub mod chain;
+pub mod check;
 mod checkpoints;
 mod clients;
 mod core;
@@ -52,6 +53,7 @@ use roadstead_spec::{
     trace::PbftFact,
 };
 use roadstead_store::GroupRecord;
+use std::sync::Arc;
 
 /// Batches that may be uncommitted at once: the paper's high water mark. Part of the protocol.
 const OPEN_BATCHES_MAX: u16 = 8;
@@ -84,6 +86,8 @@ pub(crate) struct Replica {
     state_sender: state_transfer::StateSender,
     state_receiver: state_transfer::StateReceiver,
     evidence: evidence::Evidence,
+    /// Messages whose signatures other threads check.
+    lent_checks: usize,
     /// Why the group must stop.
     broken: Option<String>,
 }
@@ -108,7 +112,7 @@ impl Replica {
         }
         let limits = Limits { open_batches_max: OPEN_BATCHES_MAX };
         let params = Params::new(&record.members, limits).map_err(|error| error.to_string())?;
-        let signer = Signer::new(keys, node, record)?;
+        let signer = Arc::new(Signer::new(keys, node, record)?);
         let log = Log::recover(key, &recovered, size, applied.index)?;
         let state = recover(node, hard, &log)?;
         // Only after the last error: a group that fails to start releases nothing.
@@ -140,6 +144,7 @@ impl Replica {
             state_sender: Default::default(),
             state_receiver: Default::default(),
             evidence: Default::default(),
+            lent_checks: 0,
             broken: None,
         };
         // What was committed before the restart need not be agreed on again.

@@ -3,27 +3,29 @@
 
 use super::{
     Replica,
-    batch::{is_batch, unpack},
+    batch::unpack,
     chain::Chain,
+    check::{Check, Checked},
     checkpoints::Proof,
     core::Core,
     send::forward,
     state_transfer::Snapshot,
     step::{NO_PAYLOAD, Payload},
-    votes::{Votes, is_proved},
+    votes::Votes,
 };
 use crate::context::Context;
 use bytes::Bytes;
 use roadstead_applier::{Chunk, TransferId};
 use roadstead_spec::{
     NodeId,
-    pbft::{Certificate, Event, Message, Paper, Phase, Rules, Stage, Vote},
+    pbft::{Certificate, Event, Message, Paper, Phase, Rules, Stage, View, Vote},
     wire::{
         BodyError,
         body::{PbftBody, Proposal, Signed, Standing, StateTransfer},
     },
 };
-use roadstead_store::{Backlog, space::Room};
+use roadstead_store::{Backlog, entry::Entry, space::Room};
+use std::sync::Arc;
 
 impl Replica {
     /// `body` was decoded from `frame`, whose bytes the entries and chunks in it share.
@@ -43,7 +45,10 @@ impl Replica {
         self.peers.last_heard.insert(from, ctx.now);
         match body {
             PbftBody::Signed { signed, entries } => {
-                self.on_message(ctx, from, signed, &frame.slice_ref(entries));
+                let (key, signer, quorum) = (core.key, Arc::clone(&core.signer), core.quorum());
+                let (packed, frame_bytes) = (frame.slice_ref(entries), frame.len());
+                let check = Check { key, from, signer, quorum, signed, packed, frame_bytes };
+                self.on_message(ctx, check);
             }
             PbftBody::Requests(packed) => {
                 let bundle = unpack(&frame.slice_ref(packed))?;
@@ -90,14 +95,44 @@ impl Replica {
         Ok(())
     }
 
-    /// A message for the core. `packed`: the entries of a proposal.
-    fn on_message(&mut self, ctx: &mut Context, from: NodeId, signed: Signed, packed: &Bytes) {
-        let is_full = ctx.backlog == Backlog::Full || ctx.space.room() == Room::Full;
-        let has_room = !is_full && !self.outbox.is_congested();
-        if !is_relevant(&self.core, &self.votes, &signed, has_room) {
-            return;
+    /// A message for the core.
+    fn on_message(&mut self, ctx: &mut Context, check: Check) {
+        // Those that are being checked may lead to its view, or to its place in the log.
+        let message = &check.signed.message;
+        let may_follow = self.lent_checks > 0
+            && (matches!(message, Message::PrePrepare { .. })
+                || is_ahead(&self.core, message.view()));
+        let is_relevant = self.is_relevant(ctx, &check.signed);
+        if (is_relevant || may_follow) && ctx.checks.takes(&check) {
+            self.lent_checks += 1;
+            ctx.out.checks.push(check);
+        } else if is_relevant {
+            self.take(ctx, check.run());
         }
-        let Some(entries) = verify(&self.core, &self.log.chain, &signed, packed) else {
+    }
+
+    /// Another thread has checked a message.
+    pub(crate) fn on_checked(&mut self, ctx: &mut Context, checked: Checked) {
+        // Otherwise the group was opened again meanwhile.
+        if Arc::ptr_eq(&checked.check.signer, &self.core.signer) {
+            self.lent_checks -= 1;
+            if self.is_relevant(ctx, &checked.check.signed) {
+                self.take(ctx, checked);
+                self.settle(ctx);
+            }
+        }
+    }
+
+    fn is_relevant(&self, ctx: &Context, signed: &Signed) -> bool {
+        let is_full = ctx.backlog == Backlog::Full || ctx.space.room() == Room::Full;
+        is_relevant(&self.core, &self.votes, signed, !is_full && !self.outbox.is_congested())
+    }
+
+    /// Steps a relevant message, unless its check has failed.
+    fn take(&mut self, ctx: &mut Context, checked: Checked) {
+        let Checked { check: Check { from, signed, .. }, entries } = checked;
+        let entries = entries.and_then(|it| payload(&self.log.chain, &signed.message, it));
+        let Some(entries) = entries else {
             ctx.counters.malformed += 1;
             return tracing::warn!(
                 group = %self.core.group,
@@ -144,11 +179,16 @@ impl Replica {
     }
 }
 
+/// Whether this member has not entered a view yet.
+fn is_ahead(core: &Core, view: View) -> bool {
+    view > core.view() || (view == core.view() && core.state.phase == Phase::Changing)
+}
+
 /// Whether the core could do anything with a message. `has_room`: the disk can take a proposal.
 fn is_relevant(core: &Core, votes: &Votes, signed: &Signed, has_room: bool) -> bool {
     let (Core { params, state, .. }, own, by) = (core, core.view(), signed.by);
     let is_new = |stage, at| state.votes.iter().all(|known| *known != Vote { by, stage, at });
-    let is_ahead = |view| view > own || (view == own && state.phase == Phase::Changing);
+    let is_ahead = |view| is_ahead(core, view);
     match signed.message {
         _ if by == state.id || !params.members().contains(by) => false,
         Message::PrePrepare { view, prev, end } => {
@@ -173,16 +213,10 @@ fn is_relevant(core: &Core, votes: &Votes, signed: &Signed, has_room: bool) -> b
     }
 }
 
-/// The entries that come with a message; `None` if a signature is wrong, or the batch is invalid.
-fn verify(core: &Core, chain: &Chain, signed: &Signed, packed: &Bytes) -> Option<Payload> {
-    if !is_proved(&core.signer, core.quorum(), signed) {
-        return None;
-    }
-    let Message::PrePrepare { view, prev, end } = signed.message else { return Some(NO_PAYLOAD) };
-    let entries = unpack(packed).ok()?;
+/// What a message adds to the log; `None` if it is a proposal of other entries than these.
+fn payload(chain: &Chain, message: &Message, entries: Vec<Entry>) -> Option<Payload> {
+    let Message::PrePrepare { view, prev, end } = *message else { return Some(NO_PAYLOAD) };
     let branch = chain.branch(prev.index, &entries)?;
-    let is_valid = branch.ends.last() == Some(&end)
-        && view >= chain.last_view()
-        && is_batch(&core.signer, prev, view, &entries);
+    let is_valid = branch.ends.last() == Some(&end) && view >= chain.last_view();
     is_valid.then_some(Payload { after: prev.index, entries })
 }

@@ -98,6 +98,7 @@ impl Member for Replica {
             Outcome::SnapshotOpened { transfer, at, .. } => {
                 let failed = sending.opened(ctx, core, transfer, at);
                 self.step(ctx, failed);
+                self.pump_snapshots(ctx);
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
                 sending.send_chunk(ctx, core, membership, transfer, &chunk);
@@ -169,7 +170,9 @@ impl Member for Replica {
             let failed = self.sending.fail(ctx, &self.core, to);
             self.step(ctx, failed);
         }
-        self.sending.retransmit(ctx, &self.core);
+        self.sending.retransmit(ctx);
+        self.pump_snapshots(ctx);
+        self.copies.forget_ended(ctx, &self.core);
         if !self.is_busy() {
             self.log.evict(ctx, &self.core, self.apply.applied.index);
             self.outbox.rest();
@@ -187,6 +190,10 @@ impl Member for Replica {
             self.election_timeout(ctx);
         }
         self.election.arm(ctx, &self.core);
+        for learner in self.copies.peers() {
+            self.sender().pump(ctx, learner);
+        }
+        self.pump_snapshots(ctx);
     }
 
     fn campaign(&mut self, ctx: &mut Context) {

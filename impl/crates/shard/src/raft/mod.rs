@@ -7,6 +7,7 @@
 mod admission;
 mod apply;
 mod commit_notice;
+pub(crate) mod copies;
 pub(crate) mod core;
 pub(crate) mod election;
 mod histories;
@@ -34,6 +35,7 @@ use crate::{
 use admission::Admission;
 use apply::Applying;
 use commit_notice::CommitNotice;
+use copies::Copies;
 use election::ElectionTimer;
 use histories::Histories;
 use log::{Log, TRANSFER_KEEPS_TIMES};
@@ -62,6 +64,7 @@ pub(crate) struct Replica {
     proposals: Proposals,
     replication: Replication,
     sending: SnapshotSender,
+    copies: Copies,
     pub(crate) receiving: SnapshotReceiver,
     pub(crate) membership: Membership,
     histories: Histories,
@@ -103,6 +106,7 @@ impl Replica {
             proposals: Proposals::default(),
             replication: Replication::default(),
             sending: SnapshotSender::default(),
+            copies: Copies::default(),
             receiving: SnapshotReceiver::default(),
             membership: Membership::default(),
             histories: Histories::new(history),
@@ -176,8 +180,12 @@ impl Replica {
     }
 
     fn sender(&mut self) -> Sender<'_> {
-        let Self { replication, core, log, histories, .. } = self;
-        Sender { replication, core, tail: &log.tail, histories }
+        let Self { replication, copies, core, log, histories, .. } = self;
+        Sender { replication, copies, core, tail: &log.tail, histories }
+    }
+
+    fn pump_snapshots(&mut self, ctx: &mut Context) {
+        self.sending.pump(ctx, &self.core, &mut self.copies);
     }
 
     /// What a comparison of states needs.

@@ -131,6 +131,7 @@ impl Replica {
     ) {
         let failed = self.sending.on_answer(ctx, &self.core, from, answer);
         self.step(ctx, failed);
+        self.pump_snapshots(ctx);
     }
 
     /// A member reports a history that may differ from this one's.

@@ -2,7 +2,12 @@
 //! waits here until their bytes are in memory and the window to the peer has room, and is split to
 //! fit. Entries that come from the disk have their terms checked again.
 
-use super::{core::Core, histories::Histories, records, space};
+use super::{
+    copies::{Allowance, Copies, ENTRY_COST},
+    core::Core,
+    histories::Histories,
+    records, space,
+};
 use crate::{
     context::{Context, encoded},
     inflights::Inflights,
@@ -61,8 +66,8 @@ impl Waiting {
 struct Appends {
     /// In order: a later one never overtakes.
     waiting: VecDeque<Waiting>,
-    /// The log reader was asked for entries of the first one.
-    reading: bool,
+    /// The log reader was asked for entries of the first one, with this allowance.
+    reading: Option<Allowance>,
     inflights: Inflights,
 }
 
@@ -111,6 +116,7 @@ impl Replication {
 /// Sends for a group: its [`Replication`], and what frames are made from.
 pub(super) struct Sender<'a> {
     pub(super) replication: &'a mut Replication,
+    pub(super) copies: &'a mut Copies,
     pub(super) core: &'a Core,
     pub(super) tail: &'a Tail,
     pub(super) histories: &'a Histories,
@@ -195,36 +201,51 @@ impl Sender<'_> {
     /// Sends the first of what waits, or the part of it that fits `window`; false if it must wait,
     /// or nothing does.
     fn send_next(
-        &self,
+        &mut self,
         ctx: &mut Context,
         to: NodeId,
         appends: &mut Appends,
         window: usize,
     ) -> bool {
-        if appends.reading {
+        if appends.reading.is_some() {
             return false;
         }
         let Some(append) = appends.waiting.pop_front() else { return false };
         let (from, last) = (append.first(), append.slice.last);
+        let allowance = self.copies.allowance(ctx, self.core, to, from);
+        let piece = match allowance {
+            Allowance::Nothing => {
+                appends.waiting.push_front(append);
+                return false;
+            }
+            Allowance::Piece(cost) => cost,
+            Allowance::All => usize::MAX,
+        };
         let Some(entries) = self.tail.range(from, last) else {
             if !ctx.has_bulk_room(to) {
                 appends.waiting.push_front(append);
                 return false;
             }
             let (key, purpose) = (self.core.key, ReadFor::Send(to));
-            let entries_max = append.slice.entries() as usize;
-            let bytes_max = ctx.options.limits.max_frame_bytes;
+            let entries_max = (append.slice.entries() as usize).min(piece.div_ceil(ENTRY_COST));
+            let bytes_max = ctx.options.limits.max_frame_bytes.min(piece);
             ctx.out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
-            appends.reading = true;
+            appends.reading = Some(allowance);
             appends.waiting.push_front(append);
             return false;
         };
-        let count =
-            appends.inflights.fitting(window, entries.clone().map(|entry| entry.payload.len()));
+        let sizes = entries.clone().map(|entry| entry.payload.len()).scan(piece, |left, size| {
+            *left = left.checked_sub(size + ENTRY_COST)?;
+            Some(size)
+        });
+        let count = appends.inflights.fitting(window, sizes);
         let bytes = entries.clone().take(count).map(|entry| entry.payload.len()).sum();
         if appends.inflights.lane_for(bytes) == Lane::Bulk && !ctx.has_bulk_room(to) {
             appends.waiting.push_front(append);
             return false;
+        }
+        if allowance != Allowance::All {
+            self.copies.spend(ctx, to, bytes + count * ENTRY_COST);
         }
         let (now, later) = append.split(from.prev().plus(count as u64));
         later.into_iter().for_each(|later| appends.waiting.push_front(later));
@@ -242,7 +263,10 @@ impl Sender<'_> {
         entries: &[Entry],
     ) {
         let appends = self.replication.to(to);
-        appends.reading = false;
+        let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
+        if let Some(Allowance::Piece(_)) = appends.reading.take() {
+            self.copies.spend(ctx, to, bytes + entries.len() * ENTRY_COST);
+        }
         // The question may have been asked for an append that was replaced since, or of an earlier
         // connection.
         if let Some(append) = appends.waiting.pop_front_if(|append| append.first() == from) {
@@ -254,7 +278,6 @@ impl Sender<'_> {
             if entries.is_empty() || !terms_match || !ctx.reaches(self.core.group, to) {
                 now.note_dropped(ctx, self.core, to);
             } else {
-                let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
                 let lane = appends.inflights.send(now.slice.last, bytes);
                 self.send_append(ctx, (to, lane), now, entries.iter());
             }

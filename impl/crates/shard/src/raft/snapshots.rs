@@ -4,7 +4,11 @@
 //! names the chunk that the receiver wants next, which repairs a broken connection, a lost chunk
 //! and a duplicate alike. The applier reads the chunks on one side and stages them on the other.
 
-use super::{core::Core, membership::Membership};
+use super::{
+    copies::{Allowance, Copies, KEY_COST},
+    core::Core,
+    membership::Membership,
+};
 use crate::{
     context::{Context, encoded},
     legacy,
@@ -13,7 +17,7 @@ use crate::{
 use bytes::Bytes;
 use roadstead_applier::{Chunk, Gone, RESUME_CHUNKS_MAX, StateEpoch, TransferId, Work};
 use roadstead_spec::{
-    EntryId, NodeId, Term,
+    EntryId, Index, NodeId, Term,
     raft::{Configs, Event},
     wire::{
         Lane,
@@ -40,6 +44,8 @@ struct Outgoing {
     next: u64,
     /// The last chunk, once known.
     last: Option<u64>,
+    /// What the next chunk is expected to cost a paced copy: as much as the one before.
+    chunk_cost: usize,
     progress_at: Millis,
     /// When unacknowledged chunks were last sent again.
     repeated_at: Millis,
@@ -93,6 +99,7 @@ impl SnapshotSender {
             acknowledged: 0,
             next: 0,
             last: None,
+            chunk_cost: ctx.options.limits.snapshot_chunk_bytes,
         });
         tracing::info!(group = %core.group, %to, "sending a snapshot");
         let chunk_bytes = ctx.options.limits.snapshot_chunk_bytes;
@@ -115,7 +122,6 @@ impl SnapshotSender {
         }
         outgoing.configs = core.state.log.configs().of_snapshot(at.index);
         outgoing.at = Some(at);
-        outgoing.pump(ctx, core);
         None
     }
 
@@ -128,10 +134,13 @@ impl SnapshotSender {
         transfer: TransferId,
         chunk: &Chunk,
     ) {
-        let Some(Outgoing { to, at: Some(at), configs, last, .. }) = self.find(transfer) else {
+        let Some(Outgoing { to, at: Some(at), configs, last, chunk_cost, .. }) =
+            self.find(transfer)
+        else {
             return;
         };
         let (term, to, at) = (core.state.hard.term, *to, *at);
+        *chunk_cost = chunk.items.len() + KEY_COST * chunk.decode().count();
         if chunk.done {
             *last = Some(chunk.sequence);
         }
@@ -188,7 +197,6 @@ impl SnapshotSender {
                     // A chunk was lost. All chunks behind it get the same answer: go back once.
                     (outgoing.repeated_at, outgoing.next) = (ctx.now, outgoing.acknowledged);
                 }
-                outgoing.pump(ctx, core);
             }
             SnapshotResult::Complete | SnapshotResult::NotNeeded => self.end(ctx, core, from),
             SnapshotResult::Busy | SnapshotResult::Failed => {
@@ -203,12 +211,16 @@ impl SnapshotSender {
         self.0.iter().filter(|it| is_stalled(ctx, it.progress_at)).map(|it| it.to).collect()
     }
 
-    /// Sends again what has had no answer for an election timeout.
-    pub(super) fn retransmit(&mut self, ctx: &mut Context, core: &Core) {
+    /// Asks the applier for as many chunks as windows and bandwidth allow.
+    pub(super) fn pump(&mut self, ctx: &mut Context, core: &Core, copies: &mut Copies) {
+        self.0.iter_mut().for_each(|outgoing| outgoing.pump(ctx, core, copies));
+    }
+
+    /// Goes back to what has had no answer for an election timeout.
+    pub(super) fn retransmit(&mut self, ctx: &Context) {
         for outgoing in self.0.iter_mut().filter(|outgoing| outgoing.at.is_some()) {
             if ctx.now.since(outgoing.progress_at.max(outgoing.repeated_at)) > ctx.election_ms() {
                 (outgoing.repeated_at, outgoing.next) = (ctx.now, outgoing.acknowledged);
-                outgoing.pump(ctx, core);
             }
         }
     }
@@ -234,8 +246,7 @@ impl SnapshotSender {
 }
 
 impl Outgoing {
-    /// Asks the applier for as many chunks as the window allows.
-    fn pump(&mut self, ctx: &mut Context, core: &Core) {
+    fn pump(&mut self, ctx: &mut Context, core: &Core, copies: &mut Copies) {
         let limits = &ctx.options.limits;
         // What is not acknowledged may have to be read again.
         let chunks = limits.snapshot_window_bytes / limits.snapshot_chunk_bytes;
@@ -245,6 +256,11 @@ impl Outgoing {
             && self.next < self.acknowledged + window
             && self.last.is_none_or(|last| self.next <= last)
         {
+            match copies.allowance(ctx, core, self.to, Index(0)) {
+                Allowance::Nothing => return,
+                Allowance::Piece(_) => copies.spend(ctx, self.to, self.chunk_cost),
+                Allowance::All => {}
+            }
             let (transfer, sequence) = (self.transfer, self.next);
             ctx.out.job(core.key, Work::SnapshotRead { transfer, sequence });
             self.next += 1;

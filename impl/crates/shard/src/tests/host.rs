@@ -6,7 +6,10 @@ use super::{
     machine::Diary,
     opening, options,
 };
-use crate::{Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions, pbft::seal::Seal};
+use crate::{
+    Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions,
+    pbft::{check::Check, seal::Seal},
+};
 use roadstead_applier::{Applier, Job};
 use roadstead_base::{
     keys::{Keyring, SecretKey},
@@ -35,6 +38,9 @@ pub(super) struct Host {
     pub(super) sync_ms: u64,
     syncing: (Vec<Submission>, Millis),
     pub(super) applier_stalls: bool,
+    /// What the shard has lent, and for how many milliseconds such checks gather.
+    pub(super) checks: Vec<Check>,
+    pub(super) checks_ms: u64,
     /// The process does nothing at all.
     pub(super) is_paused: bool,
     pub(super) backlog: Backlog,
@@ -75,6 +81,8 @@ impl Host {
             sync_ms: 0,
             syncing: Default::default(),
             applier_stalls: false,
+            checks: Vec::new(),
+            checks_ms: 1,
             is_paused: false,
             backlog: Backlog::Light,
             lifecycle: Vec::new(),
@@ -127,6 +135,10 @@ impl Host {
         self.lifecycle.append(&mut out.lifecycle);
         self.submissions.append(&mut out.submissions);
         self.jobs.append(&mut out.jobs);
+        self.checks.append(&mut out.checks);
+        if !self.checks.is_empty() && now.0.is_multiple_of(self.checks_ms) {
+            self.inbox.push(Input::Checked(self.checks.drain(..).map(Check::run).collect()));
+        }
         if !self.disk_stalls {
             if self.syncing.0.is_empty() {
                 self.syncing = (take(&mut self.submissions), now.plus(self.sync_ms));

@@ -24,7 +24,7 @@ const BACKUPS: [NodeId; 3] = [NodeId(2), NodeId(3), NodeId(4)];
 const LAST: NodeId = NodeId(4);
 
 impl Group {
-    fn signed(&self, by: NodeId, message: Message) -> Signed {
+    pub(super) fn signed(&self, by: NodeId, message: Message) -> Signed {
         let signature = self.hosts[&by].seal.sign(&Statement::of(&message));
         Signed { by, message, signature, lock: Vec::new(), changes: Vec::new() }
     }
@@ -39,7 +39,12 @@ impl Group {
         (end, self.signed(PRIMARY, Message::PrePrepare { view: VIEW, prev, end }), pack(&entries))
     }
 
-    fn propose(&mut self, to: &[NodeId], prev: Position, command: &'static str) -> Position {
+    pub(super) fn propose(
+        &mut self,
+        to: &[NodeId],
+        prev: Position,
+        command: &'static str,
+    ) -> Position {
         let (end, signed, entries) = self.batch(prev, command);
         self.say(PRIMARY, to, &PbftBody::Signed { signed, entries: &entries });
         end
