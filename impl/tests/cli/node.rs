@@ -267,7 +267,7 @@ fn an_absent_protocol_ends_with_2_an_error_line_and_the_line_to_add() {
 
 #[cfg(all(target_os = "linux", feature = "http"))]
 #[test]
-fn http_connections_start_as_many_threads_as_the_file_allows() {
+fn pools_have_as_many_threads_as_the_file_allows() {
     for threads in [0, 2] {
         let node = node(GROUP);
         let text = fs::read_to_string(&node.config).unwrap();
@@ -285,7 +285,10 @@ fn http_connections_start_as_many_threads_as_the_file_allows() {
         });
         let tasks = fs::read_dir(format!("/proc/{}/task", child.id())).unwrap();
         let names = tasks.filter_map(|it| fs::read_to_string(it.unwrap().path().join("comm")).ok());
-        assert_eq!(names.filter(|name| name == "clients\n").count(), threads);
+        let names = Vec::from_iter(names);
+        for pool in ["clients\n", "machines\n"] {
+            assert_eq!(names.iter().filter(|name| *name == pool).count(), threads, "{pool}");
+        }
         terminate(&child);
         assert!(child.wait().unwrap().success());
         drop(connections);

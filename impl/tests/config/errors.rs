@@ -71,13 +71,23 @@ fn too_little_memory_is_refused_with_what_would_do() {
 }
 
 #[test]
+fn a_rate_takes_a_unit_and_has_a_floor() {
+    check(
+        "data = \"data\"\n",
+        "data = \"data\"\ncopy_bytes_per_second = \"1KiB\"\n",
+        "folder/n1.toml:4: copy_bytes_per_second: \"1KiB\" is not allowed; allowed: a whole \
+         number, 1048576 to 1099511627776",
+    );
+}
+
+#[test]
 fn keys_must_be_known() {
     check(
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         threads, memory_bytes, listen, peer, group, etcd, route, jwt, timers, limits, storage, \
-         tls, admin, log, backup",
+         threads, memory_bytes, copy_bytes_per_second, listen, peer, group, etcd, route, jwt, \
+         timers, limits, storage, tls, admin, log, backup",
     );
     append(
         "[timers]\nheartbeat = 3\n",

@@ -12,6 +12,7 @@ mod genesis;
 mod group;
 mod jwt;
 mod keys;
+mod resources;
 mod service;
 mod tls;
 
@@ -96,10 +97,12 @@ pub struct Extras {
     pub advertised: Option<HostPort>,
     /// When the node saves its groups.
     pub backup: Option<BackupSchedule>,
-    /// How many threads serve HTTP connections, if not the machine's cores decide.
+    /// How many threads the pools have, if not the machine's cores decide.
     pub threads: Option<usize>,
     /// What replication and databases may hold, if not the limits decide.
     pub memory_bytes: Option<u64>,
+    /// What copies to new members may take, if not the default.
+    pub copy_bytes_per_second: Option<std::num::NonZero<u64>>,
     /// Further addresses to listen on.
     pub listeners: Listeners,
     /// What only etcd's flags can ask for.
@@ -208,6 +211,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "header",
             "threads",
             "memory_bytes",
+            "copy_bytes_per_second",
             "listen",
             "peer",
             "group",
@@ -304,7 +308,6 @@ impl NodeConfig {
         let data = top.required("data", "\"data\"", data)?;
         let header =
             top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
-        let threads = top.integer("threads", 0, THREADS_MAX)?.map(|threads| threads as usize);
         let has_tls = top.table("tls", &keys_of("tls"))?.is_there();
         let listen = read_listen(&top, has_tls)?;
         let (mut peers, keys) = read_peers(&top, has_tls)?;
@@ -314,7 +317,7 @@ impl NodeConfig {
         let etcd = EtcdConfig::read(&top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
-        let memory_bytes = read_memory(&top, &limits, peers.len())?;
+        let resources = resources::read(&top, &limits, peers.len())?;
         if groups.len() > limits.max_groups {
             let rule = format!("the file has {} groups", groups.len());
             return Err(top.refuse(
@@ -352,34 +355,10 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        Ok((
-            config,
-            Extras { browsers, advertised, backup, threads, memory_bytes, ..Extras::default() },
-        ))
+        Ok((config, Extras { browsers, advertised, backup, ..resources }))
     }
 }
 
-fn read_memory(
-    top: &Section<'_>,
-    limits: &Limits,
-    peers: usize,
-) -> Result<Option<u64>, ConfigError> {
-    let Some(bytes) = top.integer("memory_bytes", 0, MEMORY_MAX)? else { return Ok(None) };
-    let least = roadstead_base::memory::fit(limits, peers as u64, bytes).bytes;
-    if bytes < least {
-        let rule = format!(
-            "with these peers and [limits] it must be at least \"{}MiB\"",
-            least.div_ceil(1 << 20)
-        );
-        return Err(
-            top.refuse("memory_bytes", Problem::Conflict { value: bytes.to_string(), rule })
-        );
-    }
-    Ok(Some(bytes))
-}
-
-const THREADS_MAX: u64 = 1_024;
-const MEMORY_MAX: u64 = 1 << 40;
 /// Whether it fits the disk is seen at the start.
 const RESERVE_MIN: u64 = 16 << 20;
 const RESERVE_MAX: u64 = 1 << 40;

@@ -9,7 +9,7 @@ use super::{
     introductions::Introductions,
     open::{self, millis},
     options::{NodeOptions, StartError},
-    threads::{Background, LogReads},
+    threads::{Background, LogReads, Signatures},
     workers::{Applying, Durability},
 };
 use crate::Fatal;
@@ -21,6 +21,7 @@ use roadstead_base::{
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_shard::{
     Input, LogRead, Millis, Shard,
+    pbft::check::Checked,
     trace::{Dumps, TraceFile},
 };
 use roadstead_spec::{GroupId, Index, NodeId};
@@ -40,13 +41,14 @@ use tokio::{
 };
 
 /// What the node's own threads say. The channel is unbounded, but what is in it is not: each
-/// message answers something that was counted when it was asked (submissions, jobs, log reads), or
-/// comes at most some times a second.
+/// message answers something that was counted when it was asked (submissions, jobs, log reads,
+/// checks), or comes at most some times a second.
 #[derive(Debug)]
 pub(crate) enum Internal {
     Durable(Result<Vec<Completion>, String>),
     Done(Vec<Done>),
     LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
+    Checked(Vec<Checked>),
     Room(Room),
     StateShrank { bytes: u64 },
     SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
@@ -67,6 +69,7 @@ pub(crate) struct Parts {
     pub(crate) durability: Durability,
     pub(crate) applying: Applying,
     pub(crate) log_reads: LogReads,
+    pub(crate) signatures: Signatures,
     pub(crate) background: Background,
     /// Each reads a whole state, so other background jobs do not wait for them.
     pub(crate) digests: Background,

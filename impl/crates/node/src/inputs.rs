@@ -30,6 +30,7 @@ impl EventLoop {
                 self.parts.applying.taken(done.iter().map(Done::answer_bytes).sum());
                 self.inbox.push(Input::Done(done));
             }
+            Internal::Checked(checked) => self.inbox.push(Input::Checked(checked)),
             Internal::Room(room) => self.room_changed(room),
             Internal::StateShrank { bytes } => self.parts.shard.state_shrank(self.now(), bytes),
             Internal::SetAside { key, group, written } => {

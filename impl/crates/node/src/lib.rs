@@ -42,7 +42,7 @@ pub use handle::{Handle, Observation};
 #[doc(hidden)]
 pub use members::Remembered;
 #[doc(hidden)]
-pub use open::open;
+pub use open::{Resources, open};
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
 #[doc(hidden)]
 pub use roadstead_applier::lower_priority;

@@ -8,7 +8,7 @@ use super::{
     handle::{COMMANDS_MAX, Handle},
     options::{Data, GroupError, NodeOptions, StartError, founding},
     plan,
-    threads::{Background, LogReads},
+    threads::{Background, LogReads, Signatures},
     workers::{Applying, Durability},
 };
 use rand::{TryRng, rngs::SysRng};
@@ -37,7 +37,7 @@ use roadstead_store::{
     Boots, Expected, GroupRecord, LogSize, OpenedGroup, Reclaimer, Recovered, Registry, Store,
     space::{Disk, Reserve, SpaceWatch},
 };
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, num::NonZero, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::Instant};
 
 /// Reads of sockets that wait for the event loop; a full queue makes the readers wait, so TCP
@@ -45,6 +45,18 @@ use tokio::{sync::mpsc, time::Instant};
 const PORT_EVENTS_MAX: usize = 1024;
 /// The same for bulk data, of which each may hold the largest entry.
 const BULK_EVENTS_MAX: usize = 4;
+/// Threads for state machines, and again for signatures. One event loop feeds no more.
+const POOL_THREADS_MAX: usize = 4;
+
+/// What a node may use of its machine.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Resources {
+    /// Of each pool, at most.
+    pub threads: usize,
+    /// See [`Shard::set_copy_bandwidth`].
+    pub copy_bytes_per_second: NonZero<u64>,
+}
 
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop. `serve`
 /// gives what answers HTTP and logins on the port, if anything does.
@@ -52,6 +64,7 @@ const BULK_EVENTS_MAX: usize = 4;
 pub async fn open(
     mut options: NodeOptions,
     listeners: &Listeners,
+    resources: Resources,
     serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
 ) -> Result<(EventLoop, Handle), StartError> {
     options.limits = options.limits.bounded();
@@ -86,13 +99,14 @@ pub async fn open(
         .transpose()
         .map_err(|source| StartError::System { what: "the thread that watches flushes", source })?;
 
+    let threads = resources.threads.min(POOL_THREADS_MAX);
     let applier = Applier::new(Arc::clone(&store.state));
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
         Data::Folder(_) => (
             Durability::on_disk(store.storage, internal_sender.clone())
                 .map_err(|source| StartError::System { what: "the storage thread", source })?,
-            Applying::on_threads(applier, &internal_sender)
+            Applying::on_threads(applier, threads, &internal_sender)
                 .map_err(|source| StartError::System { what: "the applier thread", source })?,
         ),
         Data::Memory => (Durability::in_memory(store.storage), Applying::inline(applier)),
@@ -111,6 +125,9 @@ pub async fn open(
 
     let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
         .map_err(|source| StartError::System { what: "the thread that reads the logs", source })?;
+    let signature_threads = if options.keys.is_some() { threads } else { 0 };
+    let signatures = Signatures::start(signature_threads, &internal_sender)
+        .map_err(|source| StartError::System { what: "a thread for signatures", source })?;
     let background = |name| {
         Background::start(name)
             .map_err(|source| StartError::System { what: "a thread for background jobs", source })
@@ -126,6 +143,10 @@ pub async fn open(
         port.serve_logins(logins);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
+    shard.set_copy_bandwidth(resources.copy_bytes_per_second);
+    if signature_threads > 0 {
+        shard.lend_checks();
+    }
     store.registry.superseded().for_each(|(group, old)| shard.supersede(group, old));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
@@ -136,6 +157,7 @@ pub async fn open(
         durability,
         applying,
         log_reads,
+        signatures,
         background,
         digests,
         internal: internal_sender,

@@ -41,6 +41,10 @@ impl EventLoop {
         if let Err(Ended(reason)) = self.parts.log_reads.take(outputs.log_reads) {
             self.fatal.get_or_insert(reason);
         }
+        let checked = self.parts.signatures.take(outputs.checks);
+        if !checked.is_empty() {
+            self.at_once.push(Internal::Checked(checked));
+        }
         for (token, response) in outputs.local {
             if let Some(reply) = self.local.remove(&token) {
                 let _ = reply.send(response);

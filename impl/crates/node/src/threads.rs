@@ -1,8 +1,11 @@
-//! Worker threads for blocking disk I/O, one per purpose, so that a slow operation holds up only
-//! its own queue.
+//! Worker threads for blocking disk I/O and for signatures, apart by purpose, so that a slow
+//! operation holds up only its own queue.
 
 use super::{event_loop::Internal, workers::Ended};
-use roadstead_shard::LogRead;
+use roadstead_shard::{
+    LogRead,
+    pbft::check::{Check, Checked},
+};
 use roadstead_store::LogReader;
 use std::{
     collections::VecDeque,
@@ -18,6 +21,8 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// Reads of logs that wait for their thread; further ones wait with the event loop.
 const LOG_READS_MAX: usize = 256;
+/// Turns whose checks of signatures wait for one thread; the event loop does further ones itself.
+const CHECK_TURNS_MAX: usize = 1024;
 /// Background jobs that wait for their thread; further ones are refused.
 const BACKGROUND_JOBS_MAX: usize = 16;
 
@@ -103,6 +108,38 @@ impl LogReads {
             }
         }
         Ok(())
+    }
+}
+
+/// Checks the signatures of PBFT's messages. A group keeps to one thread, and so to its order.
+pub(crate) struct Signatures(Vec<Worker<Vec<Check>>>);
+
+impl Signatures {
+    /// Starts the threads. They answer by [`Internal::Checked`].
+    pub(crate) fn start(threads: usize, done: &UnboundedSender<Internal>) -> io::Result<Self> {
+        let start = |_| {
+            let done = done.clone();
+            let check = move |checks: Vec<Check>| {
+                drop(done.send(Internal::Checked(checks.into_iter().map(Check::run).collect())));
+            };
+            Worker::spawn("signatures", CHECK_TURNS_MAX, |_| false, check)
+        };
+        (0..threads).map(start).collect::<io::Result<_>>().map(Self)
+    }
+
+    /// Hands checks over. Those that no thread has room for are done here, and returned.
+    pub(crate) fn take(&self, mut checks: Vec<Check>) -> Vec<Checked> {
+        for (number, worker) in self.0.iter().enumerate() {
+            let is_its = |check: &mut Check| check.key.local.0 as usize % self.0.len() == number;
+            let its = Vec::from_iter(checks.extract_if(.., is_its));
+            if !its.is_empty()
+                && let Err(TrySendError::Full(its) | TrySendError::Disconnected(its)) =
+                    worker.try_send(its)
+            {
+                checks.extend(its);
+            }
+        }
+        checks.into_iter().map(Check::run).collect()
     }
 }
 

@@ -96,13 +96,14 @@ pub(crate) enum Applying {
 impl Applying {
     pub(crate) fn on_threads(
         applier: Applier,
+        machine_threads: usize,
         internal: &mpsc::UnboundedSender<Internal>,
     ) -> io::Result<Self> {
         let (done, fatal) = (internal.clone(), internal.clone());
         let on_done = move |answers| drop(done.send(Internal::Done(answers)));
         let on_fatal =
             move |error: EngineError| drop(fatal.send(Internal::Fatal(error.to_string())));
-        let threads = ApplierThread::spawn(applier, on_done, on_fatal)?;
+        let threads = ApplierThread::spawn_with(machine_threads, applier, on_done, on_fatal)?;
         Ok(Self::Threads { sender: threads.sender(), threads, held_since: None })
     }
 

@@ -57,8 +57,8 @@ pub(crate) fn serve(
     handle: &Handle,
     options: &mut NodeOptions,
     extras: Extras,
+    threads: usize,
 ) -> (HttpHandler, LoginHandler) {
-    let threads = extras.threads.unwrap_or_else(pool::default_threads);
     let front = Front::new(handle, options, extras);
     let Access { users, token, .. } = &*front.access;
     if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()

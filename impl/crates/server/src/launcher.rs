@@ -12,10 +12,21 @@ use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError};
 use roadstead_spec::{GroupId, Incarnation};
-use std::{net::SocketAddr, thread::JoinHandle, time::Duration};
+use std::{
+    net::SocketAddr,
+    num::NonZero,
+    thread::{JoinHandle, available_parallelism},
+    time::Duration,
+};
 use tokio::{runtime, sync::oneshot, task::LocalSet};
 
 pub use roadstead_node::{Fatal, Group};
+
+/// Cores that the event loop, the storage thread and the applier keep busy under load.
+const OWN_CORES: usize = 2;
+/// The most threads that a node gives a pool by itself. One event loop feeds no more.
+const THREADS_DEFAULT_MAX: usize = 16;
+const COPY_BYTES_PER_SECOND: NonZero<u64> = NonZero::new(16 << 20).unwrap();
 
 /// A running node. Dropping it ends the node as [`Launcher::shutdown`] does, but waits at most
 /// [`DROP_DEADLINE`].
@@ -204,8 +215,9 @@ impl LauncherBuilder {
         self
     }
 
-    /// Serves HTTP and gRPC connections on at most so many threads; with 0, on the node's own. The
-    /// default is the number of cores less two, and at most 16.
+    /// Serves HTTP and gRPC connections on at most so many threads; with 0, on the node's own. State
+    /// machines and PBFT's signatures each get as many, up to four. The default is the number of
+    /// cores less two, and at most 16.
     pub fn threads(mut self, threads: usize) -> Self {
         self.extras.threads = Some(threads);
         self
@@ -215,6 +227,13 @@ impl LauncherBuilder {
     /// If even their least sizes need more, the node takes those, and warns.
     pub fn memory_bytes(mut self, bytes: u64) -> Self {
         self.extras.memory_bytes = Some(bytes);
+        self
+    }
+
+    /// Copies groups to new members at this rate at most, over all groups that the node leads. The
+    /// default is 16 MiB.
+    pub fn copy_bytes_per_second(mut self, bytes: NonZero<u64>) -> Self {
+        self.extras.copy_bytes_per_second = Some(bytes);
         self
     }
 
@@ -299,11 +318,18 @@ async fn open(
         None => None,
     };
     let listeners = std::mem::take(&mut extras.listeners);
+    let threads = extras.threads.unwrap_or_else(|| {
+        let cores = available_parallelism().map_or(1, NonZero::get);
+        cores.saturating_sub(OWN_CORES).min(THREADS_DEFAULT_MAX)
+    });
+    let copy_bytes_per_second = extras.copy_bytes_per_second.unwrap_or(COPY_BYTES_PER_SECOND);
+    let resources = node::Resources { threads, copy_bytes_per_second };
     #[cfg(feature = "http")]
-    let serve = |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras));
+    let serve =
+        |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));
     #[cfg(not(feature = "http"))]
     let serve = |_: &_, _: &mut _| None;
-    let (node, handle) = node::open(options, &listeners, serve).await?;
+    let (node, handle) = node::open(options, &listeners, resources, serve).await?;
     let started = schedule.map(|start| start(handle.clone())).transpose();
     started.map_err(|source| StartError::System { what: "the thread for backups", source })?;
     Ok((handle, node.local_addr(), node.run()))

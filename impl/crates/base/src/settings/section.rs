@@ -295,7 +295,7 @@ fn quantity(key: &str, text: &str) -> Option<u64> {
     if let Ok(number) = text.trim().parse() {
         return Some(number);
     }
-    let unit = match key.rsplit('_').next()? {
+    let unit = match key.trim_end_matches("_per_second").rsplit('_').next()? {
         "bytes" => return input::size(text),
         "ms" => Duration::from_millis(1),
         "seconds" => Duration::from_secs(1),

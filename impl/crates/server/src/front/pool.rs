@@ -10,7 +10,6 @@ use roadstead_node::Handle;
 use std::{
     cell::RefCell,
     io,
-    num::NonZero,
     sync::Arc,
     thread::{self, JoinHandle},
 };
@@ -19,17 +18,6 @@ use tokio::{
     sync::mpsc,
     task::{LocalSet, spawn_local},
 };
-
-/// Cores that the event loop, the storage thread and the applier keep busy under load.
-const OWN_CORES: usize = 2;
-/// The most threads that a node starts by itself. One event loop feeds no more.
-const DEFAULT_MAX: usize = 16;
-
-/// How many threads serve connections on this machine, unless the operator says so.
-pub(super) fn default_threads() -> usize {
-    let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    cores.saturating_sub(OWN_CORES).min(DEFAULT_MAX)
-}
 
 /// Has `serve` run for each connection on one of so many threads, or on this one if that is 0. The
 /// threads end, with their connections, when the handler is dropped.
