@@ -182,7 +182,7 @@ impl Nodes {
     /// Waits until a group has these members, with progress on stderr.
     async fn wait(&self, id: i32, change: &MembersChange) -> Result<Seen, Failure> {
         let (mut reported, mut last) = (Instant::now(), String::new());
-        let mut checked = Instant::now();
+        let (begun, mut checked) = (Instant::now(), Instant::now());
         loop {
             let seen = self.group(id).await?;
             match seen
@@ -208,7 +208,8 @@ impl Nodes {
                 (reported, last) = (Instant::now(), seen.progress());
                 eprintln!("{last}");
             }
-            sleep(LOOK_AGAIN).await;
+            // Each look costs every node a connection, so a long copy is looked at less often.
+            sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
         }
     }
 }

@@ -13,15 +13,20 @@ use crate::{
     output::{Output, list},
 };
 use clap::Subcommand;
+use futures_util::{StreamExt, stream};
 use roadstead_base::{api_types::NodeAddress, settings::HostPort};
 use roadstead_config::Protocol;
 use std::collections::BTreeSet;
 
+/// Groups that are copied side by side: as many snapshots as one leader sends at once.
+const COPIES_MAX: usize = 8;
+
 const REPLACE_HELP: &str = "\
 Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
 [[group]]. The old one may be
-dead. Groups are copied one after the other while clients write. If the command is interrupted, \
-run it again.
+dead. Clients write on while the groups are copied, within each leader's copy_bytes_per_second. \
+If the command is
+interrupted, run it again.
 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
@@ -163,15 +168,17 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     let consequence = format!("node {old} stays a member of groups that no other node has");
     output.warn_of_silent(&nodes.silent_besides(old), &consequence);
     let (mut done, mut failed) = (0, 0);
-    for id in nodes.all().filter(|it| it.status.everybody().contains(&old)).map(|it| it.status.id) {
-        let replaced = async {
-            let seen = nodes.group(id).await?;
-            let change = edit(&seen, Verb::Replace, &[old, new], false)?;
-            nodes.post(&seen, "members", &change).await?;
-            nodes.wait(id, &change).await
-        };
+    let ids = nodes.all().filter(|it| it.status.everybody().contains(&old)).map(|it| it.status.id);
+    let replacements = stream::iter(ids).map(|id| async move {
+        let seen = nodes.group(id).await?;
+        let change = edit(&seen, Verb::Replace, &[old, new], false)?;
+        nodes.post(&seen, "members", &change).await?;
+        nodes.wait(id, &change).await
+    });
+    let mut replacements = replacements.buffered(COPIES_MAX);
+    while let Some(replaced) = replacements.next().await {
         // One group that cannot change must not leave the others with a dead member.
-        match replaced.await {
+        match replaced {
             Ok(seen) => {
                 done += 1;
                 output.value(&seen.status, |_| seen.progress())?;
