@@ -67,9 +67,9 @@ def ratio(comparison: Json) -> str:
     return f"{rates['median']:.2f} ({rates['min']:.2f} to {rates['max']:.2f})"
 
 
-def threads(comparison: Json) -> str:
-    """Microseconds per request of the second target's busiest process, by thread: medians of the rounds."""
-    costs = (one["b"]["cost"]["processes"] for one in comparison["rounds"])
+def threads(comparison: Json, side: str) -> str:
+    """Microseconds per request of one target's busiest process, by thread: medians of the rounds."""
+    costs = (one[side]["cost"]["processes"] for one in comparison["rounds"])
     busiest = [dict(max(all_, key=lambda it: it["cpu_seconds_per_operation"])["by_thread"]) for all_ in costs]
     names = {name for one in busiest for name in one}
     medians = ((statistics.median(one.get(name, 0) for one in busiest) * 1e6, name) for name in names)
@@ -110,8 +110,8 @@ def table(folder: Path, many: int) -> None:
         ),
         "against etcd: pages of 500 keys, with their count": ratios("pages"),
         "such pages among ten times the keys / among these": ratios("longer"),
-        "the leader's threads, µs per put of 256 clients through etcd's API": threads(read("puts")[-1]),
-        "the same per get of 64 clients": threads(read("gets")[-1]),
+        "the leader's threads, µs per put of 256 clients through etcd's API": threads(read("threads")[0], "a"),
+        "the same per get": threads(read("threads")[0], "b"),
     }
     print("| what | result |\n|---|---|")
     for what, result in rows.items():
