@@ -12,8 +12,10 @@ A missing program is installed where that is possible, and a failure where it is
 import os
 import random
 import re
+import shutil
 import signal
 import sys
+import tempfile
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -29,6 +31,8 @@ PIECE_MINUTES = 6
 SHARE_UNTIL_MINUTES = 24
 # One step beside would leave a core idle whenever it has a single thread.
 BESIDE_MAX = 2
+# A node keeps 1 GiB as its reserve, and tests write beside it.
+FREE_BYTES_MIN = 2 << 30
 
 
 class Run:
@@ -109,6 +113,9 @@ class Run:
         for it in self.results:
             print(f"{it.name:24}{it.seconds:6.0f} s{it.cpu_seconds:7.0f} s   {it.verdict}")
         print(f"{'all':24}{self.seconds():6.0f} s{sum(it.cpu_seconds for it in self.results):7.0f} s")
+        free = min(shutil.disk_usage(folder).free for folder in (ROOT, tempfile.gettempdir()))
+        if self.failures() and free < FREE_BYTES_MIN:
+            print(f"\nOnly {free >> 20} MiB of the disk are free, so nodes refuse writes. Free some, and run again.")
         passed = sum(it.verdict == "passed" for it in self.results)
         print(f"\nsteps: {passed} passed, {len(self.failures())} failed")
         # The sum of the test programs' closing lines, in their form.
@@ -139,6 +146,9 @@ def main(words: list[str]) -> int:
     os.chdir(ROOT)
     os.environ.pop("CARGO_TARGET_DIR", None)  # the steps name `target`
     os.environ.update(CI="true", CARGO_TERM_COLOR="never", RUST_BACKTRACE="1")
+    if not (ROOT / "target").exists():
+        # A clean clone builds once. What a second build would need takes gigabytes.
+        os.environ.setdefault("CARGO_INCREMENTAL", "0")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     # One failure decides a change; a night's run is to find all of them.
     run = Run(ends_at_failure=words[:1] != ["--full"])
