@@ -10,9 +10,9 @@ use roadstead_spec::{Index, NodeId};
 use std::num::NonZero;
 
 /// What an entry counts beside its bytes: the learner stores and applies it.
-pub(super) const ENTRY_COST: usize = 1 << 10;
+pub(super) const ENTRY_COST: usize = 4 << 10;
 /// The same for a key of a snapshot, which it only stores.
-pub(super) const KEY_COST: usize = 256;
+pub(super) const KEY_COST: usize = 1 << 10;
 /// A piece of a log is what the bandwidth allows in one of so many parts of a second. Larger ones
 /// would keep the learner's threads busy for longer than a write takes.
 const PIECES_PER_SECOND: u64 = 200;
