@@ -110,7 +110,7 @@ def table(folder: Path, many: int) -> None:
         ),
         "against etcd: pages of 500 keys, with their count": ratios("pages"),
         "such pages among ten times the keys / among these": ratios("longer"),
-        "the leader's threads, µs per put of 256 clients through etcd's API": threads(read("threads")[0], "a"),
+        "the leader's threads with a pool, µs per put of 256 clients through etcd's API": threads(read("threads")[0], "a"),
         "the same per get": threads(read("threads")[0], "b"),
     }
     print("| what | result |\n|---|---|")
