@@ -94,6 +94,7 @@ def table(folder: Path, many: int) -> None:
         updates: float = warm_ups + sum(run["result"]["operations"] for run in runs)
         return (mean(after[members], "written") - mean(before[members], "written")) / updates / 1e3
 
+    (pooled,) = read("threads")
     theirs, ours = slice(0, 3), slice(3, 6)
     rows = {
         "native puts of 256 clients, over 64 groups / over one": ratios("few"),
@@ -110,8 +111,8 @@ def table(folder: Path, many: int) -> None:
         ),
         "against etcd: pages of 500 keys, with their count": ratios("pages"),
         "such pages among ten times the keys / among these": ratios("longer"),
-        "the leader's threads with a pool, µs per put of 256 clients through etcd's API": threads(read("threads")[0], "a"),
-        "the same per get": threads(read("threads")[0], "b"),
+        "the leader's threads with a pool, µs per put of 256 clients through etcd's API": threads(pooled, "a"),
+        "the same per get": threads(pooled, "b"),
     }
     print("| what | result |\n|---|---|")
     for what, result in rows.items():
