@@ -6,6 +6,7 @@
 
 use super::core::Core;
 use crate::{context::Context, timers::Millis};
+use roadstead_applier::VIEW_AGE_MAX;
 use roadstead_spec::{Index, NodeId};
 use std::num::NonZero;
 
@@ -16,12 +17,17 @@ pub(super) const KEY_COST: usize = 1 << 10;
 /// A piece of a log is what the bandwidth allows in one of so many parts of a second. Larger ones
 /// would keep the learner's threads busy for longer than a write takes.
 const PIECES_PER_SECOND: u64 = 200;
+/// While a snapshot's view is held, the state database keeps in memory what any group writes. So a
+/// snapshot is paced only until the node has applied this much.
+const APPLIED_BYTES_MAX: u64 = 32 << 20;
 
 /// What all copies of a node share.
 #[derive(Debug, Default)]
 pub(crate) struct Bandwidth {
     /// `None`: no limit.
     pub(crate) bytes_per_second: Option<NonZero<u64>>,
+    /// Of all entries that the applier was given since the start.
+    pub(crate) applied_bytes: u64,
     /// Until this microsecond it is spent.
     spent_until: u64,
 }
@@ -41,7 +47,18 @@ struct Copy {
     to: NodeId,
     /// What was committed when it began.
     through: Index,
+    begun: Millis,
+    /// [`Bandwidth::applied_bytes`] when it began.
+    applied_bytes: u64,
     resumes: Millis,
+}
+
+impl Copy {
+    /// Whether its view takes too much memory, or might expire before all is read.
+    fn must_give_view_back(&self, ctx: &Context) -> bool {
+        ctx.bandwidth.applied_bytes - self.applied_bytes > APPLIED_BYTES_MAX
+            || u128::from(ctx.now.since(self.begun)) > VIEW_AGE_MAX.as_millis() / 2
+    }
 }
 
 /// The copies of one group.
@@ -60,13 +77,17 @@ impl Copies {
         let rate = ctx.bandwidth.bytes_per_second.filter(|_| !core.config().is_voter(to));
         let Some(rate) = rate else { return Allowance::All };
         let place = self.0.iter().position(|copy| copy.to == to).unwrap_or_else(|| {
-            self.0.push(Copy { to, through: core.state.commit, resumes: ctx.now });
+            let (through, applied_bytes) = (core.state.commit, ctx.bandwidth.applied_bytes);
+            self.0.push(Copy { to, through, begun: ctx.now, applied_bytes, resumes: ctx.now });
             self.0.len() - 1
         });
         let Copy { through, resumes, .. } = self.0[place];
         // The log must still reach back to the snapshot when that has arrived.
         let grown = core.state.commit.0.saturating_sub(through.0);
-        if from > through || grown >= core.params.limits().keep_entries_transfer / 2 {
+        if from > through
+            || grown >= core.params.limits().keep_entries_transfer / 2
+            || (from == Index(0) && self.0[place].must_give_view_back(ctx))
+        {
             Allowance::All
         } else if ctx.now < resumes {
             ctx.timers.arm(core.key.local.0, resumes);

@@ -71,3 +71,13 @@ fn a_copy_hurries_before_the_log_outruns_it() {
     group.level(1_000);
     assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1);
 }
+
+#[test]
+fn a_snapshot_hurries_while_other_groups_fill_the_memory() {
+    let mut group = left_behind(short_logs(), true);
+    group.pass(300);
+    let applied = &mut group.host(group.leader).shard.ctx.bandwidth.applied_bytes;
+    assert!(*applied >= (WRITES * WRITE_BYTES) as u64);
+    *applied += 33 << 20;
+    group.level(1_000);
+}
