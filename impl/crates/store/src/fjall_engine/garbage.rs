@@ -65,9 +65,9 @@ pub(super) struct Upkeep {
     /// Since the live data was measured.
     unmeasured: Written,
     pause_until: Instant,
-    /// Whether a rewrite has halved the database since the last look.
-    has_shrunk: bool,
-    /// Whether something was rewritten since the journal was looked at.
+    /// The most bytes that were seen since the database last shrank.
+    largest: u64,
+    /// Whether data has gone since the journal was looked at.
     is_journal_due: bool,
 }
 
@@ -76,7 +76,7 @@ impl Default for Upkeep {
         let now = Instant::now();
         // Something may have been deleted before the start.
         let unmeasured = Written { bytes: 0, deletions: 1 };
-        Self { looked: now, unmeasured, pause_until: now, has_shrunk: false, is_journal_due: false }
+        Self { looked: now, unmeasured, pause_until: now, largest: 0, is_journal_due: false }
     }
 }
 
@@ -96,6 +96,16 @@ impl Upkeep {
         let may_have_garbage = deletions > 0 || written > bytes / 4;
         deletions > items / 4 || (may_have_garbage && Instant::now() >= self.pause_until)
     }
+
+    /// Whether the database has fallen to half or less. Sizes are compared across looks, since
+    /// fjall's own compactions drop dead data, too.
+    fn has_shrunk(&mut self, bytes: u64) -> bool {
+        let has_shrunk = self.largest >= WORTHWHILE_BYTES && bytes <= self.largest / 2;
+        if has_shrunk {
+            (self.largest, self.is_journal_due) = (bytes, true);
+        }
+        has_shrunk
+    }
 }
 
 impl FjallEngine {
@@ -104,14 +114,11 @@ impl FjallEngine {
     pub(super) fn look_after(&self, spare: u64) -> Result<Option<u64>, fjall::Error> {
         let mut upkeep = lock(&self.upkeep);
         let rate = upkeep.count(std::mem::take(&mut *lock(&self.written)));
-        if rate > QUIET_RATE {
-            upkeep.has_shrunk = false;
-            return Ok(None);
-        }
-        if self.is_flushing() || self.database.active_compactions() > 0 {
-            return Ok(None);
-        }
         let (begun, before) = (Instant::now(), self.stored_bytes());
+        upkeep.largest = upkeep.largest.max(before);
+        if rate > QUIET_RATE || self.is_flushing() || self.database.active_compactions() > 0 {
+            return Ok(None);
+        }
         let items = self.spaces.all().map(Keyspace::approximate_len).sum::<usize>();
         if upkeep.is_measure_due(items as u64, before) {
             for keyspace in self.spaces.all() {
@@ -122,17 +129,19 @@ impl FjallEngine {
                         return Ok(None);
                     }
                     self.rewrite(keyspace, spare)?;
-                    self.note_rewrite(&mut upkeep, before);
+                    upkeep.is_journal_due = true;
                 }
             }
             upkeep.unmeasured = Written::default();
             upkeep.pause_until = Instant::now() + begun.elapsed() * PAUSE_TIMES;
         }
+        let after = self.stored_bytes();
+        let shrunk = upkeep.has_shrunk(after).then_some(after);
         if rate <= IDLE_RATE && std::mem::take(&mut upkeep.is_journal_due) {
             self.replace_journal(spare)?;
         }
         self.release()?;
-        Ok(std::mem::take(&mut upkeep.has_shrunk).then(|| self.stored_bytes()))
+        Ok(shrunk)
     }
 
     /// Rewrites all keyspaces in which something was deleted.
@@ -147,14 +156,9 @@ impl FjallEngine {
                 self.rewrite(keyspace, spare)?;
             }
         }
-        self.note_rewrite(&mut lock(&self.upkeep), before);
+        let mut upkeep = lock(&self.upkeep);
+        (upkeep.largest, upkeep.is_journal_due) = (upkeep.largest.max(before), true);
         self.release()
-    }
-
-    fn note_rewrite(&self, upkeep: &mut Upkeep, bytes_before: u64) {
-        upkeep.is_journal_due = true;
-        upkeep.has_shrunk |=
-            bytes_before >= WORTHWHILE_BYTES && self.stored_bytes() <= bytes_before / 2;
     }
 
     fn is_flushing(&self) -> bool {
@@ -363,6 +367,20 @@ mod tests {
             let has = |key: u32| engine.get(Space::State, &key.to_be_bytes()).unwrap().is_some();
             assert_eq!(Vec::from_iter((0..values).filter(|key| has(*key))), [values - 1]);
         }
+    }
+
+    /// Goal: the journal goes, and the logs hear of the smaller state, whoever has dropped the data.
+    #[test]
+    fn a_database_that_fjall_has_compacted_counts_as_shrunk() {
+        let (folder, engine) = filled(3_000, 4 << 10, u32::MAX);
+        assert_eq!(tidy(&engine), None);
+        delete(&engine, 0..2_999);
+        engine.flush(u64::MAX).unwrap();
+        engine.release().unwrap();
+        engine.spaces.all().for_each(|keyspace| keyspace.major_compact().unwrap());
+        assert!(engine.stored_bytes() < MIB && used(folder.path()) > 11 * MIB);
+        assert!(tidy(&engine).is_some_and(|bytes| bytes < MIB));
+        assert!(used(folder.path()) < 5 * MIB, "{} bytes", used(folder.path()));
     }
 
     #[test]
