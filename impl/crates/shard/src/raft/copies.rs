@@ -55,9 +55,9 @@ struct Copy {
 
 impl Copy {
     /// Whether its view takes too much memory, or might expire before all is read.
-    fn must_give_view_back(&self, ctx: &Context) -> bool {
-        ctx.bandwidth.applied_bytes - self.applied_bytes > APPLIED_BYTES_MAX
-            || u128::from(ctx.now.since(self.begun)) > VIEW_AGE_MAX.as_millis() / 2
+    fn must_give_view_back(&self, now: Millis, applied_bytes: u64) -> bool {
+        applied_bytes - self.applied_bytes > APPLIED_BYTES_MAX
+            || u128::from(now.since(self.begun)) > VIEW_AGE_MAX.as_millis() / 2
     }
 }
 
@@ -86,7 +86,8 @@ impl Copies {
         let grown = core.state.commit.0.saturating_sub(through.0);
         if from > through
             || grown >= core.params.limits().keep_entries_transfer / 2
-            || (from == Index(0) && self.0[place].must_give_view_back(ctx))
+            || (from == Index(0)
+                && self.0[place].must_give_view_back(ctx.now, ctx.bandwidth.applied_bytes))
         {
             Allowance::All
         } else if ctx.now < resumes {
@@ -118,5 +119,20 @@ impl Copies {
     pub(super) fn forget_ended(&mut self, ctx: &Context, core: &Core) {
         let is_learner = |id| core.config().part(id).is_some_and(|part| !part.votes());
         self.0.retain(|it| core.leads() && is_learner(it.to) && ctx.reaches(core.group, it.to));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_hurries_before_its_view_expires() {
+        let begun = Millis(7);
+        let copy =
+            Copy { to: NodeId(2), through: Index(1), begun, applied_bytes: 0, resumes: begun };
+        let half = VIEW_AGE_MAX.as_millis() as u64 / 2;
+        assert!(!copy.must_give_view_back(begun.plus(half), 0));
+        assert!(copy.must_give_view_back(begun.plus(half + 1), 0));
     }
 }
