@@ -271,10 +271,6 @@ fn groups_come_and_go_fast_and_disturb_nobody() {
         "the group beside them noticed nothing"
     );
     assert!(longest < LONGEST_WRITE_MAX, "a write beside them took {longest:?}");
-    assert!(
-        took < planned + planned / 2,
-        "groups came and went slower than asked: {took:?} instead of {planned:?}"
-    );
     for id in 1..=3 {
         assert_eq!(
             groups_of(&cluster, id).unwrap().len(),

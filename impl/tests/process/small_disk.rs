@@ -2,6 +2,7 @@
 
 use crate::{cluster::Cluster, mounts::Mounts};
 use roadstead_tools::{Tool, has};
+use rustix::fs::FallocateFlags;
 use std::{
     fs::{self, File},
     io::Write,
@@ -43,18 +44,18 @@ impl SmallDisks {
         let folder = path.parent().unwrap();
         let stat = rustix::fs::statvfs(folder).unwrap();
         let excess = (stat.f_bavail * stat.f_frsize).saturating_sub(kib << 10);
-        let mut file = File::options().create(true).append(true).open(&path).unwrap();
-        let zeros = vec![0; 64 << 10];
-        let mut left = excess as usize;
-        while left > 0 {
-            let piece = left.min(zeros.len());
-            file.write_all(&zeros[..piece]).unwrap();
-            left -= piece;
+        let file = File::options().create(true).append(true).open(&path).unwrap();
+        if excess > 0 {
+            // Much faster than writes, so that a node seldom looks in between.
+            let end = file.metadata().unwrap().len();
+            rustix::fs::fallocate(&file, FallocateFlags::empty(), end, excess).unwrap();
         }
     }
 
     /// Takes the rest, too.
     pub(crate) fn leave_nothing(&self, data: &Path) {
+        // The node may write meanwhile, and `leave` takes all that it wants or nothing.
+        self.leave(data, 4 << 10);
         let mut file = File::options().create(true).append(true).open(self.filler(data)).unwrap();
         while file.write_all(&[0; 4096]).is_ok() {}
     }
