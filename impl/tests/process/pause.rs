@@ -11,6 +11,8 @@ use roadstead::{
 use rustix::process::Signal;
 use std::{
     fs,
+    io::{Read, Write},
+    net::TcpStream,
     time::{Duration, Instant},
 };
 
@@ -42,6 +44,36 @@ fn sigterm_under_load_ends_with_0_in_time_and_loses_nothing() {
     load.stop();
     cluster.wait_until_level();
     load.check_all();
+}
+
+/// Goal: a call that the shard has not seen yet is served, as is a login that checks its password.
+#[test]
+fn sigterm_lets_a_call_finish_that_has_begun() {
+    let mut cluster = Cluster::start(&[1], "");
+    let follower = cluster.follower(1);
+    let body = r#"{"key":"a2V5","value":"dmFsdWU="}"#;
+    let mut call = TcpStream::connect(cluster.endpoint(follower)).unwrap();
+    let head = "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue";
+    write!(
+        call,
+        "{head}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n",
+        body.len()
+    )
+    .unwrap();
+    call.read_exact(&mut [0; "HTTP/1.1 100 Continue\r\n\r\n".len()]).unwrap();
+
+    let node = cluster.node(follower);
+    node.process().signal(Signal::TERM);
+    until("the stop to begin", || node.log().contains("stopping;").then_some(()));
+    // The client is slower than the pause for which an idle node waits.
+    call.set_read_timeout(Some(Duration::from_millis(400))).unwrap();
+    assert!(call.peek(&mut [0]).is_err(), "the node has closed the connection");
+    call.set_read_timeout(None).unwrap();
+    call.write_all(body.as_bytes()).unwrap();
+    let mut answer = String::new();
+    call.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    assert_eq!(node.wait().code(), Some(0));
 }
 
 #[test]

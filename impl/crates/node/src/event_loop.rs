@@ -2,6 +2,7 @@
 //! out the [outputs](super::outputs).
 
 use super::{
+    calls::Calls,
     conditions::{NotApplying, Published},
     control::Waiting,
     fence::Told,
@@ -88,6 +89,7 @@ pub(crate) struct Parts {
     /// `None` in memory.
     pub(crate) flushes: Option<super::alarms::FlushWatch>,
     pub(crate) conditions: Published,
+    pub(crate) calls: Calls,
     /// Where the run is recorded.
     pub(crate) trace: Option<TraceFile>,
     /// Where the last records go when something is wrong; `None`: nowhere.
@@ -352,7 +354,10 @@ impl EventLoop {
     fn turn(&mut self) {
         loop {
             let (now, backlog) = (self.now(), self.parts.durability.backlog());
-            let Parts { port, shard, .. } = &mut self.parts;
+            let Parts { port, shard, calls, .. } = &mut self.parts;
+            if self.ending.is_some() {
+                shard.set_has_calls(calls.are_under_way());
+            }
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
             let outputs = shard.turn(now, backlog, &mut self.inbox);
             port.set_busy(shard.busy_groups());

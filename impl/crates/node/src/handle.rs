@@ -2,6 +2,7 @@
 
 use super::{
     backup::{Backups, View},
+    calls::Calls,
     conditions::Published,
     options::{GroupError, GroupOptions},
 };
@@ -158,12 +159,18 @@ pub struct Observation {
 pub struct Handle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) conditions: Published,
+    pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
 }
 
 impl Handle {
     pub(crate) fn new(commands: mpsc::Sender<Command>) -> Self {
-        Self { commands, conditions: Published::default(), backups: Arc::default() }
+        Self {
+            commands,
+            conditions: Published::default(),
+            calls: Calls::default(),
+            backups: Arc::default(),
+        }
     }
 
     pub(super) async fn ask<T>(

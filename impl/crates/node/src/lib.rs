@@ -7,6 +7,7 @@
 mod alarms;
 mod backup;
 mod batches;
+mod calls;
 mod changes;
 mod conditions;
 mod control;
@@ -34,6 +35,7 @@ mod workers;
 #[doc(hidden)]
 pub use backup::{Restoring, Saving, keep_schedule};
 #[doc(hidden)]
+pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};
 pub use fatal::Fatal;
 pub use files::TooFewFiles;

@@ -170,6 +170,7 @@ pub async fn open(
         reclaimer,
         flushes,
         conditions: handle.conditions.clone(),
+        calls: handle.calls.clone(),
         trace,
         dumps,
     });

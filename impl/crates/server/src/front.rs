@@ -74,10 +74,10 @@ pub(crate) fn serve(
             Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
         })
     });
-    (http(front, handle.clone(), threads, options.timers.read_timeout), logins)
+    (http(front, threads, options.timers.read_timeout), logins)
 }
 
-fn http(front: Front, node: Handle, threads: usize, read_timeout: Duration) -> HttpHandler {
+fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     let mut builder = auto::Builder::new(LocalExecutor);
     builder
         .http1()
@@ -95,7 +95,7 @@ fn http(front: Front, node: Handle, threads: usize, read_timeout: Duration) -> H
     // gone.
     builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
     let builder = Arc::new(builder);
-    pool::handler(threads, node, move |connection| {
+    pool::handler(threads, front.node.clone(), move |connection| {
         serve_connection(Arc::clone(&builder), front.clone(), connection)
     })
 }
@@ -143,6 +143,7 @@ async fn serve_connection(
 /// What HTTP requests are given to.
 #[derive(Clone)]
 struct Front {
+    node: Handle,
     access: Arc<Access>,
     routes: TowerToHyperService<Router>,
     /// Of all requests to [`services`].
@@ -192,6 +193,7 @@ impl Front {
         let routes = routes.merge(etcd::router(etcd.clone()));
         let browsers = extras.browsers;
         Self {
+            node: handle.clone(),
             access: Arc::new(Access { token: options.admin_token.take(), browsers, users }),
             routes: TowerToHyperService::new(routes),
             memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
@@ -322,6 +324,7 @@ impl Visited {
         mut request: Request<Incoming>,
         claim: Option<&Claim>,
     ) -> Answering {
+        let call = self.front.node.begin_call();
         if let Some(client) = &self.remote.proof.client {
             request.extensions_mut().insert(client.clone());
         }
@@ -331,13 +334,19 @@ impl Visited {
             share.is_admin = claim.is_some();
             if interface.is_grpc() {
                 let services = self.front.grpc.clone();
-                return Box::pin(async move { Ok(services.call(share, request).await) });
+                return Box::pin(async move {
+                    let _call = call;
+                    Ok(services.call(share, request).await)
+                });
             }
             request.extensions_mut().insert(share);
         }
         request.extensions_mut().insert(self.visitor.clone());
         let routes = self.front.routes.clone();
-        Box::pin(async move { Ok(routes.call(request).await?.map(Body::new)) })
+        Box::pin(async move {
+            let _call = call;
+            Ok(routes.call(request).await?.map(Body::new))
+        })
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   end ──▶ transferring leadership ──▶ refusing: "ask another node" ──▶ has ended
-//!           until no group is led, or a timeout    until nobody asks and nobody waits
+//!           until no group is led and no call is   until nobody asks and nobody waits
+//!           under way, or a timeout
 //! ```
 //!
 //! Requests that were rejected during a transfer come again after a pause, so the node serves for a
@@ -50,11 +51,13 @@ pub(super) struct Clients {
     asked_at: Millis,
     /// Polls since then.
     polls: u32,
+    /// Some have calls under way, which may not have reached the shard yet.
+    have_calls: bool,
 }
 
 impl Clients {
     pub(super) fn asked(&mut self, now: Millis) {
-        *self = Self { asked_at: now, polls: 0 };
+        (self.asked_at, self.polls) = (now, 0);
     }
 
     fn are_silent(&self) -> bool {
@@ -77,6 +80,12 @@ impl Shard {
             let passed = BTreeSet::new();
             self.shutdown = Shutdown::Transferring { until, poll_at: now, passed, done: 0 };
         }
+    }
+
+    /// Tells a node that ends whether its fronts have accepted calls that are not answered yet.
+    #[doc(hidden)]
+    pub fn set_has_calls(&mut self, has_calls: bool) {
+        self.clients.have_calls = has_calls;
     }
 
     /// Whether a node that ends may do so now: nobody waits for anything, and whoever asked lately
@@ -114,7 +123,10 @@ impl Shard {
             }
             Shutdown::Transferring { until, mut passed, done, .. } => {
                 let open = self.transfer_all(&mut passed);
-                let done = if open == 0 { done + 1 } else { 0 };
+                if self.clients.have_calls {
+                    self.clients.asked(now);
+                }
+                let done = if open == 0 && !self.clients.have_calls { done + 1 } else { 0 };
                 let is_over = done > 0 && (self.clients.are_silent() || done > SILENT_POLLS);
                 if is_over || until <= now {
                     tracing::info!(passed_on = passed.len(), left = open, "requests are refused");

@@ -1,0 +1,37 @@
+//! Counts the calls that a front has accepted and not answered. The shard knows nothing of one
+//! whose body is still arriving, or whose password is being checked.
+
+use crate::Handle;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Calls(Arc<AtomicUsize>);
+
+impl Calls {
+    pub(crate) fn are_under_way(&self) -> bool {
+        self.0.load(Relaxed) > 0
+    }
+}
+
+/// While it lives, a node that stops goes on serving, for up to half of its time.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Call(Calls);
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Handle {
+    /// A call has been accepted.
+    #[doc(hidden)]
+    pub fn begin_call(&self) -> Call {
+        self.calls.0.fetch_add(1, Relaxed);
+        Call(self.calls.clone())
+    }
+}
