@@ -105,6 +105,8 @@ pub(crate) struct Lag {
     awaited: Index,
     ticks: u64,
     level: Level,
+    /// Whether it has applied some entry in time since its start.
+    has_kept_up: bool,
 }
 
 impl Lag {
@@ -114,6 +116,12 @@ impl Lag {
 
     pub(crate) const fn trouble(&self) -> Option<Trouble> {
         if let Level::Behind(trouble) = self.level { Some(trouble) } else { None }
+    }
+
+    /// The same for a learner. Until it first keeps up it is being copied to, which is paced.
+    pub(crate) fn learners_trouble(&self) -> Option<Trouble> {
+        let is_copy = |trouble| trouble == Trouble::Lag && !self.has_kept_up;
+        self.trouble().map(|trouble| if is_copy(trouble) { Trouble::Recovering } else { trouble })
     }
 
     /// `committed`: how far the group is, as others report it. Whether the level has risen.
@@ -133,6 +141,7 @@ impl Lag {
             // One entry that came late at last does not show that the member keeps up again.
             if waited < slow {
                 self.level = Level::KeepsUp;
+                self.has_kept_up |= self.awaited > Index(0);
             } else if waited < behind / 2 && self.level != Level::KeepsUp {
                 self.level = Level::Slow;
             }

@@ -270,7 +270,13 @@ impl Member for Replica {
             || self.histories.disputed_by(core).is_some();
         let trouble = (self.membership.is_removed().then_some(Trouble::Removed))
             .or_else(|| is_recovering.then_some(Trouble::Recovering))
-            .or_else(|| self.lag.trouble());
+            .or_else(|| {
+                if core.config().is_voter(state.id) {
+                    self.lag.trouble()
+                } else {
+                    self.lag.learners_trouble()
+                }
+            });
         let lineage = self.histories.lineage(core);
         Condition { leader: self.leader(), trouble, forwards: true, lineage }
     }

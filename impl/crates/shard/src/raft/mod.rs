@@ -73,7 +73,7 @@ pub(crate) struct Replica {
     slow_leader: SlowLeader,
     /// The commit index in the leader's last append, however far this member's log reaches.
     leader_commit: Index,
-    lag: Lag,
+    pub(crate) lag: Lag,
     /// Who answered reads in this member's place at the last tick.
     reader: Option<NodeId>,
     /// Since when the disk owes an answer.

@@ -1,6 +1,10 @@
 //! Tests of the bandwidth that copies to learners keep to.
 
 use super::group::{GROUP, Group, Kind::Raft, between};
+use crate::{
+    condition::{Lag, Trouble},
+    slot::{Phase, Running},
+};
 use roadstead_base::settings::Limits;
 use roadstead_spec::{Index, raft::Goal};
 use std::num::NonZero;
@@ -80,4 +84,25 @@ fn a_snapshot_hurries_while_other_groups_fill_the_memory() {
     assert!(*applied >= (WRITES * WRITE_BYTES) as u64);
     *applied += 33 << 20;
     group.level(1_000);
+}
+
+/// Goal: a paced copy to a new member raises no alarm, and a learner that falls behind later does.
+#[test]
+fn a_learner_is_recovering_until_it_first_keeps_up() {
+    for (is_new, trouble) in [(true, Trouble::Recovering), (false, Trouble::Lag)] {
+        let mut group = left_behind(Limits::default(), true);
+        if is_new {
+            group.pass(200);
+            let slot = group.host(group.third).shard.slots.iter_mut().flatten().next().unwrap();
+            let Phase::Running(Running::Raft(replica)) = &mut slot.phase else {
+                panic!("it has stopped")
+            };
+            replica.lag = Lag::default();
+        }
+        group.pass(3_200);
+        assert_eq!(group.trouble(group.third), Some(trouble));
+        group.level(3_000);
+        group.pass(1_000);
+        assert_eq!(group.trouble(group.third), None);
+    }
 }

@@ -30,7 +30,7 @@ on! {
 }
 
 impl Group {
-    fn trouble(&self, node: NodeId) -> Option<Trouble> {
+    pub(super) fn trouble(&self, node: NodeId) -> Option<Trouble> {
         let slot = self.hosts[&node].shard.slots.iter().flatten().next().unwrap();
         let crate::slot::Phase::Running(running) = &slot.phase else { panic!("it has stopped") };
         running.member().condition().trouble
