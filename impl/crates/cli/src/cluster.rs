@@ -256,7 +256,9 @@ fn member(
         state,
         reason,
         role: group.filter(|group| group.state == GroupState::Running).map(|group| group.role),
+        // A new leader counts from 0 until a member has answered it.
         behind: progress
+            .filter(|progress| progress.matched > 0)
             .map(|progress| progress.behind)
             .or_else(|| group.map(|group| last.saturating_sub(group.last))),
     }
@@ -425,6 +427,17 @@ pub(super) mod tests {
         assert_eq!(view.queues.writes, 2, "an endpoint that is named twice counts once");
         assert!(view.healthy && !view.is_whole(), "two of three take writes");
         assert_eq!(view.members[2].reason.as_deref(), Some("node 2: Connection refused"));
+    }
+
+    #[test]
+    fn a_member_that_a_new_leader_has_not_heard_lacks_what_it_says_itself() {
+        let mut leader = group(1, Role::Leader, Some(2), 5, 100);
+        let unheard = |node| MemberProgress { node, matched: 0, behind: 100, flow: Flow::Probe };
+        leader.progress = vec![unheard(1), unheard(3)];
+        let follower = group(1, Role::Follower, None, 4, 99);
+        let view = &groups(&[node(1, &[2], vec![follower]), node(2, &[1], vec![leader])])[0];
+        let behind = Vec::from_iter(view.members.iter().map(|member| member.behind));
+        assert_eq!(behind, [Some(1), Some(0), None]);
     }
 
     /// Goal: who was not asked is not dead. Method: a healthy cluster, seen through each one of its
