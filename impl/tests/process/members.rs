@@ -255,7 +255,7 @@ fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
     until("the refusal", || (cluster.node(1).peer(4)?["state"] == "refused").then_some(()));
     cluster.does("kv put key value");
     cluster.refuses("group members 1 remove 2", "another change is under way");
-    cluster.refuses("node forget 4", "remove it first");
+    cluster.refuses("node forget 4", "take it out of that group first");
     assert_eq!(cluster.shows("group members 1 cancel --wait"), "group 1: 1, 2, 3\n");
     assert_eq!(cluster.node(id).group(1), None);
     let late = json!({ "on": 0, "voters": [1, 2] });

@@ -51,7 +51,7 @@ pub(super) async fn address(
             admin.handle.groups().await.iter().find(|it| it.everybody().contains(&asked.node))
     {
         return Err(bad(format!(
-            "node {} is a member of group {}; remove it first",
+            "node {} is a member of group {}; take it out of that group first",
             asked.node, group.id
         )));
     }

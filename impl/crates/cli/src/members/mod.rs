@@ -72,11 +72,10 @@ impl Seen {
                     self.status.id, self.node
                 ));
             }
-            let why = self
-                .status
-                .unavailable
-                .as_deref()
-                .unwrap_or("only raft groups change their members");
+            let why = self.status.unavailable.as_deref().unwrap_or(
+                "only raft groups change their members; for other members, save a backup of \
+                     it and restore that into a new group",
+            );
             Failure::refused(format!("group {}: {why}", self.status.id))
         })
     }

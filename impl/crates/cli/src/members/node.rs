@@ -116,7 +116,7 @@ async fn set_address(
         nodes.all().find(|it| addr.is_none() && it.status.everybody().contains(&node))
     {
         return Err(Failure::refused(format!(
-            "node {node} is a member of group {}; remove it first",
+            "node {node} is a member of group {}; take it out of that group first",
             seen.status.id
         )));
     }
