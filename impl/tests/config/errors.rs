@@ -176,6 +176,16 @@ fn values_must_be_of_their_type_and_in_range() {
          60000",
     );
     append(
+        "[limits]\nmax_entry_bytes = \"lots\"\n",
+        "folder/n1.toml:21: limits.max_entry_bytes: the string \"lots\" is not allowed; write a whole \
+         number, 1024 to 67108864, or one with a unit, such as \"64MiB\"",
+    );
+    append(
+        "[storage]\nthreads = 2\n",
+        "folder/n1.toml:21: storage.threads: unknown key; allowed here: reserve_bytes; `threads` \
+         goes at the top of the file, before the first table",
+    );
+    append(
         "[limits]\nmax_entry_bytes = 1e6\n",
         "folder/n1.toml:21: limits.max_entry_bytes: the number 1e6 is not allowed; write a whole \
          number, 1024 to 67108864",

@@ -265,6 +265,19 @@ pub fn keys_of(table: &str) -> Vec<&'static str> {
     keys
 }
 
+/// In TOML, a key that is appended to a file belongs to its last table.
+fn note_misplaced_key(mut error: ConfigError) -> ConfigError {
+    if let ConfigError::Invalid { invalid, .. } = &mut error
+        && let Problem::UnknownKey { allowed } = &mut invalid.problem
+        && let Some((_, key)) = invalid.key.rsplit_once(['.', ' '])
+        && keys_of("").contains(&key)
+        && KEYS.iter().all(|(table, _)| *table != key)
+    {
+        *allowed += &format!("; `{key}` goes at the top of the file, before the first table");
+    }
+    error
+}
+
 impl NodeConfig {
     /// Reads and checks a file.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
@@ -280,13 +293,15 @@ impl NodeConfig {
     ) -> Result<(Self, Extras), ConfigError> {
         let text = input::read_text(file)
             .map_err(|source| ConfigError::Unreadable { file: file.to_owned(), source })?;
-        Self::parse_all(file, &text, &environment::Overrides::new(text.len(), variables)?)
+        let overrides = environment::Overrides::new(text.len(), variables)?;
+        Self::parse_all(file, &text, &overrides).map_err(note_misplaced_key)
     }
 
     /// Checks a file's text. `file` is named in errors, and relative paths are relative to its
     /// folder.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
-        Ok(Self::parse_all(file, text, &environment::Overrides::default())?.0)
+        let overrides = environment::Overrides::default();
+        Ok(Self::parse_all(file, text, &overrides).map_err(note_misplaced_key)?.0)
     }
 
     fn parse_all(

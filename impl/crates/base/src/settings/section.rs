@@ -143,7 +143,13 @@ impl<'s> Section<'s> {
     /// kind that the key ends with.
     pub fn integer(&self, key: &str, min: u64, max: u64) -> Result<Option<u64>, ConfigError> {
         let Some((start, value)) = self.entry(key) else { return Ok(None) };
-        let allowed = format!("a whole number, {min} to {max}");
+        let mut allowed = format!("a whole number, {min} to {max}");
+        if let DeValue::String(text) = value.get_ref()
+            && quantity(key, text).is_none()
+            && let Some(example) = ["64MiB", "2m"].iter().find(|it| quantity(key, it).is_some())
+        {
+            allowed += &format!(", or one with a unit, such as {example:?}");
+        }
         self.number(key, (start, value.get_ref()), min..=max, &allowed).map(Some)
     }
 
