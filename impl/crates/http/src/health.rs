@@ -39,7 +39,8 @@ const LIVE_OF_ETCD: &[Check] = &[("serializable_read", |_| None)];
 const READY_OF_ETCD: &[Check] = &[
     ("data_corruption", |node| node.corrupt.clone()),
     ("serializable_read", apply),
-    ("linearizable_read", |node| default_leader(node).or_else(|| apply(node))),
+    // The cause comes first: a PBFT member whose disk stalls soon knows no leader either.
+    ("linearizable_read", |node| apply(node).or_else(|| default_leader(node))),
     // A learner serves all requests here.
     ("non_learner", |_| None),
 ];
