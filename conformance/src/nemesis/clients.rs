@@ -283,7 +283,13 @@ impl Client {
             let place = (group, self.book.lock().key(&mut self.rng, group, self.value_bytes));
             let change = self.draw(place);
             let any = self.rng.random_range(0..self.nodes.len());
-            let node = self.good.filter(|_| !self.stale).unwrap_or(any);
+            if self.stale && matches!(change, Change::Read | Change::Count) {
+                // Only reads roam. A write to a node that is cut off would wait there, and while
+                // all clients wait, nothing is written that this node could miss.
+                self.ask(any, place, change).await;
+                continue;
+            }
+            let node = self.good.unwrap_or(any);
             self.good = self.ask(node, place, change).await.then_some(node);
             if is_large && operations % LARGE_OPERATIONS_MAX == 0 {
                 let _ = self.compact(node, group).await; // it is tried again
