@@ -6,6 +6,7 @@
 
 use super::byte;
 use roadstead::{applier::testing::StateMachineHarness, service::kv::Kv};
+use roadstead_base::restore;
 
 /// Commands of one input. More say nothing new.
 const COMMANDS_MAX: usize = 12;
@@ -15,7 +16,10 @@ pub(crate) fn target(mut data: &[u8]) {
     while !data.is_empty() && commands.len() < COMMANDS_MAX {
         let length = usize::from(byte(&mut data)).min(data.len());
         let (command, rest) = data.split_at(length);
-        commands.push(command.to_vec());
+        // The shard takes this one from no client.
+        if !restore::is_begin(command) {
+            commands.push(command.to_vec());
+        }
         data = rest;
     }
     let mut one = StateMachineHarness::new(Kv::default).expect("an empty store");
