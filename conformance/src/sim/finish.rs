@@ -241,6 +241,8 @@ fn last_reads(cluster: &mut Cluster) {
 
 /// Every request ends, at its deadline if not before, and gives back its place in the queues.
 fn all_end(cluster: &mut Cluster) {
+    // Its questions would keep the queue filled on a member that holds stale reads back.
+    cluster.survey.is_over = true;
     let bound = cluster.now + CATCH_UP_MAX;
     while cluster.evidence.broken.is_none()
         && let Some(request) = cluster.clients.waiting().or_else(|| queued(cluster))

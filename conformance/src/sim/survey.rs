@@ -23,6 +23,8 @@ pub(super) type Hash = (u32, i64);
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Survey {
+    /// No more questions are asked.
+    pub(super) is_over: bool,
     sent: u64,
     asked: BTreeMap<u64, (NodeId, GroupId)>,
     /// The first answer at each index.
@@ -38,6 +40,9 @@ impl Survey {
 
 impl Cluster {
     pub(super) fn ask_for_hashes(&mut self) {
+        if self.survey.is_over {
+            return;
+        }
         for node in self.plan.members() {
             for group in self.plan.groups.clone() {
                 self.survey.sent += 1;
