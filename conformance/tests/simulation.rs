@@ -75,6 +75,14 @@ fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
     no_member_stops(131_468_313_783_323);
 }
 
+/// Two of three lose their disks at once, and one of them starts without `--replaces`.
+#[test]
+fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
+    let plan = Mix { vary: true, ..Mix::default() }.plan(33_815_089_134_910);
+    let report = sim::run(&plan.with_only(&[1, 2, 3, 5]), None);
+    assert!(report.violation.is_none() && report.excused, "{report:#?}");
+}
+
 /// Runs a seed in which a founder's groups change their members, and folders are lost.
 fn holds_with_changes_and_losses(seed: u64) {
     let lose = Forgetting::value_variants().to_vec();

@@ -6,8 +6,9 @@
 //!
 //! - what an unaware node answers by itself, as the only voter that it believes to be, and the
 //!   entries that it sends, as long as no other node's log takes them;
-//! - the rest of a run in which a node has heard votes or entries from a peer, and is still
-//!   unaware. The two may be a quorum. Members that serve must still be equal in the end;
+//! - the rest of a run in which a node has heard votes, entries or a recovering member's question
+//!   from a peer, and is still unaware. The two may be a quorum, or the peer may recover on its
+//!   word. Members that serve must still be equal in the end;
 //! - the rest of a run in which the only voter of a group loses data, after the group has shrunk
 //!   or while its learners lag. The others may go on without what it has acknowledged alone.
 //!
@@ -74,7 +75,7 @@ pub(super) struct Past {
     told: Option<Told>,
     /// When it ran last, it was the only voter of a group that others may go on with.
     is_sole_voter: bool,
-    /// Votes or entries are in its inbox.
+    /// Votes, entries or a question of recovery are in its inbox.
     hears: bool,
 }
 
@@ -347,6 +348,7 @@ impl Cluster {
                     | MessageType::AppendEntries
                     | MessageType::AppendEntriesResponse
                     | MessageType::InstallSnapshot
+                    | MessageType::Recovery
             )
         };
         self.node(id).past.hears |= frames.iter().any(counts);
