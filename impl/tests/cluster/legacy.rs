@@ -3,7 +3,7 @@
 use crate::{
     answer,
     support::{self, Cluster, until},
-    write_until_done,
+    until_it_holds, write_until_done,
 };
 use roadstead::{
     client::{Client, ClientOptions, Outcome, Rejected},
@@ -55,10 +55,7 @@ async fn group_0_works_over_the_legacy_header() {
         );
         cluster.start_node(leader).await;
         let returned = cluster.group(leader, 0).await;
-        let caught_up = || async {
-            (answer(returned.query_stale("get").await) == (sum + 1).to_string()).then_some(())
-        };
-        until("the returned node to catch up", caught_up).await;
+        until_it_holds("the returned node to catch up", &returned, &(sum + 1).to_string()).await;
         cluster.shutdown().await;
     }
 }
@@ -81,10 +78,7 @@ async fn a_snapshot_travels_over_the_legacy_header() {
     .await;
     cluster.start_node(away).await;
     let returned = cluster.group(away, 0).await;
-    until("the snapshot to be installed", || async {
-        (answer(returned.query_stale("get").await) == sum).then_some(())
-    })
-    .await;
+    until_it_holds("the snapshot to be installed", &returned, &sum).await;
     let status = returned.status().await.unwrap();
     assert!(status.first >= first, "it got the entries by snapshot, not by log: {status:?}");
     assert_eq!(write_until_done(&returned, "add 0").await, sum, "and the group goes on");

@@ -45,6 +45,17 @@ async fn write_until_done(group: &Group, command: &'static str) -> String {
     .await
 }
 
+/// Waits until a member itself has this sum. A stale read alone does not tell, since a member that
+/// lags asks its leader.
+async fn until_it_holds(what: &str, member: &Group, sum: &str) {
+    until(what, || async {
+        let read = member.query_stale("get").await;
+        let Response::Answered { applied, .. } = read else { panic!("{read:?}") };
+        (answer(read) == sum && member.status().await?.applied >= applied.0).then_some(())
+    })
+    .await;
+}
+
 async fn a_write_is_replicated_and_read_back_through_every_node(protocol: Protocol) {
     let cluster = Cluster::of(protocol, &[1, 2]).await;
     for group in [1, 2] {
@@ -82,10 +93,7 @@ async fn the_others_go_on_without_the_leader_and_it_catches_up(protocol: Protoco
     assert_eq!(write_until_done(&cluster.group(second, 1).await, "add 10").await, "11");
     cluster.start_node(first).await;
     let group = cluster.group(first, 1).await;
-    until("the returned node to catch up", || async {
-        (answer(group.query_stale("get").await) == "11").then_some(())
-    })
-    .await;
+    until_it_holds("the returned node to catch up", &group, "11").await;
     cluster.shutdown().await;
 }
 
@@ -130,20 +138,14 @@ async fn a_follower_that_was_away_for_longer_than_the_log_reaches_gets_a_snapsho
     .await;
     cluster.start_node(away).await;
     let returned = cluster.group(away, 1).await;
-    until("the snapshot to be installed", || async {
-        (answer(returned.query_stale("get").await) == sum).then_some(())
-    })
-    .await;
+    until_it_holds("the snapshot to be installed", &returned, &sum).await;
     let status = returned.status().await.unwrap();
     assert!(status.first >= first, "it got the entries by snapshot, not by log: {status:?}");
     assert_eq!(write_until_done(&group, "add 0").await, sum, "and the group goes on");
     cluster.stop_node(away).await;
     cluster.start_node(away).await;
     let again = cluster.group(away, 1).await;
-    until("the installed state to survive a restart", || async {
-        (answer(again.query_stale("get").await) == sum).then_some(())
-    })
-    .await;
+    until_it_holds("the installed state to survive a restart", &again, &sum).await;
     cluster.shutdown().await;
 }
 
@@ -158,10 +160,7 @@ async fn groups_come_and_go_at_run_time_and_survive_a_restart(protocol: Protocol
     cluster.stop_node(leader).await;
     cluster.start_node(leader).await;
     let returned = cluster.group(leader, i32::MAX).await;
-    until("the group to be there after a restart", || async {
-        (answer(returned.query_stale("get").await) == "3").then_some(())
-    })
-    .await;
+    until_it_holds("the group to be there after a restart", &returned, "3").await;
 
     for node in cluster.running() {
         cluster.node(node).remove_group(options.group).await.unwrap();

@@ -1,12 +1,11 @@
 //! Whatever is too large costs its request, and never a connection or a member; whatever one node
 //! accepts, the others take.
 
-use super::{answer, support, write_until_done};
+use super::{answer, support, until_it_holds, write_until_done};
 use crate::protocols::on_both_protocols;
 use bytes::Bytes;
 use roadstead::config::Protocol;
 use roadstead::{
-    Group,
     client::{Client, ClientOptions, Consistency, Outcome, Rejected, Unknown},
     config::Limits,
     shard::Response,
@@ -16,15 +15,6 @@ use support::{Cluster, until};
 
 /// Bytes of one entry, or one answer, that every node takes from the others.
 const MOST: usize = ENTRY_BYTES_MAX as usize;
-
-/// A stale read does not tell: a member that is behind passes it on to its leader.
-async fn catches_up(member: &Group, with: &Group) {
-    let applied = with.status().await.unwrap().applied;
-    until("the member to catch up", || async {
-        member.status().await.filter(|status| status.applied >= applied)
-    })
-    .await;
-}
 
 /// A change of `max_entry_bytes` has reached one node, and its leader accepts an entry that this
 /// node would refuse from a client.
@@ -39,8 +29,7 @@ async fn a_member_takes_what_its_leader_has_accepted(protocol: Protocol) {
     assert_eq!(answer(group.write(vec![b'x'; 1 << 20]).await), "add NUMBER");
     assert_eq!(write_until_done(&group, "add 7").await, "7");
     let behind = cluster.group(small, 1).await;
-    catches_up(&behind, &group).await;
-    assert_eq!(answer(behind.query_stale("get").await), "7");
+    until_it_holds("the member to have both entries", &behind, "7").await;
     let refused = behind.write(vec![b'x'; 1 << 20]).await;
     assert!(
         matches!(refused, Response::Rejected(_)),
@@ -142,8 +131,7 @@ async fn a_snapshot_passes_the_smallest_limits(protocol: Protocol) {
     .await;
     cluster.start_node(away).await;
     let returned = cluster.group(away, 1).await;
-    catches_up(&returned, &group).await;
-    assert_eq!(answer(returned.query_stale("get").await), sum);
+    until_it_holds("the snapshot to be installed", &returned, &sum).await;
     cluster.shutdown().await;
 }
 
