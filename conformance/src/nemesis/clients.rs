@@ -1,18 +1,15 @@
 //! Clients of etcd's interface that note what they asked, when, and what they were told.
 
-use super::{Failed, visitor::Tally, watchers::Revisions};
-use crate::linear::{self, Change, NotLinearizable, Operation, Value};
+use super::book::{Answered, Place, Shared};
+use crate::linear::{Change, Operation, Value};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_proto::{
     etcdserverpb::{self as pb, compare, kv_client::KvClient, request_op, response_op},
     mvccpb,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt, fs,
+    collections::BTreeSet,
     net::SocketAddr,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 use tokio::{sync::watch, time::sleep};
@@ -26,11 +23,6 @@ use tonic::{
 const GROUP: &str = "roadstead-group";
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 const ANSWER_MAX: Duration = Duration::from_secs(3);
-/// Keys of a group that are in use at a time.
-const KEYS: usize = 5;
-/// Operations on a key, after which another takes its place: the history of one key stays short
-/// enough to be checked.
-const OPERATIONS_MAX: usize = 300;
 /// A client waits up to so long before it asks again.
 const THINK_MAX_MS: u64 = 20;
 /// A large value. Whoever writes such ones waits up to so long, and gives up what they superseded
@@ -40,166 +32,6 @@ const LARGE_THINK_MAX_MS: u64 = 200;
 const LARGE_OPERATIONS_MAX: u64 = 10;
 /// So many large values in one answer are more than `max_entry_bytes`.
 const OVERSIZED: usize = 10;
-
-/// A key of a group.
-type Place = (i32, u64);
-
-/// An answer, for the report.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Answered {
-    /// Since the beginning.
-    pub(super) at: Duration,
-    pub(super) took: Duration,
-}
-
-/// How long answers took, and the longest time without one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Latencies {
-    /// Half of the answers took no longer.
-    pub p50: Duration,
-    /// The 99th percentile.
-    pub p99: Duration,
-    /// The slowest answer.
-    pub max: Duration,
-    /// No client was answered for so long.
-    pub longest_gap: Duration,
-}
-
-/// What all clients together remember.
-#[derive(Debug, Default)]
-pub(super) struct Book {
-    /// Counts calls and answers; also names values.
-    moment: u64,
-    next_key: u64,
-    /// Keys in use by group and size of their values, with the operations so far.
-    keys: BTreeMap<(i32, usize), Vec<(u64, usize)>>,
-    histories: BTreeMap<Place, Vec<Operation>>,
-    /// By group.
-    pub(super) revisions: BTreeMap<i32, Revisions>,
-    pub(super) tally: Tally,
-    pub(super) answered: Vec<Answered>,
-    /// Changes that may have happened.
-    pub(super) unknown: u64,
-    /// Reads without an answer.
-    pub(super) unanswered: u64,
-    /// How often clients were told what.
-    pub(super) errors: BTreeMap<String, u64>,
-}
-
-/// The book, as clients share it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Shared(Arc<Mutex<Book>>);
-
-impl Shared {
-    pub(super) fn lock(&self) -> MutexGuard<'_, Book> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Book {
-    fn key(&mut self, rng: &mut StdRng, group: i32, value_bytes: usize) -> u64 {
-        let keys = self.keys.entry((group, value_bytes)).or_default();
-        if keys.len() < KEYS {
-            keys.push((self.next_key, 0));
-            self.next_key += 1;
-        }
-        let place = rng.random_range(0..keys.len());
-        let (key, operations) = &mut keys[place];
-        *operations += 1;
-        let key = *key;
-        if keys[place].1 == OPERATIONS_MAX {
-            keys.swap_remove(place);
-        }
-        key
-    }
-
-    pub(super) fn revisions_of(&mut self, group: i32) -> &mut Revisions {
-        self.revisions.entry(group).or_default()
-    }
-
-    /// Keys in use.
-    pub(super) fn in_use(&self) -> Vec<Place> {
-        self.keys
-            .iter()
-            .flat_map(|((group, _), keys)| keys.iter().map(|(key, _)| (*group, *key)))
-            .collect()
-    }
-
-    fn last_found(&self, place: Place) -> Value {
-        let last = self.histories.get(&place).and_then(|history| history.last())?;
-        match last.change {
-            Change::Write(value) => value,
-            _ => last.answer.and_then(|(_, found)| found),
-        }
-    }
-
-    /// A moment of its own, or a value of its own.
-    pub(super) fn tick(&mut self) -> u64 {
-        self.moment += 1;
-        self.moment
-    }
-
-    pub(super) fn latencies(&self) -> Latencies {
-        let mut took: Vec<Duration> = self.answered.iter().map(|answered| answered.took).collect();
-        took.sort_unstable();
-        let part = |percent: usize| {
-            took.get((took.len() * percent / 100).min(took.len().saturating_sub(1)))
-                .copied()
-                .unwrap_or_default()
-        };
-        let gaps = self.answered.windows(2).filter_map(|pair| pair[1].at.checked_sub(pair[0].at));
-        Latencies {
-            p50: part(50),
-            p99: part(99),
-            max: took.last().copied().unwrap_or_default(),
-            longest_gap: gaps.max().unwrap_or_default(),
-        }
-    }
-
-    /// Whether every key's history is linearizable; how many operations were checked.
-    ///
-    /// # Errors
-    /// The first that is not.
-    pub(super) fn check(&self) -> Result<usize, Broken> {
-        for (place, history) in &self.histories {
-            linear::check(history).map_err(|why| Broken {
-                place: *place,
-                why,
-                history: history.clone(),
-            })?;
-        }
-        Ok(self.histories.values().map(Vec::len).sum())
-    }
-}
-
-/// A history that is not linearizable.
-#[derive(Debug)]
-pub(super) struct Broken {
-    place: Place,
-    why: NotLinearizable,
-    history: Vec<Operation>,
-}
-
-impl Broken {
-    /// Keeps the history, for whoever wants to know what it was.
-    pub(super) fn keep(&self, folder: &Path) -> Result<PathBuf, Failed> {
-        let path = folder.join(format!("history-{}-{}.json", self.place.0, self.place.1));
-        let lines: String = self
-            .history
-            .iter()
-            .map(|operation| format!("{}\n", serde_json::json!(operation)))
-            .collect();
-        fs::write(&path, lines).map_err(Failed::io(&path))?;
-        Ok(path)
-    }
-}
-
-impl fmt::Display for Broken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ((group, key), why) = (self.place, &self.why);
-        write!(f, "the history of key {key} in group {group} is not linearizable: {why}")
-    }
-}
 
 /// One client, who asks one thing after the other.
 pub(super) struct Client {
@@ -350,11 +182,7 @@ impl Client {
         match outcome {
             Ok(found) => {
                 book.answered.push(Answered { at: self.begun.elapsed(), took: begun.elapsed() });
-                book.histories.entry(place).or_default().push(Operation {
-                    call,
-                    answer: Some((answer, found)),
-                    change,
-                });
+                book.note(place, Operation { call, answer: Some((answer, found)), change });
                 true
             }
             Err(status) => {
@@ -368,11 +196,7 @@ impl Client {
                     book.unanswered += 1;
                 } else {
                     book.unknown += 1;
-                    book.histories.entry(place).or_default().push(Operation {
-                        call,
-                        answer: None,
-                        change,
-                    });
+                    book.note(place, Operation { call, answer: None, change });
                 }
                 false
             }

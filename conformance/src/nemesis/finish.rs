@@ -2,7 +2,8 @@
 
 use super::{
     Failed, Options, admin,
-    clients::{self, Client, Shared},
+    book::Shared,
+    clients::{self, Client},
     cluster::Cluster,
     process::Node,
 };

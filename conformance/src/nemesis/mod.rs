@@ -15,6 +15,7 @@
 
 mod acknowledged;
 mod admin;
+mod book;
 mod clients;
 mod cluster;
 mod counter;
@@ -41,7 +42,7 @@ mod visitor;
 mod watch;
 mod watchers;
 
-pub use clients::Latencies;
+pub use book::Latencies;
 pub use counter::Counted;
 pub use fault::{Fault, Kind};
 pub use ground::Ground;
@@ -50,7 +51,8 @@ pub use page::page;
 pub use visitor::Kept;
 
 use crate::{files::Unreadable, verdict::Verdict};
-use clients::{Client, Shared};
+use book::Shared;
+use clients::Client;
 use cluster::Cluster;
 use large::Large;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -164,7 +166,7 @@ pub struct Outcome {
     /// The records' verdict.
     pub verdict: Verdict,
     leads: Vec<Lead>,
-    answers: Vec<clients::Answered>,
+    answers: Vec<book::Answered>,
 }
 
 impl Outcome {

@@ -1,11 +1,6 @@
 //! What the clients that check single members have in common: connections, and a tally.
 
-use super::{
-    Options,
-    clients::{Shared, connect},
-    silences::Silence,
-    watch::Seen,
-};
+use super::{Options, book::Shared, clients::connect, silences::Silence, watch::Seen};
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_client::WatchClient, watch_request::RequestUnion,
 };

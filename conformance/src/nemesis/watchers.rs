@@ -4,7 +4,8 @@
 //! get revision after revision, each with what its writer was told and what the other watchers got.
 
 use super::{
-    clients::{Shared, connect, number, to},
+    book::Shared,
+    clients::{connect, number, to},
     holders,
 };
 use crate::linear::Value;
