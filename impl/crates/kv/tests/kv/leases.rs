@@ -47,6 +47,19 @@ fn keys_vanish_with_their_lease_under_one_revision() {
 }
 
 #[test]
+fn an_answer_about_a_lease_has_the_revision_after_its_command() {
+    let mut member = Member::default();
+    let revision = |member: &mut Member, request| match member.propose(&lease(request)) {
+        Ok(Response::Lease(answer)) => answer.revision,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(revision(&mut member, LeaseRequest::Grant { id: 7, ttl: TTL }), 1);
+    member.propose(&put("a", 7)).unwrap();
+    assert_eq!(revision(&mut member, LeaseRequest::Renew { ids: vec![7] }), 2);
+    assert_eq!(revision(&mut member, LeaseRequest::Revoke { id: 7 }), 3, "it deletes a key");
+}
+
+#[test]
 fn a_renewal_that_overtakes_an_expiry_keeps_the_lease() {
     let mut member = Member::default();
     member.propose(&lease(LeaseRequest::Grant { id: 7, ttl: TTL })).unwrap();

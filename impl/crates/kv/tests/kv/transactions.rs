@@ -185,6 +185,11 @@ table! {
         > get a ..\0
         @7 #1 b=1(7,7,1)"
 
+    /// A range that ends before it begins is empty, also among the puts of its transaction.
+    backward_ranges: r"
+        > txn [] [put b 1; get d ..a; del d ..a prev; get b ..b] []
+        @2 then [@2; @2 #0; @2 deleted 0; @2 #0]"
+
     /// etcd does not see a put in a deletion 'from key', and does both in order; a put that would
     /// crash it is refused here.
     deletes_from_key: r"
