@@ -9,7 +9,7 @@ use roadstead_base::{
     settings::Limits,
 };
 use roadstead_spec::{
-    GroupId, NodeId,
+    GroupId, Index, NodeId,
     wire::{Lane, SMALL_BYTES_MAX},
 };
 use std::collections::BTreeMap;
@@ -25,6 +25,8 @@ pub(crate) struct Forwarded {
     pub(crate) group: GroupId,
     pub(crate) deadline: Millis,
     pub(crate) is_query: bool,
+    /// The answer to a query must be as of this entry, or a later one (I-L6).
+    pub(crate) floor: Index,
 }
 
 /// See the [module](self).

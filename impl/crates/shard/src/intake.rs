@@ -174,6 +174,12 @@ impl Intake {
         self.floor = self.floor.max(Some(index).filter(|index| *index > given));
     }
 
+    /// At least the last entry that this member has acknowledged. The applier has entries through
+    /// `given`.
+    pub(crate) fn floor(&self, given: Index) -> Index {
+        self.floor.map_or(given, |floor| floor.max(given))
+    }
+
     pub(crate) fn is_renewal(&self, request: &Request) -> bool {
         !matches!(request.operation, Operation::Query { .. })
             && self.classifier.is_renewal(request.operation.for_machine())

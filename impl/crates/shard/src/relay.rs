@@ -14,7 +14,7 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, NodeId, Term,
+    GroupId, Index, NodeId, Term,
     wire::{
         ExtendedHeader, MessageType, WireError,
         body::{self, ClientResponse, FEATURE_USERS, ForwardResponse, Relay, Route},
@@ -68,7 +68,7 @@ impl Shard {
     ) {
         self.ctx.now = now;
         if let Some(peer) = via {
-            if let Err(rejection) = self.ctx.relay(peer, group, &request) {
+            if let Err(rejection) = self.ctx.relay(peer, group, &request, Index(0)) {
                 self.ctx.reject(group, request.reply, rejection);
             }
             return;
@@ -125,6 +125,10 @@ impl Shard {
         let response = match answer.outcome {
             // A node that was not asked must not choose the users of a group.
             _ if asked.to != peer => Response::Unknown { why: "another node has answered".into() },
+            // The peer has restarted, or is a new leader that is behind. The caller asks again.
+            ClientResponse::QueryResult { applied, .. } if applied < asked.floor => {
+                Response::Rejected(Rejection::NotLeader { leader: Some(peer) })
+            }
             ClientResponse::QueryResult { applied, bytes } => {
                 let term = Term(header.term);
                 Response::Answered { applied, term, answer: frame.body.slice_ref(bytes) }
@@ -141,12 +145,13 @@ impl Context {
         self.links.contains(&to) && !self.features.may_lack(to, FEATURE_USERS)
     }
 
-    /// Hands a request to a peer's member of a group.
+    /// Hands a request to a peer's member of a group. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
         to: NodeId,
         group: GroupId,
         request: &Request,
+        floor: Index,
     ) -> Result<(), Rejection> {
         if !self.can_relay_to(to) {
             return Err(Rejection::NoSuchGroup);
@@ -169,7 +174,7 @@ impl Context {
         encoded(relay.encode(&route, self.out.peer(to, lane)));
         let is_query = matches!(request.operation, Operation::Query { .. });
         self.forwarded
-            .insert(number, Forwarded { to, lane, bytes, reply, group, deadline, is_query });
+            .insert(number, Forwarded { to, lane, bytes, reply, group, deadline, is_query, floor });
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use crate::{
 };
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
-    NodeId,
+    Index, NodeId,
     wire::{
         FEATURE_NUMBERS, Lane,
         body::{Consistency, Forward},
@@ -71,7 +71,7 @@ impl Admission<'_> {
                     && (is_full || self.lag != Level::KeepsUp)
                     && let Some(leader) = reader(ctx, core, self.histories) =>
             {
-                return read_at(ctx, core, leader, &request);
+                return read_at(ctx, core, leader, &request, intake.floor(apply.given));
             }
             Operation::Query { .. } if is_full => {
                 Some(Rejection::NotLeader { leader: core.state.leader() })
@@ -103,9 +103,9 @@ pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Optio
 }
 
 /// Relays a read of this process to the leader. Others can go there themselves.
-fn read_at(ctx: &mut Context, core: &Core, leader: NodeId, request: &Request) {
+fn read_at(ctx: &mut Context, core: &Core, leader: NodeId, request: &Request, floor: Index) {
     let relayed = match request.reply {
-        ReplyTo::Local(_) => ctx.relay(leader, core.group, request),
+        ReplyTo::Local(_) => ctx.relay(leader, core.group, request, floor),
         _ => Err(Rejection::NotLeader { leader: Some(leader) }),
     };
     if let Err(rejection) = relayed {
@@ -162,7 +162,8 @@ fn send_to_leader(
         encoded(forward.encode(&core.route(to), ctx.out.peer(to, lane)));
         lane
     };
-    let write = Forwarded { to, lane, bytes, reply, group, deadline, is_query: false };
+    let write =
+        Forwarded { to, lane, bytes, reply, group, deadline, is_query: false, floor: Index(0) };
     ctx.forwarded.insert(number, write);
     Ok(())
 }

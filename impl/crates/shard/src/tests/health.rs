@@ -189,6 +189,29 @@ fn reads_of_a_follower_that_lags_go_to_the_leader() {
     assert_eq!(group.count(own, 200), 0);
 }
 
+/// Goal: I-L6. Method: the leader restarts with a state from before the write.
+#[test]
+fn a_follower_that_lags_passes_on_no_answer_from_before_its_write() {
+    for (is_disk, lags_after_ms) in [(true, 1_000), (false, 6_000)] {
+        let mut group = Group::with_relays(Kind::Raft);
+        let (leader, sick) = (group.leader, group.third);
+        (group.host(sick).disk_stalls, group.host(sick).applier_stalls) = (is_disk, !is_disk);
+        let write = group.write(sick, "a");
+        group.count(write, 100);
+        group.pass(lags_after_ms);
+        group.host(leader).lose_state();
+        group.restart(leader);
+        group.introduce_relays();
+        let read = group.read(sick, Stale);
+        let again = Response::Rejected(Rejection::NotLeader { leader: Some(leader) });
+        assert_eq!(group.answer(read, 50), again);
+        assert_eq!(group.sent("Relay").len(), 1);
+        group.within(5_000, |group| group.leads().is_some());
+        group.pass(200);
+        assert_eq!(group.commands(sick), 1);
+    }
+}
+
 #[test]
 fn a_read_that_waits_on_a_follower_that_lags_moves_on_when_the_leader_is_back() {
     let mut group = Group::with_relays(Kind::Raft);

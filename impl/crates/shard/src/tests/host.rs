@@ -102,6 +102,12 @@ impl Host {
         self.open(now);
     }
 
+    /// The state is synced apart from the log, so a crash may take what was applied.
+    pub(super) fn lose_state(&mut self) {
+        self.state = MemoryEngine::new();
+        self.applier = Applier::new(Arc::new(self.state.clone()));
+    }
+
     fn open(&mut self, now: Millis) {
         let mut open = opening(1);
         open.record = self.record.clone();

@@ -11,7 +11,7 @@ use roadstead_base::{
     settings::Limits,
 };
 use roadstead_spec::{
-    GroupId,
+    GroupId, Index,
     wire::{
         Header, Lane, SMALL_BYTES_MAX, Version,
         body::{
@@ -345,6 +345,7 @@ fn forwarded_bytes_are_bounded(kind: Kind) {
 fn what_other_groups_have_forwarded_refuses_no_write() {
     let mut group = Group::with(Kind::Raft, Limits { group_writes: 1, ..Limits::default() });
     let other = Forwarded {
+        floor: Index(0),
         is_query: false,
         to: group.leader,
         lane: Lane::Control,
