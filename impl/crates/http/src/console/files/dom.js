@@ -1,0 +1,103 @@
+// Builds and updates elements. Every string becomes a text node here, so no data is ever parsed as HTML.
+/* global format */
+/* exported dom */
+"use strict";
+
+const dom = (() => {
+  /** @param {Child[]} children @returns {Node[]} */
+  const nodesOf = (children) =>
+    children.flatMap((it) => {
+      if (Array.isArray(it)) return nodesOf(it);
+      if (it instanceof Node) return [it];
+      return it == null || it === false ? [] : [document.createTextNode(format.printable(String(it)))];
+    });
+
+  /** @param {string} name A tag and its classes, as in `span.badge.ok`. @param {Child[]} children */
+  function el(name, ...children) {
+    const [tag, ...classes] = name.split(".");
+    const element = document.createElement(tag);
+    if (classes.length) element.className = classes.join(" ");
+    element.append(...nodesOf(children));
+    return element;
+  }
+
+  /** @param {string} href Never a text of the server's as it came. @param {Child[]} children */
+  function link(href, ...children) {
+    const element = el("a", ...children);
+    element.setAttribute("href", href);
+    return element;
+  }
+
+  /** @param {number} id @param {Child} [label] */
+  const groupLink = (id, label = id) => link(`#group=${Number(id)}`, label);
+
+  /** @param {string} query @param {Child} label */
+  const searchLink = (query, label) => link(`#${new URLSearchParams({ find: query })}`, label);
+
+  /** @param {number[]} ids */
+  const groupLinks = (ids) => ids.map((id, at) => [at > 0 && ", ", groupLink(id)]);
+
+  /** @param {string} health @param {Child} [label] */
+  function badge(health, label = health) {
+    const tone = ["ok", "degraded", "unavailable"].includes(health) ? health : "unknown";
+    return el(`span.badge.${tone}`, label);
+  }
+
+  /** A text of the server's, which has backticks around commands. @param {string} text */
+  const prose = (text) => format.capital(text).split(/`([^`]*)`/).map((part, at) => (at % 2 ? el("code", part) : part));
+
+  /** @param {[string, Child][]} pairs */
+  const facts = (pairs) => pairs.map(([name, value]) => el("div", el("dt", name), el("dd", value)));
+
+  /**
+   * The contents of a table whose first column names the row.
+   * @template Row
+   * @param {Column<Row>[]} columns @param {Row[]} rows @param {(row: Row) => boolean} [isOld]
+   */
+  function table(columns, rows, isOld) {
+    /** @param {Column<Row>} column */
+    const align = (column) => (column.isNumber ? ".number" : "");
+    /** @param {Row} row */
+    const cells = (row) =>
+      columns.map((it, at) => el(`${at ? "td" : "th"}${align(it)}${isOld?.(row) ? ".old" : ""}`, it.cell(row)));
+    return [
+      el("thead", el("tr", columns.map((it) => el(`th${align(it)}`, it.title)))),
+      el("tbody", rows.map((row) => el("tr", cells(row)))),
+    ];
+  }
+
+  /** @param {Node} parent @param {Node[]} wanted */
+  function patch(parent, wanted) {
+    wanted.forEach((node, at) => {
+      const old = parent.childNodes[at];
+      if (!old) parent.appendChild(node);
+      else if (old.isEqualNode(node)) return;
+      else if (old.cloneNode().isEqualNode(node.cloneNode())) patch(old, [...node.childNodes]);
+      else parent.replaceChild(node, old);
+    });
+    while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
+  }
+
+  /**
+   * Changes only what differs, so that a poll disturbs no selected text, scroll position or screen reader.
+   * @param {string} id @param {Child[]} children
+   */
+  function show(id, ...children) {
+    const parent = byId(id);
+    const focused = parent.contains(document.activeElement) && document.activeElement?.getAttribute("href");
+    patch(parent, nodesOf(children));
+    if (!focused || parent.contains(document.activeElement)) return;
+    // The focused link has moved to another row, or is gone.
+    const links = [...parent.querySelectorAll("a")];
+    (links.find((it) => it.getAttribute("href") === focused) ?? links[0])?.focus({ preventScroll: true });
+  }
+
+  /** @param {string} id */
+  function byId(id) {
+    const element = document.getElementById(id);
+    if (!element) throw new Error(`index.html has no element ${id}`);
+    return element;
+  }
+
+  return { el, link, groupLink, searchLink, groupLinks, badge, prose, facts, table, show, byId };
+})();

@@ -1,0 +1,85 @@
+// One group: its state, its members, its plots and its events.
+/* global dom, eventsView, format, plots, samples, summary */
+/* exported groupView */
+"use strict";
+
+const groupView = (() => {
+  const { el } = dom;
+  const EVENTS_MAX = 10;
+  const MEANINGS = {
+    ok: "All members take part.",
+    degraded: "It takes writes, but a member is missing or behind.",
+    unknown: "No member has answered.",
+    unavailable: "It takes no writes.",
+  };
+
+  /** @param {Replica} replica */
+  function state({ state }) {
+    if (state === "running") return dom.badge("ok", state);
+    return dom.badge(state === "down" ? "unavailable" : state === "unknown" ? state : "degraded", state);
+  }
+
+  /** @param {string} epoch What the protocol calls its epoch. @returns {Column<Replica>[]} */
+  const columns = (epoch) => [
+    { title: "Node", cell: (it) => `Node ${it.node}` },
+    { title: "Role", cell: (it) => (it.role === "leader" ? el("strong", it.role) : it.role) },
+    { title: "State", cell: (it) => [state(it), it.reason && el("span.prose", dom.prose(it.reason))] },
+    { title: epoch, isNumber: true, cell: (it) => format.count(it.epoch) },
+    { title: "Commit index", isNumber: true, cell: (it) => format.count(it.commit) },
+    { title: "Applied index", isNumber: true, cell: (it) => format.count(it.applied) },
+    { title: "Lag", isNumber: true, cell: (it) => format.count(it.lag) },
+  ];
+
+  /** @param {GroupDetail} group */
+  function showFigures(group) {
+    const isPbft = group.consensus_protocol === "pbft";
+    const epoch = isPbft ? "View" : "Term";
+    const facts = dom.facts([
+      ["Protocol", isPbft ? "PBFT" : format.capital(group.consensus_protocol)],
+      ["Service", group.service],
+      [epoch, format.count(group.epoch)],
+      ["Leader", group.leader == null ? "none" : `node ${group.leader}`],
+      ["Commit index", format.count(group.commit)],
+      ["Lag", format.count(group.lag ?? 0)],
+      ["Keys", format.count(group.keys ?? 0)],
+      ["Size", format.bytes(group.bytes)],
+      ["Generation", format.count(group.generation)],
+    ]);
+    dom.show("group-facts", facts);
+    dom.show("members", dom.table(columns(epoch), group.replicas));
+  }
+
+  /** @param {Poll<GroupDetail>} poll @param {GroupDetail | undefined} group */
+  function health({ failure, isOld, ageSeconds }, group) {
+    if (!group) return failure ? dom.badge("unknown", failure.status === 404 ? "not found" : "unknown") : "Loading…";
+    const age = format.duration(ageSeconds);
+    if (isOld) return [dom.badge("unknown", `was ${group.health}`), ` · These figures are ${age} old.`];
+    return [dom.badge(group.health), " · ", MEANINGS[group.health]];
+  }
+
+  /** @param {number} id @param {Poll<GroupDetail>} poll @param {Poll<Overview>} cluster */
+  function show(id, poll, cluster) {
+    const { failure } = poll;
+    // A group that was removed has no figures worth keeping.
+    const group = failure?.status === 404 ? undefined : poll.answer;
+    const overview = cluster.answer;
+    dom.show("group-title", `Group ${id}`);
+    dom.show("group-health", health(poll, group));
+    dom.show(
+      "group-cluster",
+      overview && dom.badge(cluster.isOld ? "unknown" : overview.health, summary.verdict(overview, cluster.isOld)),
+    );
+    const problems = (overview?.problems ?? []).filter((it) => it.groups.includes(id));
+    if (failure) problems.unshift({ critical: true, text: failure.text, advice: failure.hint ?? "", groups: [] });
+    dom.show("group-problems", problems.map((it) => summary.problem({ ...it, groups: [] })));
+    dom.byId("group").classList.toggle("is-old", Boolean(group) && poll.isOld);
+    dom.byId("group-body").hidden = !group;
+    if (!group) return dom.show("group-facts");
+    showFigures(group);
+    plots.show(samples.of(id));
+    const events = (overview?.events ?? []).filter((it) => it.groups.includes(id));
+    eventsView.show("group-events", events.slice(0, EVENTS_MAX), cluster.ageSeconds);
+  }
+
+  return { show };
+})();

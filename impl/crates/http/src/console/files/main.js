@@ -1,0 +1,81 @@
+// Starts the polls, and shows the view that the address names: `#group=7`, or else the whole cluster.
+/* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, samples, summary, theme */
+"use strict";
+
+(() => {
+  /** Until the node has named an interval; and the least, whatever it names. */
+  const INTERVAL_SECONDS_MIN = 2;
+
+  /** @type {{ id: number, poll: Poll<GroupDetail> } | undefined} */
+  let opened;
+  /** What had the focus before a group was opened, and gets it back. @type {Element | null} */
+  let opener = null;
+  let wasOld = false;
+
+  /** @returns {number} */
+  const interval = () => Math.max(INTERVAL_SECONDS_MIN, cluster.answer?.interval_seconds || 0);
+
+  /** @type {Poll<Overview>} */
+  const cluster = new Poll("../v1/cluster", interval, () => {
+    if (cluster.answer && !cluster.failure) samples.record(cluster.answer, cluster.answeredAt / 1e3, opened?.id);
+    render();
+  });
+
+  function render() {
+    const { answer, isOld, failure } = cluster;
+    wasOld = isOld;
+    dom.byId("loading").hidden = Boolean(answer || failure || opened);
+    dom.byId("overview").hidden = Boolean(opened) || !answer;
+    dom.byId("overview").classList.toggle("is-old", isOld);
+    dom.byId("group").hidden = !opened;
+    dom.show("theme", `${format.capital(theme.other())} theme`);
+    summary.showFreshness(cluster);
+    const state = isOld ? "old data" : answer?.health;
+    document.title = format.printable([opened && `Group ${opened.id}`, state, "Roadstead"].filter(Boolean).join(" · "));
+    if (opened) return groupView.show(opened.id, opened.poll, cluster);
+    if (!answer) return;
+    summary.show(answer, isOld);
+    nodesView.show(answer.nodes);
+    eventsView.show("events", answer.events, cluster.ageSeconds);
+    groupsView.show(answer.groups);
+  }
+
+  function route() {
+    const address = new URLSearchParams(location.hash.slice(1));
+    const [group, before] = [address.get("group") ?? "", opened];
+    before?.poll.stop();
+    opened = undefined;
+    if (/^\d{1,10}$/.test(group)) {
+      if (!before) opener = document.activeElement;
+      opened = { id: Number(group), poll: new Poll(`../v1/cluster/groups/${Number(group)}`, interval, render) };
+      dom.byId("back").setAttribute("href", groupsView.address());
+    } else {
+      groupsView.setQuery(address.get("find") ?? "");
+    }
+    render();
+    if (opened) {
+      dom.byId("group-title").focus();
+      scrollTo(0, 0);
+    } else if (before && opener instanceof HTMLElement && opener.isConnected) opener.focus();
+    else if (before || address.has("find")) dom.byId("find").focus();
+  }
+
+  addEventListener("hashchange", route);
+  addEventListener("themechange", render);
+  dom.byId("theme").addEventListener("click", theme.toggle);
+  addEventListener("keydown", (event) => {
+    if (event.altKey || event.ctrlKey || event.metaKey) return;
+    if (event.key === "Escape" && opened) location.hash = groupsView.address();
+    if (event.key === "/" && !opened && event.target !== dom.byId("find")) {
+      event.preventDefault();
+      dom.byId("find").focus();
+    }
+  });
+  // Data grows old also while no request ends.
+  setInterval(() => {
+    if (document.hidden) return;
+    if (cluster.isOld !== wasOld || opened?.poll.isOld) render();
+    else summary.showFreshness(cluster);
+  }, 1_000);
+  route();
+})();

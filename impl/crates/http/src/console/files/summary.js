@@ -1,0 +1,103 @@
+// Says whether the cluster is well, why not and what to do; and whether the page's data is current.
+/* global dom, format, search */
+/* exported summary */
+"use strict";
+
+const summary = (() => {
+  const { el } = dom;
+  /** Nodes that are offered when the serving one does not answer. */
+  const OTHERS_MAX = 8;
+
+  /** @param {Overview} overview @param {boolean} isOld */
+  function verdict({ health, groups }, isOld) {
+    const verb = isOld ? "was" : "is";
+    if (health === "ok") return `The cluster ${verb} healthy`;
+    if (health === "degraded") return `The cluster ${verb} degraded`;
+    const count = search.countByHealth(groups)[health];
+    if (health !== "unavailable") return `The state of ${format.counted(count, "group")} ${verb} unknown`;
+    return `${format.counted(count, "group")} ${count === 1 ? verb : isOld ? "were" : "are"} unavailable`;
+  }
+
+  /** @param {Group[]} groups */
+  function explain(groups) {
+    if (!groups.length) return dom.prose("it has no groups yet; `roadstead group add` adds some.");
+    const counts = search.countByHealth(groups);
+    if (counts.ok === groups.length) return "All groups take writes, and all their members take part.";
+    const worstFirst = search.HEALTHS.filter((it) => counts[it]).reverse();
+    const parts = worstFirst.map((it) => `${format.count(counts[it])} ${it}`).join(", ");
+    return counts.unavailable + counts.unknown ? `Groups: ${parts}.` : `All groups take writes: ${parts}.`;
+  }
+
+  /** @param {Problem} problem */
+  function problem({ critical, text, advice, groups }) {
+    const tone = critical ? "unavailable" : "degraded";
+    return el(
+      `li.${tone}`,
+      el("span.spoken", critical ? "Critical: " : "Warning: "),
+      dom.badge(tone, dom.prose(text)),
+      groups.length > 0 && el("span.ids", groups.length > 1 ? " such as " : " open group ", dom.groupLinks(groups)),
+      advice && el("p", dom.prose(advice)),
+    );
+  }
+
+  /** @param {Overview} overview @param {boolean} isOld */
+  function show(overview, isOld) {
+    const { nodes, groups } = overview;
+    const title = dom.badge(isOld ? "unknown" : overview.health, verdict(overview, isOld));
+    dom.show("verdict", el("h1", title), el("p", isOld ? "How the cluster is now is not known." : explain(groups)));
+    let [writes, reads] = [0, 0];
+    /** @type {Group | undefined} */
+    let busiest;
+    for (const group of groups) {
+      if (group.stale) continue;
+      writes += group.writes_per_second ?? 0;
+      reads += group.reads_per_second ?? 0;
+      if (search.rate(group) > (busiest ? search.rate(busiest) : 0)) busiest = group;
+    }
+    const totals = dom.facts([
+      ["Nodes up", `${nodes.filter((it) => it.state === "up").length} of ${nodes.length}`],
+      ["Groups", format.count(groups.length)],
+      ["Writes/s", format.rate(writes)],
+      ["Reads/s", format.rate(reads)],
+      ["Busiest group", busiest ? dom.groupLink(busiest.id) : format.NONE],
+    ]);
+    dom.show("totals", totals);
+    dom.show("problems", overview.problems.map(problem));
+  }
+
+  /**
+   * Only a plain `host:port` becomes a link, so that no address can name a scheme, a user or a path.
+   * @param {NodeRow} node
+   */
+  function consoleLink({ id, addr }) {
+    const label = `node ${id} (${addr})`;
+    if (!/^([a-z\d][a-z\d.-]*|\[[a-f\d:.]+\]):\d{1,5}$/i.test(addr)) return null;
+    try {
+      const url = new URL(`${location.protocol}//${addr}/ui/${location.hash}`);
+      return ["0.0.0.0", "[::]"].includes(url.hostname) ? null : dom.link(url.href, label);
+    } catch {
+      return null;
+    }
+  }
+
+  /** @param {Poll<Overview>} poll */
+  function showFreshness({ answer, failure, isOld, ageSeconds, answeredAt }) {
+    const age = format.duration(ageSeconds);
+    dom.show("source", answer && `From node ${answer.node} · updated ${age} ago`);
+    dom.byId("outage").hidden = !isOld && !failure;
+    if (!isOld && !failure) return dom.show("outage-reason");
+    const who = answer ? `Node ${answer.node}, which serves this page,` : "The node that serves this page";
+    const what = failure?.status ? "answers with an error" : failure ? "does not answer" : "has not answered lately";
+    const why = failure && [" ", dom.prose([failure.text, failure.hint].filter(Boolean).join("; ")), "."];
+    dom.show("outage-reason", dom.badge("unavailable", `${who} ${what}.`), why);
+    const time = new Date(answeredAt).toLocaleTimeString("en-GB");
+    const old = answer && [el("strong", `The data below is ${age} old`), `, from ${time}. `];
+    dom.show("outage-age", old, "The page keeps trying.");
+    const others = (answer?.nodes ?? []).filter((it) => it.id !== answer?.node);
+    others.sort((a, b) => Number(b.state === "up") - Number(a.state === "up"));
+    const links = others.map(consoleLink).filter(Boolean).slice(0, OTHERS_MAX);
+    dom.show("outage-others", links.length > 0 && ["Open the console of another node:", links.map((it) => [" ", it])]);
+  }
+
+  return { verdict, problem, show, showFreshness };
+})();
