@@ -1,5 +1,5 @@
 // Draws one cell per group on a canvas, and lets the pointer and the keyboard choose one.
-/* global dom, format, scales */
+/* global dom, format, scales, search */
 /* exported heatmap */
 "use strict";
 
@@ -10,7 +10,7 @@ const heatmap = (() => {
   const PITCH_MAX = 48;
   const MARKED_PITCH_MIN = 7;
   const NAMED_PITCH_MIN = 40;
-  /** Up to so many groups that are not ok are drawn larger among tiny cells, where one would be overlooked. */
+  /** Among tiny cells, groups that are not ok are drawn larger if at most so many share their health. */
   const ENLARGED_MAX = 200;
   const ENLARGED_SIZE = 10;
 
@@ -66,7 +66,10 @@ const heatmap = (() => {
     if (pitch >= NAMED_PITCH_MIN * scale) drawNames(shadeOf);
     else if (pitch >= MARKED_PITCH_MIN * scale) {
       for (const at of unwell) scales.mark(pen, groups[at].health, shadeOf(groups[at]).ink, xOf(at), yOf(at), size);
-    } else if (unwell.length <= ENLARGED_MAX) drawEnlarged(unwell, shadeOf);
+    } else {
+      const counts = search.countByHealth(groups);
+      drawEnlarged(unwell.filter((at) => counts[groups[at].health] <= ENLARGED_MAX), shadeOf);
+    }
     point();
   }
 
