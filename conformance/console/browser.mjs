@@ -1,0 +1,51 @@
+// Opens the console in Chromium, and checks what must hold for every page.
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { chromium } from "playwright-core";
+import { origin } from "./cluster.mjs";
+
+export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--no-proxy-server"] });
+
+async function serveFrom(folder, page) {
+  const policy = (await fetch(`${origin}/ui/`)).headers.get("content-security-policy");
+  await page.route(`${origin}/ui/**`, (route) => {
+    const name = new URL(route.request().url()).pathname.slice("/ui/".length) || "index.html";
+    return route.fulfill({ path: join(folder, name), headers: { "content-security-policy": policy } });
+  });
+}
+
+/**
+ * Runs `steps` on a new page, which must only read, only from its node, and log no error.
+ * `prepare` runs before the page loads; `mayFail` allows requests that fail.
+ */
+export async function withConsole({ hash = "", prepare, mayFail = false, ...options }, steps) {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options });
+  const faults = [];
+  page.setDefaultTimeout(15_000);
+  page.on("pageerror", (error) => faults.push(String(error)));
+  // Chromium logs each violation of the content security policy as an error.
+  page.on("console", (message) => {
+    const isExpected = mayFail && message.text().startsWith("Failed to load resource");
+    if (message.type() === "error" && !isExpected) faults.push(message.text());
+  });
+  page.on("request", (request) => {
+    const isOwn = request.url().startsWith(`${origin}/`) && request.method() === "GET";
+    if (!isOwn) faults.push(`${request.method()} ${request.url()}`);
+  });
+  try {
+    if (process.env.CONSOLE_FILES) await serveFrom(process.env.CONSOLE_FILES, page);
+    await prepare?.(page);
+    await page.goto(`${origin}/ui/${hash}`);
+    await steps(page);
+    assert.deepEqual(faults, []);
+  } finally {
+    await page.close();
+  }
+}
+
+/** Waits until an element that `selector` names shows `text`. */
+export const sees = (page, selector, text) => page.locator(selector).filter({ hasText: text }).first().waitFor();
+
+/** The heat map's colour in the corner of its first cell. */
+export const firstCellColour = (page) =>
+  page.locator("#map").evaluate((canvas) => canvas.getContext("2d").getImageData(1, 1, 1, 1).data.join());

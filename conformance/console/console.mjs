@@ -1,0 +1,132 @@
+// Uses the console as an operator would; `run` starts it. The tests that kill nodes come last.
+import assert from "node:assert/strict";
+import { randomInt } from "node:crypto";
+import { after, test } from "node:test";
+import { browser, firstCellColour, sees, withConsole } from "./browser.mjs";
+import { GROUPS, addGroups, addresses, load, signal, until } from "./cluster.mjs";
+import { firstViewIsFast, hostileTextStaysText, pollsSparingly } from "./routed.mjs";
+
+await addGroups();
+after(() => browser.close());
+
+test("a healthy cluster is shown as healthy", () =>
+  withConsole({}, async (page) => {
+    await sees(page, "#verdict", "The cluster is healthy");
+    await sees(page, "#legend", "1,000 ok");
+    await sees(page, "#events", "elected");
+    assert.deepEqual(await page.locator("#nodes .badge").allTextContents(), ["up", "up", "up"]);
+    await sees(page, "#nodes tr", /Node 2.*free of/);
+    await page.locator("#map").hover({ position: { x: 3, y: 3 } });
+    await sees(page, "#map-tip", /Group 1ok/);
+  }));
+
+test("the keyboard searches, moves in the map, opens a group and returns", () =>
+  withConsole({}, async (page) => {
+    const press = async (...keys) => {
+      for (const key of keys) await page.keyboard.press(key);
+    };
+    await sees(page, "#found", "1,000 groups");
+    await press("/");
+    await page.keyboard.type("500..599 node:2 ok");
+    await sees(page, "#found", "100 of 1,000 groups");
+    await press("Tab", "Tab", "Tab", "End", "ArrowLeft");
+    await sees(page, "#map-tip", "Group 598");
+    await sees(page, "#map-spoken", "Group 598; ok");
+    await press("Enter");
+    await sees(page, "#group-facts", /Raft.*Term/);
+    assert.ok(page.url().endsWith("#group=598"));
+    await press("Escape");
+    await sees(page, "#map-tip", "Group 598");
+    await press("Home", "ArrowRight", "Tab", "Tab");
+    await sees(page, ":focus", "Group 500");
+    // A poll must not take the focus away.
+    await page.waitForResponse("**/v1/cluster");
+    await page.waitForResponse("**/v1/cluster");
+    await sees(page, ":focus", "Group 500");
+  }));
+
+test("the theme follows the system, and a choice is remembered", () =>
+  withConsole({ colorScheme: "dark" }, async (page) => {
+    await sees(page, "#found", "1,000 groups");
+    const dark = await firstCellColour(page);
+    await page.getByRole("button", { name: "Light theme" }).click();
+    assert.notEqual(await firstCellColour(page), dark);
+    await page.reload();
+    await page.getByRole("button", { name: "Dark theme" }).waitFor();
+  }));
+
+test("the address of a group that does not exist says so", () =>
+  withConsole({ hash: "#group=4711", mayFail: true }, async (page) => {
+    await sees(page, "#group-health", "not found");
+    await sees(page, "#group-problems", "No node has group 4711");
+  }));
+
+test("names and error texts stay text", hostileTextStaysText);
+test("the first view of 10,000 groups takes less than a second of work", firstViewIsFast);
+test("the page asks one request at a time, and none while hidden", pollsSparingly);
+
+test("a group under load is found without its id", (t) =>
+  withConsole({}, async (page) => {
+    // Not the first, which is on top without any load.
+    const group = randomInt(2, GROUPS + 1);
+    await page.getByLabel("Colour").selectOption("Rate");
+    await page.getByLabel("Sort").selectOption("Highest rate");
+    const idle = await firstCellColour(page);
+    load(t, { group, rate: 200 });
+    await until("the first cell shows load", async () => (await firstCellColour(page)) !== idle);
+    await page.locator("#map").click({ position: { x: 3, y: 3 } });
+    await sees(page, "#members", "leader");
+    assert.equal(await page.locator("#group-title").textContent(), `Group ${group}`);
+    await sees(page, "#rate-plot", /Writes[1-9]\d/);
+    await sees(page, "#latency-plot", /Latency[\d.]+ m?s/);
+    await page.getByRole("link", { name: "All groups" }).click();
+    await sees(page, "#totals a", new RegExp(`^${group}$`));
+  }));
+
+test("the README's picture", { skip: !process.env.SCREENSHOT }, (t) =>
+  withConsole({}, async (page) => {
+    load(t, { group: 1, groups: 420, rate: 150 });
+    load(t, { group: 130, groups: 9, rate: 200 });
+    load(t, { group: 707, rate: 300 });
+    await page.getByLabel("Colour").selectOption("Rate");
+    await sees(page, "#groups tbody tr:first-child", /Group 707/);
+    for (let polls = 0; polls < 4; polls++) await page.waitForResponse("**/v1/cluster");
+    await page.screenshot({ path: process.env.SCREENSHOT, fullPage: true });
+  }));
+
+test("a killed node and its groups change within five seconds", (t) =>
+  withConsole({}, async (page) => {
+    await sees(page, "#legend", "1,000 ok");
+    const healthy = await firstCellColour(page);
+    // Right after a poll, when the next one is furthest away.
+    await page.waitForResponse("**/v1/cluster");
+    const killedAt = performance.now();
+    signal(3, "SIGKILL");
+    await sees(page, "#nodes tr", /Node 3down.*figures \d+ s old/);
+    await sees(page, "#legend li", /^0 ok/);
+    await sees(page, "#problems", /Node 3 at .* is down.*Start it/);
+    assert.notEqual(await firstCellColour(page), healthy);
+    const seconds = (performance.now() - killedAt) / 1e3;
+    t.diagnostic(`shown after ${seconds.toFixed(1)} s`);
+    assert.ok(seconds < 5, `it took ${seconds} s`);
+    await sees(page, "#legend", "1,000 degraded");
+    await page.locator("#groups a").first().click();
+    await sees(page, "#members tr", /Node 3.*down/);
+  }));
+
+test("old data is shown as old while the serving node hangs, and after it dies", () =>
+  withConsole({ mayFail: true }, async (page) => {
+    await sees(page, "#found", "1,000 groups");
+    signal(1, "SIGSTOP");
+    try {
+      await sees(page, "#outage", /has not answered lately.*The data below is \d+ s old/s);
+    } finally {
+      signal(1, "SIGCONT");
+    }
+    await page.locator("#outage").waitFor({ state: "hidden" });
+    signal(1, "SIGKILL");
+    await sees(page, "#outage", /Node 1, which serves this page, does not answer.*The data below is \d+ s old/s);
+    await sees(page, ".is-old #verdict", / (was|were) /);
+    await sees(page, ".is-old #found", "1,000 groups");
+    assert.equal(await page.locator("#outage a").first().getAttribute("href"), `http://${addresses[1]}/ui/`);
+  }));

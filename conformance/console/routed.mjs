@@ -1,0 +1,96 @@
+// Checks on answers that a healthy cluster of this size does not give: the browser gets changed copies.
+import assert from "node:assert/strict";
+import { sees, withConsole } from "./browser.mjs";
+import { addresses, origin, overview } from "./cluster.mjs";
+
+const answer = (page, path, json) => page.route(`${origin}${path}`, (route) => route.fulfill({ json }));
+
+export async function hostileTextStaysText() {
+  const text = "<img src=x onerror=alert(1)> \x1b[31m \u202e `<b>bold</b>`";
+  const shown = "<img src=x onerror=alert(1)> \\u{1b}[31m \\u{202e}";
+  const cluster = await overview();
+  cluster.problems = [{ critical: true, text, advice: text, groups: [1] }];
+  cluster.events = [{ age_seconds: 1, node: 1, kind: text, text, groups: [1] }];
+  const node = { ...cluster.nodes[2], state: "down", reason: text, zone: text, version: text };
+  cluster.nodes.splice(2, 1, { ...node, addr: text }, { ...node, id: 4, addr: `user@${addresses[2]}/path` });
+  const group = await (await fetch(`${origin}/v1/cluster/groups/1`)).json();
+  Object.assign(group, { service: text, replicas: [{ node: 1, role: text, state: text, reason: text }] });
+
+  async function prepare(page) {
+    await answer(page, "/v1/cluster", cluster);
+    await answer(page, "/v1/cluster/groups/1", group);
+  }
+  await withConsole({ prepare, mayFail: true }, async (page) => {
+    async function showsAsText(...selectors) {
+      for (const selector of selectors) await sees(page, selector, shown);
+      assert.equal(await page.locator("img, b").count(), 0);
+    }
+    await showsAsText("#problems .badge", "#problems p", "#nodes .name", "#nodes .prose", "#events");
+    await page.getByRole("link", { name: "Group 1", exact: true }).click();
+    await showsAsText("#group-facts", "#members", "#group-problems", "#group-events");
+    await page.route(`${origin}/v1/cluster`, (route) => route.fulfill({ status: 503, json: { error: text } }));
+    await showsAsText("#outage");
+    const links = await page.locator("#outage a").evaluateAll((all) => all.map((it) => it.href));
+    assert.deepEqual(links, [`http://${addresses[1]}/ui/#group=1`]);
+  });
+}
+
+/** Notes when the frame with the first groups has been painted, counted from the start of the navigation. */
+function timeFirstView() {
+  window.firstView = new Promise((resolve) => {
+    const painted = () => requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
+    const observer = new MutationObserver(() => document.querySelector("#groups a") && painted());
+    observer.observe(document, { childList: true, subtree: true });
+  });
+}
+
+export async function firstViewIsFast(t) {
+  const cluster = await overview();
+  cluster.groups = Array.from({ length: 10_000 }, (_, at) => ({ ...cluster.groups[at % 1000], id: at + 1 }));
+  let devTools;
+  async function prepare(page) {
+    await answer(page, "/v1/cluster", cluster);
+    await page.addInitScript(timeFirstView);
+    devTools = await page.context().newCDPSession(page);
+    await devTools.send("Performance.enable", { timeDomain: "threadTicks" });
+  }
+  await withConsole({ prepare }, async (page) => {
+    const elapsed = Math.round(await page.evaluate(() => window.firstView));
+    // The limit is on the page's processor time: the time that passes depends on what else the machine runs.
+    const { metrics } = await devTools.send("Performance.getMetrics");
+    const busy = Math.round(metrics.find((it) => it.name === "TaskDuration").value * 1e3);
+    await sees(page, "#found", "10,000 groups");
+    t.diagnostic(`first view after ${elapsed} ms, with ${busy} ms of processor time`);
+    assert.ok(busy > 0 && busy < 1_000, `the first view took ${busy} ms of processor time`);
+  });
+}
+
+export async function pollsSparingly() {
+  async function prepare(page) {
+    await page.clock.install();
+    // Counted in the page, where the count is exact as soon as the clock has moved.
+    await page.addInitScript(() => {
+      const { fetch } = window;
+      window.asked = 0;
+      window.fetch = (...words) => (++window.asked && window.hangs ? new Promise(() => {}) : fetch(...words));
+    });
+  }
+  await withConsole({ prepare }, async (page) => {
+    const setHidden = (value) => {
+      Object.defineProperty(document, "hidden", { value, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"));
+      return window.asked;
+    };
+    await sees(page, "#verdict", "is healthy");
+    const before = await page.evaluate(setHidden, true);
+    await page.clock.runFor(9_000);
+    assert.equal(await page.evaluate(() => window.asked), before, "a hidden tab asks nothing");
+    await page.evaluate(() => (window.hangs = true));
+    await page.evaluate(setHidden, false);
+    await page.clock.runFor(100);
+    await page.evaluate(setHidden, false);
+    await page.clock.runFor(9_000);
+    assert.equal(await page.evaluate(() => window.asked), before + 1, "one request at a time");
+    await sees(page, "#outage", "has not answered lately");
+  });
+}
