@@ -1,0 +1,110 @@
+// The types that the console's scripts name in JSDoc. The JSON is defined in impl/crates/base/src/overview.rs.
+
+type Health = "ok" | "degraded" | "unknown" | "unavailable";
+
+interface Overview {
+  node: number;
+  interval_seconds: number;
+  health: Health;
+  problems: Problem[];
+  nodes: NodeRow[];
+  groups: Group[];
+  events: EventRow[];
+}
+
+interface Problem {
+  critical: boolean;
+  text: string;
+  advice: string;
+  groups: number[];
+}
+
+interface NodeRow {
+  id: number;
+  addr: string;
+  state: "up" | "unknown" | "down";
+  reason: string | null;
+  age_seconds: number | null;
+  zone: string | null;
+  version: string;
+  uptime_seconds: number;
+  groups: number;
+  leading: number;
+  writes_per_second: number;
+  reads_per_second: number;
+  disk_bytes: number;
+  disk_free_bytes: number;
+  sync_seconds_p50: number;
+  sync_seconds_p99: number;
+}
+
+interface Group {
+  id: number;
+  health: Health;
+  leader: number | null;
+  members: number[];
+  writes_per_second?: number;
+  reads_per_second?: number;
+  latency_seconds?: number;
+  lag?: number;
+  keys?: number;
+  bytes?: number;
+  stale?: boolean;
+}
+
+interface EventRow {
+  age_seconds: number;
+  node: number;
+  kind: string;
+  text: string;
+  groups: number[];
+}
+
+interface GroupDetail extends Group {
+  service: string;
+  consensus_protocol: string;
+  generation: number;
+  epoch: number;
+  commit: number;
+  replicas: Replica[];
+}
+
+interface Replica {
+  node: number;
+  role: string;
+  state: string;
+  reason: string | null;
+  epoch: number | null;
+  commit: number | null;
+  applied: number | null;
+  lag: number | null;
+}
+
+/** Why a request failed. It has a `status` if something answered. */
+interface Failure {
+  status?: number;
+  text: string;
+  hint?: string;
+}
+
+/** What an element may hold. `false`, `null` and `undefined` show nothing. */
+type Child = Node | string | number | false | null | undefined | Child[];
+
+interface Column<Row> {
+  title: string;
+  isNumber?: boolean;
+  cell: (row: Row) => Child;
+}
+
+/** The colour of a cell, and one that is legible on it. */
+interface Shade {
+  fill: string;
+  ink: string;
+}
+
+interface Series {
+  seconds: number[];
+  writes: (number | null)[];
+  reads: (number | null)[];
+  latency: (number | null)[];
+}
