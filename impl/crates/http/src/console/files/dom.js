@@ -53,16 +53,20 @@ const dom = (() => {
    * The contents of a table whose first column names the row.
    * @template Row
    * @param {Column<Row>[]} columns @param {Row[]} rows @param {(row: Row) => boolean} [isOld]
+   * @param {(row: Row) => string | null} [noteOf] A text too long for a cell, which gets a line under its row.
    */
-  function table(columns, rows, isOld) {
+  function table(columns, rows, isOld, noteOf) {
     /** @param {Column<Row>} column */
     const align = (column) => (column.isNumber ? ".number" : "");
     /** @param {Row} row */
     const cells = (row) =>
       columns.map((it, at) => el(`${at ? "td" : "th"}${align(it)}${isOld?.(row) ? ".old" : ""}`, it.cell(row)));
+    /** @param {string | null | undefined} text */
+    const note = (text) =>
+      text && el("tr.remark", el("td"), Object.assign(el("td.prose", prose(text)), { colSpan: columns.length - 1 }));
     return [
       el("thead", el("tr", columns.map((it) => el(`th${align(it)}`, it.title)))),
-      el("tbody", rows.map((row) => el("tr", cells(row)))),
+      el("tbody", rows.map((row) => [el("tr", cells(row)), note(noteOf?.(row))])),
     ];
   }
 

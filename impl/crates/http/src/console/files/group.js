@@ -23,7 +23,7 @@ const groupView = (() => {
   const columns = (epoch) => [
     { title: "Node", cell: (it) => `Node ${it.node}` },
     { title: "Role", cell: (it) => (it.role === "leader" ? el("strong", it.role) : it.role) },
-    { title: "State", cell: (it) => [state(it), it.reason && el("span.prose", dom.prose(it.reason))] },
+    { title: "State", cell: state },
     { title: epoch, isNumber: true, cell: (it) => format.count(it.epoch) },
     { title: "Commit index", isNumber: true, cell: (it) => format.count(it.commit) },
     { title: "Applied index", isNumber: true, cell: (it) => format.count(it.applied) },
@@ -46,7 +46,7 @@ const groupView = (() => {
       ["Generation", format.count(group.generation)],
     ]);
     dom.show("group-facts", facts);
-    dom.show("members", dom.table(columns(epoch), group.replicas));
+    dom.show("members", dom.table(columns(epoch), group.replicas, undefined, (it) => it.reason));
   }
 
   /** @param {Poll<GroupDetail>} poll @param {GroupDetail | undefined} group */

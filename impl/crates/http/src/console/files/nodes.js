@@ -7,12 +7,11 @@ const nodesView = (() => {
   const { el } = dom;
 
   /** @param {NodeRow} node */
-  function state({ state, reason, age_seconds: age }) {
+  function state({ state, age_seconds: age }) {
     if (state === "up") return dom.badge("ok", state);
     return [
       dom.badge(state === "down" ? "unavailable" : "unknown", state),
       el("span.tag", age == null ? "no figures" : `figures ${format.duration(age)} old`),
-      reason && el("span.prose", dom.prose(reason)),
     ];
   }
 
@@ -58,7 +57,7 @@ const nodesView = (() => {
   /** Those that are not up come first, since a long table scrolls. @param {NodeRow[]} nodes */
   function show(nodes) {
     const rows = [...nodes].sort((a, b) => Number(a.state === "up") - Number(b.state === "up"));
-    dom.show("nodes", dom.table(COLUMNS, rows, (it) => it.state !== "up"));
+    dom.show("nodes", dom.table(COLUMNS, rows, (it) => it.state !== "up", (it) => it.reason));
   }
 
   return { show };
