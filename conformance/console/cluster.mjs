@@ -25,8 +25,10 @@ export async function addGroups() {
   const nodes = async () => (await overview().catch(() => ({}))).nodes?.filter((it) => it.state === "up");
   await until("three nodes are up", async () => (await nodes())?.length === 3);
   await promisify(execFile)(process.env.ROADSTEAD, ["group", "add", `1..${GROUPS}`, "--replicas", "3"]);
-  const isWell = ({ health, groups }) => health === "ok" && groups.length === GROUPS;
-  await until("all groups are ok", async () => isWell(await overview()), 120);
+  // Requests show in the rates for a few seconds, and would change the order that the tests expect.
+  const isIdle = (group) => !group.writes_per_second && !group.reads_per_second;
+  const isWell = ({ health, groups }) => health === "ok" && groups.length === GROUPS && groups.every(isIdle);
+  await until("all groups are ok and idle", async () => isWell(await overview()), 120);
 }
 
 /** Writes to `groups` groups from `group` on, until the test `t` ends. */

@@ -84,14 +84,14 @@ test("a group under load is found without its id", (t) =>
   }));
 
 test("the README's picture", { skip: !process.env.SCREENSHOT }, (t) =>
-  withConsole({}, async (page) => {
-    load(t, { group: 1, groups: 420, rate: 150 });
-    load(t, { group: 130, groups: 9, rate: 200 });
-    load(t, { group: 707, rate: 300 });
+  withConsole({ viewport: { width: 1280, height: 830 } }, async (page) => {
+    load(t, { group: 301, groups: 90, rate: 45 });
+    load(t, { group: 707, rate: 130 });
     await page.getByLabel("Colour").selectOption("Rate");
-    await sees(page, "#groups tbody tr:first-child", /Group 707/);
-    for (let polls = 0; polls < 4; polls++) await page.waitForResponse("**/v1/cluster");
-    await page.screenshot({ path: process.env.SCREENSHOT, fullPage: true });
+    await sees(page, "#totals a", "707");
+    for (let polls = 0; polls < 3; polls++) await page.waitForResponse("**/v1/cluster");
+    await sees(page, "#verdict", "is healthy");
+    await page.screenshot({ path: process.env.SCREENSHOT });
   }));
 
 test("a killed node and its groups change within five seconds", (t) =>

@@ -26,7 +26,7 @@ export async function hostileTextStaysText() {
       assert.equal(await page.locator("img, b").count(), 0);
     }
     await showsAsText("#problems .badge", "#problems p", "#nodes .name", "#nodes .prose", "#events");
-    await page.getByRole("link", { name: "Group 1", exact: true }).click();
+    await page.locator("#problems a").click();
     await showsAsText("#group-facts", "#members", "#group-problems", "#group-events");
     await page.route(`${origin}/v1/cluster`, (route) => route.fulfill({ status: 503, json: { error: text } }));
     await showsAsText("#outage");
