@@ -1,0 +1,162 @@
+# Alert rules for Prometheus. docs/operate/alerts.md says what to do about each.
+#
+# One job scrapes one cluster, and its name contains `roadstead`.
+#
+# No alert has the label `group`: one dead node would raise thousands, and on a node with many groups the series of a
+# group come and go, which would restart `for`. What pages is read from a node's totals, or from series that a node
+# exports first.
+groups:
+  - name: roadstead-critical
+    rules:
+      - alert: RoadsteadNodeDown
+        expr: up{job=~".*roadstead.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes."
+          runbook: docs/operate/alerts.md#roadsteadnodedown
+
+      - alert: RoadsteadNoLeader
+        expr: max by (job) (roadstead_groups_leaderless) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A node of {{ $labels.job }} knows no leader for {{ $value }} of its groups."
+          runbook: docs/operate/alerts.md#roadsteadnoleader
+
+      - alert: RoadsteadGroupFailed
+        expr: roadstead_groups_failed > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped {{ $value }} of its groups."
+          runbook: docs/operate/alerts.md#roadsteadgroupfailed
+
+      - alert: RoadsteadAlarm
+        expr: roadstead_alarm == 1
+        # A node that catches up after a restart raises `not_applying` for a moment.
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has the alarm {{ $labels.alarm }}."
+          runbook: docs/operate/alerts.md#roadsteadalarm
+
+      - alert: RoadsteadEquivocation
+        expr: max by (job, member) (roadstead_group_equivocation) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.member }} of {{ $labels.job }} has signed conflicting proposals."
+          runbook: docs/operate/alerts.md#roadsteadequivocation
+
+      - alert: RoadsteadCertificateExpiresToday
+        expr: roadstead_certificate_expiry_timestamp_seconds - time() < 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than a day left."
+          runbook: docs/operate/alerts.md#roadsteadcertificateexpirestoday
+
+  - name: roadstead-warning
+    rules:
+      # Without it, a job of another name would silence RoadsteadNodeDown unnoticed.
+      - alert: RoadsteadNotScraped
+        expr: absent(up{job=~".*roadstead.*"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No job with roadstead in its name has a target."
+          runbook: docs/operate/alerts.md#roadsteadnotscraped
+
+      - alert: RoadsteadPeerUnreachable
+        expr: count by (job, peer) (roadstead_peer_connected == 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.peer }} of {{ $labels.job }} is unreachable for {{ $value }} of its peers."
+          runbook: docs/operate/alerts.md#roadsteadpeerunreachable
+
+      - alert: RoadsteadDiskLow
+        expr: roadstead_disk_free_bytes < 3 * roadstead_disk_reserve_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free."
+          runbook: docs/operate/alerts.md#roadsteaddisklow
+
+      - alert: RoadsteadDiskSlow
+        expr: histogram_quantile(0.99, rate(roadstead_storage_sync_seconds_bucket[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }} at p99."
+          runbook: docs/operate/alerts.md#roadsteaddiskslow
+
+      - alert: RoadsteadGroupSlow
+        expr: |
+          count by (job) (
+              sum by (job, group) (rate(roadstead_group_write_seconds_total[5m]))
+            / sum by (job, group) (rate(roadstead_group_writes_total[5m]))
+            > 0.5
+          )
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes are slow in {{ $value }} of the groups of {{ $labels.job }}."
+          runbook: docs/operate/alerts.md#roadsteadgroupslow
+
+      - alert: RoadsteadMemberLags
+        # Each figure comes from one node, so it does not matter that nodes are scraped at different moments.
+        expr: |
+          count by (job) (
+            max by (job, group) (roadstead_group_replication_lag_entries > 10000 or roadstead_group_lag_entries > 10000)
+          )
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member lags in {{ $value }} of the groups of {{ $labels.job }}."
+          runbook: docs/operate/alerts.md#roadsteadmemberlags
+
+      - alert: RoadsteadLeadersChangeOften
+        expr: count by (job) (max by (job, group) (changes(roadstead_group_epoch[15m])) > 3)
+        labels: {severity: warning}
+        annotations:
+          summary: "Leaders change often in {{ $value }} of the groups of {{ $labels.job }}."
+          runbook: docs/operate/alerts.md#roadsteadleaderschangeoften
+
+      - alert: RoadsteadRequestsRefused
+        expr: rate(roadstead_busy_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because its queues are full."
+          runbook: docs/operate/alerts.md#roadsteadrequestsrefused
+
+      - alert: RoadsteadConnectionsRefused
+        expr: rate(roadstead_connections_closed_total{reason="too_many_connections"}[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections because it has too many."
+          runbook: docs/operate/alerts.md#roadsteadconnectionsrefused
+
+      - alert: RoadsteadFileDescriptorsLow
+        # Other programs export these names, too.
+        expr: process_open_fds{job=~".*roadstead.*"} / process_max_fds > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
+          runbook: docs/operate/alerts.md#roadsteadfiledescriptorslow
+
+      - alert: RoadsteadCertificateExpiresSoon
+        expr: roadstead_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 14 days left."
+          runbook: docs/operate/alerts.md#roadsteadcertificateexpiressoon
+
+      - alert: RoadsteadBackupOld
+        # Twice the default of `[backup] interval_seconds`.
+        expr: roadstead_backup_age_seconds > 2 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}."
+          runbook: docs/operate/alerts.md#roadsteadbackupold
