@@ -49,8 +49,8 @@ fn reasons_for_closing_are_those_of_the_code() {
     assert_same(listed, body(&source, "fn label(", "\n    }").split('"').skip(1).step_by(2));
 }
 
-/// Goal: names, types and labels are those that a node exports, and the expressions on the page
-/// about monitoring use such names. Method: scrape a node that has a group and a peer.
+/// Goal: names, types and labels are those that a node exports, and the alert rules and the
+/// dashboard use such names. Method: scrape a node that has a group and a peer.
 #[tokio::test]
 async fn metrics_are_those_of_a_node() {
     let exposition = scrape().await;
@@ -58,7 +58,7 @@ async fn metrics_are_those_of_a_node() {
     let real = families.map(|(name, kind)| {
         (if kind == "counter" { format!("{name}_total") } else { name.to_owned() }, kind)
     });
-    let page = read("docs/reference/metrics.md");
+    let page = read("docs/reference/metrics.md") + &read("docs/reference/etcd-metrics.md");
     let listed = Vec::from_iter(rows(&page).filter(|row| row.len() == 4));
     assert_same(listed.iter().map(|row| (row[0].replace('`', ""), row[1])), real);
 
@@ -76,12 +76,12 @@ async fn metrics_are_those_of_a_node() {
         }
     }
 
-    let monitoring = read("docs/operate/monitoring.md");
-    let expressions = [section(&monitoring, "Alerts"), section(&monitoring, "Dashboards")].concat();
+    let expressions =
+        read("packaging/monitoring/alerts.yml") + &read("packaging/monitoring/dashboard.json");
     let words = expressions.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
     for name in words.filter(|it| it.starts_with("roadstead_") || it.starts_with("process_")) {
         let family = format!("`{}`", name.trim_end_matches("_bucket"));
-        assert!(listed.iter().any(|row| row[0] == family), "monitoring.md: no metric {name}");
+        assert!(listed.iter().any(|row| row[0] == family), "packaging/monitoring: no metric {name}");
     }
 }
 
