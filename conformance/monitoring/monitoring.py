@@ -218,7 +218,8 @@ def check_healthy(cluster: Cluster) -> None:
     # A rule that is wrong from the first scrape on has then had the time to fire.
     scrapes = math.ceil(max(rule.get("duration", 0) for rule in cluster.rules())) + 2 * SHORTEST_SECONDS
     cluster.until(f"{scrapes} scrapes are done", lambda: cluster.query(f"count_over_time(up[1h]) < {scrapes}"))
-    require(not cluster.fired(), f"alerts fired on the healthy cluster: {cluster.fired()}")
+    fired = {it["alertname"] for it in cluster.fired()}
+    require(not fired, f"these fired on the healthy cluster, at a load average of {os.getloadavg()[0]:.1f}: {fired}")
     rules = cluster.rules()
     broken = {rule["name"]: rule.get("lastError") for rule in rules if rule["health"] != "ok"}
     require(not broken, f"Prometheus cannot evaluate {broken}")
