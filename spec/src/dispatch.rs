@@ -149,6 +149,11 @@ impl<M> Registry<M> {
             .map(|(group, registered)| (*group, registered.incarnation, &registered.mailbox))
     }
 
+    /// Those from a group on, with their mailboxes.
+    pub fn groups_from(&self, first: GroupId) -> impl Iterator<Item = (GroupId, &M)> {
+        self.groups.range(first..).map(|(group, registered)| (*group, &registered.mailbox))
+    }
+
     /// Number of registered groups.
     pub fn len(&self) -> usize {
         self.groups.len()

@@ -186,8 +186,8 @@ async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
         3
     );
 
-    let absent = "Unavailable roadstead: group 9 is not on this node; ask one of its members; \
-                  `roadstead group list` shows what is where";
+    let absent = "Unavailable roadstead: group 9 is neither on this node nor on a peer that it can \
+                  ask; `roadstead group list` shows what is where";
     assert_eq!(refusal(kv.range(with("roadstead-group", "9", get("a"))).await), absent);
     assert!(
         refusal(kv.range(with("roadstead-group", "nine", get("a"))).await)

@@ -22,6 +22,7 @@ mod members;
 mod memory;
 mod odd;
 mod permissions;
+mod proxy;
 mod random;
 mod range_stream;
 mod routed;

@@ -149,6 +149,12 @@ message_types! {
     Relay = 119, Request, "relay";
     /// A node's heartbeat, or the members of an idle group agree to sleep.
     Quiet = 120, Request, "quiet";
+    /// A node passes on its client's request for a group that it is no member of.
+    Proxy = 121, Request, "proxy";
+    /// A node asks another one how that one and its groups are.
+    Survey = 122, Request, "survey";
+    /// A native client asks for the addresses of all nodes, and gets a [`Self::ClientResponse`].
+    Discover = 123, Request, "discover";
 }
 
 /// Highest number that version 0 knows.

@@ -11,8 +11,9 @@ use roadstead_spec::wire::body::{
     Address, Checkpoint, ClientRequest, ClientResponse, Comparison, Consistency, DigestRequest,
     Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace,
     NotTaken, Numbered, Operation, PbftBody, Proposal, QuietBody, RaftBody, Receipt, Rejection,
-    Relay, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing,
-    StateDigest, StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries, unpack_entries,
+    Relay, RelayKind, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult,
+    Standing, StateDigest, StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries,
+    unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
@@ -170,6 +171,10 @@ fn client_frames() -> Vec<(&'static str, Vec<u8>)> {
     assert!(ClientRequest::decode(&header, body).is_err());
     vec![
         ("login", login),
+        (
+            "discover",
+            encoded(|out| asked.encode_discover(Some(NodeId(2)), group(), 77, out).unwrap()),
+        ),
         ("client_request, floor", request(Operation::Floor)),
         ("client_request, numbered", request(Operation::Numbered(&numbered))),
         (
@@ -280,10 +285,19 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
             frame
         }};
     }
+    let relayed_as = |kind| {
+        let frame = encoded(|out| relay.encode_as(kind, &there, out).unwrap());
+        let (header, body) = ExtendedHeader::decode(&frame).unwrap();
+        assert_eq!(RelayKind::of(header.message_type), Some(kind));
+        assert_eq!(Relay::decode(&header, body), Ok((there.incarnation, relay)));
+        frame
+    };
     vec![
         ("forward", frame!(Forward, forward, encode, there)),
         ("forward_response", frame!(ForwardResponse, forwarded, encode, back)),
         ("relay", frame!(Relay, relay, encode, there)),
+        ("proxy", relayed_as(RelayKind::Proxy)),
+        ("survey", relayed_as(RelayKind::Survey)),
         ("install_snapshot", frame!(SnapshotChunk, chunk, encode, there)),
         ("install_snapshot_response", frame!(SnapshotAnswer, answer, encode, back)),
         ("no_such_group", frame!(NotTaken, refused, encode_no_such_group, back)),

@@ -30,12 +30,15 @@ pub struct StatusAnswer {
     /// The alarms that [`NodeStatus::alarms`] has no kind for.
     #[serde(default)]
     pub named_alarms: Vec<NamedAlarm>,
+    /// The `zone` of the node's configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
 }
 
 impl StatusAnswer {
     #[doc(hidden)]
     pub fn new(status: NodeStatus, data_format: u32, named_alarms: Vec<NamedAlarm>) -> Self {
-        Self { status, data_format: Some(data_format), named_alarms }
+        Self { status, data_format: Some(data_format), named_alarms, zone: None }
     }
 }
 

@@ -11,6 +11,9 @@ pub const BOUNDS_US: [u64; 18] = [
     500_000, 1_000_000, 5_000_000, 10_000_000,
 ];
 
+/// How many durations each bucket has; not cumulative.
+pub type Counts = [u64; BOUNDS_US.len() + 1];
+
 /// A histogram of durations. Its counters only grow.
 #[derive(Debug, Default)]
 pub struct Histogram {
@@ -35,26 +38,30 @@ impl Histogram {
     }
 
     /// How many durations each bucket has; not cumulative.
-    pub fn counts(&self) -> [u64; BOUNDS_US.len() + 1] {
+    pub fn counts(&self) -> Counts {
         self.counts.each_ref().map(|count| count.load(Relaxed))
     }
 
     /// The time within which this share of all was done, in seconds: the upper bound of its bucket.
     /// 0 before the first.
     pub fn quantile(&self, share: f64) -> f64 {
-        let counts = self.counts();
-        let wanted = (counts.iter().sum::<u64>() as f64 * share).ceil() as u64;
-        let mut seen = 0;
-        let bucket = counts.iter().position(|count| {
-            seen += count;
-            seen >= wanted
-        });
-        let longest = BOUNDS_US.last().copied().unwrap_or_default();
-        let bound = bucket
-            .filter(|_| wanted > 0)
-            .map_or(0, |bucket| BOUNDS_US.get(bucket).copied().unwrap_or(longest));
-        bound as f64 / 1e6
+        quantile(&self.counts(), share)
     }
+}
+
+/// [`Histogram::quantile`] of counts, such as the difference between two moments.
+pub fn quantile(counts: &Counts, share: f64) -> f64 {
+    let wanted = (counts.iter().sum::<u64>() as f64 * share).ceil() as u64;
+    let mut seen = 0;
+    let bucket = counts.iter().position(|count| {
+        seen += count;
+        seen >= wanted
+    });
+    let longest = BOUNDS_US.last().copied().unwrap_or_default();
+    let bound = bucket
+        .filter(|_| wanted > 0)
+        .map_or(0, |bucket| BOUNDS_US.get(bucket).copied().unwrap_or(longest));
+    bound as f64 / 1e6
 }
 
 #[cfg(test)]

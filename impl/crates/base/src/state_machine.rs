@@ -24,6 +24,10 @@ use roadstead_spec::{EntryId, Incarnation};
 use sha2::{Digest, Sha256};
 use std::{
     ops::{ControlFlow, Range},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -91,6 +95,29 @@ pub type Tells = Predicate;
 
 /// Says in one line what a command does; `None` if it is malformed.
 pub type Describes = fn(&[u8]) -> Option<String>;
+
+/// How much a state machine holds: the machine sets it, and the node reads it at any time. Clones
+/// are the same gauge.
+#[derive(Clone, Debug, Default)]
+pub struct SizeGauge(Arc<[AtomicU64; 2]>);
+
+impl SizeGauge {
+    /// The machine holds so many keys, in so many bytes.
+    pub fn set(&self, keys: u64, bytes: u64) {
+        self.0[0].store(keys, Relaxed);
+        self.0[1].store(bytes, Relaxed);
+    }
+
+    /// The keys that were set last.
+    pub fn keys(&self) -> u64 {
+        self.0[0].load(Relaxed)
+    }
+
+    /// The bytes that were set last.
+    pub fn bytes(&self) -> u64 {
+        self.0[1].load(Relaxed)
+    }
+}
 
 /// What all members of a group were given at its creation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -242,6 +269,12 @@ pub trait StateMachine: Send + 'static {
     /// programs. Commands and queries then run on other threads, at a lower priority. Asked once.
     fn is_slow(&self) -> bool {
         false
+    }
+
+    /// Where the machine keeps its size up to date, for metrics and the console. Asked once. By
+    /// default no size is shown.
+    fn size(&self) -> Option<SizeGauge> {
+        None
     }
 
     /// Puts commands into words for `roadstead log show`, if the machine is one of the node's

@@ -47,7 +47,7 @@ pub struct EtcdExtras {
 }
 
 /// All keys with a prefix belong to a group. The group need not be on this node: requests for it
-/// are then refused, never served from another.
+/// then go to a peer that has it, never to another group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
     /// Bytes that the keys begin with; not empty.

@@ -97,6 +97,8 @@ pub struct Extras {
     pub advertised: Option<HostPort>,
     /// When the node saves its groups.
     pub backup: Option<BackupSchedule>,
+    /// The failure domain that the node is in.
+    pub zone: Option<String>,
     /// How many threads the pools have, if not the machine's cores decide.
     pub threads: Option<usize>,
     /// What replication and databases may hold, if not the limits decide.
@@ -209,6 +211,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "data",
             "key",
             "header",
+            "zone",
             "threads",
             "memory_bytes",
             "copy_bytes_per_second",

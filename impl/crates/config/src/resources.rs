@@ -1,4 +1,4 @@
-//! Reads what a node may use of its machine: threads, memory and bandwidth.
+//! Reads where a node's machine is, and what the node may use of it: threads, memory and bandwidth.
 
 use super::Extras;
 use roadstead_base::{
@@ -10,6 +10,8 @@ use std::num::NonZero;
 const THREADS_MAX: u64 = 1_024;
 const BYTES_MAX: u64 = 1 << 40;
 const COPY_BYTES_MIN: u64 = 1 << 20;
+/// As for a label of Kubernetes.
+const ZONE_BYTES_MAX: usize = 63;
 
 /// Those keys at the top of the file. All other extras have their defaults.
 pub(super) fn read(
@@ -21,7 +23,25 @@ pub(super) fn read(
     let memory_bytes = read_memory(top, limits, peers)?;
     let copy_bytes_per_second =
         top.integer("copy_bytes_per_second", COPY_BYTES_MIN, BYTES_MAX)?.and_then(NonZero::new);
-    Ok(Extras { threads, memory_bytes, copy_bytes_per_second, ..Extras::default() })
+    Ok(Extras {
+        zone: read_zone(top)?,
+        threads,
+        memory_bytes,
+        copy_bytes_per_second,
+        ..Extras::default()
+    })
+}
+
+/// In lower case: two spellings of one zone would put two members there.
+fn read_zone(top: &Section<'_>) -> Result<Option<String>, ConfigError> {
+    const ALLOWED: &str = "1 to 63 ASCII letters, digits, '-', '_' or '.', such as \"eu-west-1a\"";
+    let Some(zone) = top.string("zone", ALLOWED)? else { return Ok(None) };
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if (1..=ZONE_BYTES_MAX).contains(&zone.len()) && zone.bytes().all(is_plain) {
+        return Ok(Some(zone.to_ascii_lowercase()));
+    }
+    let (value, allowed) = (format!("{zone:?}"), ALLOWED.to_owned());
+    Err(top.refuse("zone", Problem::OutOfRange { value, allowed }))
 }
 
 fn read_memory(

@@ -43,6 +43,8 @@ pub(super) struct Asked {
     pub(super) timeout: Duration,
     /// Whether to wait for a leader.
     pub(super) require_leader: bool,
+    /// Whether a peer may serve it, if this node has no member of the group.
+    pub(super) anywhere: bool,
     /// On whose behalf; `None`: nobody says.
     pub(super) asker: Option<Arc<Asker>>,
     /// The accounts that the answer is charged to; `None`: a new one.
@@ -85,6 +87,7 @@ impl Asked {
             group: group.transpose()?,
             timeout: timeout.map_or(policy.timeout, |timeout| timeout.min(policy.timeout)),
             require_leader: metadata.get(REQUIRE_LEADER_KEY).is_some_and(|value| value == "true"),
+            anywhere: true,
             asker: asker.or_else(|| client().map(Asker::Certificate)).map(Arc::new),
             share: None,
         })
@@ -94,7 +97,7 @@ impl Asked {
     pub(super) fn by_this_node() -> Self {
         let (group, timeout) = (None, Duration::from_secs(5));
         let asker = Some(Arc::new(Asker::Node));
-        Self { group, timeout, require_leader: true, asker, share: None }
+        Self { group, timeout, require_leader: true, anywhere: false, asker, share: None }
     }
 
     /// The same, waiting so long at most, and not for a leader.

@@ -1,7 +1,7 @@
 //! etcd's gRPC service `Cluster`. It lists the members of the default group; a change applies to
 //! all groups that keys are routed to, or to the one that the metadata names.
 
-use super::{Etcd, asked::Asked, error, reach::SHORT_WAIT};
+use super::{Etcd, asked::Asked, error, proxy::Standing, reach::SHORT_WAIT};
 use futures_util::future::join_all;
 use roadstead_base::{
     api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
@@ -93,10 +93,7 @@ impl cluster_server::Cluster for Etcd {
         let id = seen.find(request.get_ref().id)?;
         // It would keep its vote until the other one has caught up, and the caller would switch it
         // off.
-        let waits = |it: &GroupStatus| {
-            it.everybody().iter().any(|id| !it.members.contains(id) && !it.is_learner(*id))
-        };
-        if seen.group.as_ref().is_some_and(|it| it.members.contains(&id) && waits(it)) {
+        if seen.group.as_ref().is_some_and(|it| it.voters.contains(&id) && !it.joining.is_empty()) {
             return Err(Status::failed_precondition(NOT_STARTED));
         }
         self.change_members(&asked, |it| it.without(id)).await?;
@@ -147,14 +144,13 @@ impl cluster_server::Cluster for Etcd {
 impl Etcd {
     async fn look<T: Sync>(&self, request: &Request<T>) -> Result<Seen, Status> {
         let group = match self.0.group_without_keys(&Asked::of(request, &self.0.policy)?) {
-            Ok(group) => Some(self.0.status(group).await?),
+            Ok(group) => Some(self.0.standing(group).await?),
             Err(_) => None,
         };
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
         let scheme = if self.0.has_tls { "https://" } else { "http://" };
         let takes_urls = !agent.is_some_and(is_old_go);
-        let of_group = |it: &GroupStatus| Some(self.0.answerer(GroupId::new(it.id)?, it.epoch));
-        let from = group.as_ref().and_then(of_group);
+        let from = group.as_ref().map(|it| self.0.answerer(it.id, it.term));
         let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
         let node = self.0.handle.status().await.ok_or_else(error::stopped)?;
         let remembered = self.0.handle.remembered().await.ok_or_else(error::stopped)?;
@@ -273,7 +269,7 @@ fn is_old_go(agent: &str) -> bool {
 struct Seen {
     node: NodeStatus,
     /// Without a default group every node counts as a member.
-    group: Option<GroupStatus>,
+    group: Option<Standing>,
     remembered: Remembered,
     own_address: String,
     scheme: &'static str,
@@ -307,7 +303,7 @@ impl Seen {
     fn ids(&self) -> Vec<u32> {
         self.group
             .as_ref()
-            .map_or_else(|| self.addresses().into_keys().collect(), GroupStatus::everybody)
+            .map_or_else(|| self.addresses().into_keys().collect(), Standing::everybody)
     }
 
     fn find(&self, id: u64) -> Result<u32, Status> {
@@ -323,7 +319,7 @@ impl Seen {
     }
 
     fn has_started(&self, id: u32) -> bool {
-        self.runs(id) || self.group.as_ref().is_none_or(|it| it.members.contains(&id))
+        self.runs(id) || self.group.as_ref().is_none_or(|it| it.voters.contains(&id))
     }
 
     fn members(&self) -> Vec<pb::Member> {
@@ -352,7 +348,7 @@ impl Seen {
             name,
             peer_ur_ls: urls(self.scheme),
             client_ur_ls: client_urls,
-            is_learner: self.group.as_ref().is_some_and(|group| group.is_learner(id)),
+            is_learner: self.group.as_ref().is_some_and(|group| group.learners.contains(&id)),
         }
     }
 }

@@ -46,7 +46,9 @@ impl Etcd {
             query.split('&').any(|part| part.split_once('=') == Some((name, value)))
         };
         let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
-        let asked = &Asked { timeout, require_leader: false, ..Asked::by_this_node() };
+        // A node that was taken out of all groups is not well, though its peers would answer.
+        let anywhere = self.0.handle.is_ready();
+        let asked = &Asked { timeout, require_leader: false, anywhere, ..Asked::by_this_node() };
         let mut alarms = self.own_alarms(asked).await.into_iter();
         if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {
             return Some(format!("ALARM {alarm}"));

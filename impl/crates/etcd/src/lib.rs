@@ -29,6 +29,7 @@ mod memory;
 mod monitor;
 mod passwords;
 mod permission;
+mod proxy;
 mod queue;
 mod reach;
 mod route;
@@ -132,7 +133,7 @@ impl Etcd {
             tracing::info!(
                 %group,
                 "keys are routed to a group that the configuration does not name; they are refused \
-                 while it is not on this node"
+                 while no node has it"
             );
         }
         let cluster = options.cluster;
@@ -144,6 +145,8 @@ impl Etcd {
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,
             reach: reach::Reach::default(),
+            hosts: proxy::Hosts::default(),
+            meter: Arc::new(services::meter(extras.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             terms: counters::Terms::default(),
             member_id: options.node.0.into(),
@@ -162,6 +165,11 @@ impl Etcd {
             history::keep(&etcd, kept, &options.data);
         }
         etcd
+    }
+
+    /// What the metrics with etcd's names are made of.
+    pub fn meter(&self) -> Arc<roadstead_http::metrics::EtcdMeter> {
+        Arc::clone(&self.0.meter)
     }
 }
 

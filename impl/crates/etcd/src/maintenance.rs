@@ -1,9 +1,8 @@
 //! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
 //! `snapshot save` call.
 
-use super::{ETCD_VERSION, Etcd, asked::Asked, error, monitor::Monitor};
+use super::{ETCD_VERSION, Etcd, asked::Asked, error, monitor::Monitor, proxy::Standing};
 use bytes::Bytes;
-use roadstead_base::api_types::GroupStatus;
 use roadstead_kv as kv;
 use roadstead_kv::{BackupWriter, ExportRequest, HashKvRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
@@ -25,7 +24,7 @@ impl maintenance_server::Maintenance for Etcd {
     ) -> Answer<pb::StatusResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let group = self.0.group_without_keys(asked)?;
-        let status = self.0.status(group).await?;
+        let status = self.0.standing(group).await?;
         self.is_user(asked).await?;
         let (revision, _) = self.0.revision(asked, group, true).await?;
         let bytes =
@@ -34,13 +33,13 @@ impl maintenance_server::Maintenance for Etcd {
             })?;
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         Ok(Response::new(pb::StatusResponse {
-            header: self.0.answerer(group, status.epoch).header(revision),
+            header: self.0.answerer(group, status.term).header(revision),
             version: ETCD_VERSION.to_owned(),
             db_size: bytes,
             db_size_in_use: bytes,
             leader: status.leader.map_or(0, u64::from),
             raft_index: status.commit,
-            raft_term: status.epoch,
+            raft_term: status.term,
             raft_applied_index: status.applied,
             errors: self.errors(asked, &status).await,
             storage_version: String::new(),
@@ -107,7 +106,7 @@ impl maintenance_server::Maintenance for Etcd {
             let copy = etcd.copy_groups(&asked, groups, &out);
             tokio::select! {
                 () = out.closed() => {}
-                result = Monitor::new(&asked).guard(&etcd.0, first, copy) => {
+                result = Monitor::new(&etcd.0, &asked).guard(&etcd.0, first, copy) => {
                     if let Err(why) = result {
                         let _ = out.send(Err(why)).await;
                     }
@@ -177,14 +176,14 @@ impl Etcd {
     }
 
     /// What keeps the member from serving, in etcd's words.
-    async fn errors(&self, asked: &Asked, status: &GroupStatus) -> Vec<String> {
+    async fn errors(&self, asked: &Asked, status: &Standing) -> Vec<String> {
         let no_leader = status.leader.is_none().then(|| error::NO_LEADER.to_owned());
         let alarms = self
             .alarms(asked)
             .await
             .into_iter()
             .map(|it| format!("memberID:{} alarm:{} ", it.member_id, it.alarm().as_str_name()));
-        let trouble = GroupId::new(status.id).and_then(|group| self.0.applies(group).err());
+        let trouble = self.0.applies(status.id).err();
         no_leader
             .into_iter()
             .chain(trouble.map(|it| it.message().to_owned()))

@@ -5,7 +5,7 @@
 use axum::http::Request;
 use futures_util::StreamExt;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use hyper::body::Body as HttpBody;
+use hyper::body::{Body as HttpBody, Frame};
 use std::sync::{Arc, Mutex, PoisonError};
 use tonic::{Status, body::Body, codegen::StdError};
 
@@ -89,7 +89,17 @@ pub(super) fn counted(
 /// A response's body that keeps `kept` until it has ended and its bytes have left. HTTP/2 takes a
 /// body long before it may send it, so a clone goes with the bytes themselves.
 pub fn keeping(body: Body, kept: impl Clone + Send + 'static) -> Body {
+    keeping_and_showing(body, kept, |_| {})
+}
+
+/// The same, and `look` sees each frame.
+pub(super) fn keeping_and_showing(
+    body: Body,
+    kept: impl Clone + Send + 'static,
+    mut look: impl FnMut(&Frame<Bytes>) + Send + 'static,
+) -> Body {
     Body::new(body.map_frame(move |frame| {
+        look(&frame);
         frame.map_data(|bytes| Bytes::from_owner(Keeps { bytes, _kept: kept.clone() }))
     }))
 }

@@ -2,7 +2,7 @@
 //! *Unavailable*, on which etcd's clients go on with another member.
 
 use super::{asked::Asked, error, shared::Shared};
-use roadstead_shard::Trouble;
+use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
 use std::time::Duration;
 use tonic::Status;
@@ -19,20 +19,30 @@ pub(super) struct Monitor {
     leaderless: u32,
     /// Whether the stream goes on while its member has trouble.
     bears_trouble: bool,
+    /// Its group without keys, if this node was a member when the stream began. It ends with that
+    /// member, since the node may be about to stop. One that begins later is served through peers.
+    member_of: Option<GroupId>,
 }
 
 impl Monitor {
-    pub(super) fn new(asked: &Asked) -> Self {
-        Self { require_leader: asked.require_leader, leaderless: 0, bears_trouble: false }
+    pub(super) fn new(shared: &Shared, asked: &Asked) -> Self {
+        let member_of =
+            shared.group_without_keys(asked).ok().filter(|it| shared.member(*it).is_some());
+        Self {
+            require_leader: asked.require_leader,
+            leaderless: 0,
+            bears_trouble: false,
+            member_of,
+        }
     }
 
     /// For a stream whose requests the leader serves. Trouble ends it, so that its client moves on,
     /// but not trouble that was there before: then the client may know no other member.
     pub(super) fn of_forwarded(shared: &Shared, asked: &Asked, group: GroupId) -> Self {
-        let condition = shared.handle.condition(group);
+        let condition = shared.member(group);
         let bears_trouble =
             condition.is_some_and(|it| it.forwards && it.trouble.is_some_and(Trouble::is_lag));
-        Self { bears_trouble, ..Self::new(asked) }
+        Self { bears_trouble, ..Self::new(shared, asked) }
     }
 
     /// One look at the groups that the stream depends on. One that is not here tells nothing.
@@ -43,7 +53,10 @@ impl Monitor {
     ) -> Result<(), Status> {
         let mut are_led = true;
         for group in groups {
-            let Some(condition) = shared.handle.condition(group) else { continue };
+            let counts = |it: &Condition| {
+                it.trouble != Some(Trouble::Removed) || self.member_of == Some(group)
+            };
+            let Some(condition) = shared.handle.condition(group).filter(counts) else { continue };
             self.bears_trouble &= condition.trouble.is_some_and(Trouble::is_lag);
             if let Some(trouble) = condition.trouble.filter(|_| !self.bears_trouble) {
                 return Err(error::of_trouble(group, trouble));
@@ -74,7 +87,7 @@ impl Monitor {
 impl Shared {
     /// Refuses a client's request at once that would only wait here.
     pub(super) fn admit(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
-        let Some(condition) = self.handle.condition(group) else { return Ok(()) };
+        let Some(condition) = self.member(group) else { return Ok(()) };
         match condition.trouble {
             Some(trouble) if trouble.is_lag() && !condition.forwards => {
                 Err(error::of_trouble(group, trouble))
@@ -86,7 +99,7 @@ impl Shared {
 
     /// Refuses what only this member's own state can answer, if that is not up to date.
     pub(super) fn applies(&self, group: GroupId) -> Result<(), Status> {
-        let trouble = self.handle.condition(group).and_then(|condition| condition.trouble);
+        let trouble = self.member(group).and_then(|condition| condition.trouble);
         trouble.map_or(Ok(()), |trouble| Err(error::of_trouble(group, trouble)))
     }
 }

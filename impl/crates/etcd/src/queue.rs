@@ -130,7 +130,7 @@ impl Queue {
         &self,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        Monitor::new(&self.asked).guard(&self.etcd.0, self.group, work).await
+        Monitor::new(&self.etcd.0, &self.asked).guard(&self.etcd.0, self.group, work).await
     }
 
     /// Carries a transaction out.

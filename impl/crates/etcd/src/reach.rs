@@ -117,10 +117,13 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        let here = self.ask(asked, group, operation.clone()).await;
-        // Clients may name any group. Only routed ones are looked for elsewhere.
-        let is_absent = here.as_ref().is_err_and(error::is_absent);
-        if !is_absent || !self.keyspace.groups().any(|routed| routed == group) {
+        // Clients may name any group. Only routed ones are asked past their gates.
+        if !self.keyspace.groups().any(|routed| routed == group) {
+            return self.ask(asked, group, operation).await;
+        }
+        let not_by_proxy = &Asked { anywhere: false, ..asked.clone() };
+        let here = self.ask(not_by_proxy, group, operation.clone()).await;
+        if !here.as_ref().is_err_and(error::is_absent) {
             return here;
         }
         match self.ask_members(asked, group, operation, true).await {

@@ -1,9 +1,11 @@
 //! Dispatches each gRPC request to its service, by path.
 
+mod counted;
 mod gzip;
 
+use self::counted::Counted;
 use super::{
-    Etcd, SERVED,
+    ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, SERVED,
     asked::name_client,
     error,
     memory::{self, Call, Share},
@@ -11,7 +13,9 @@ use super::{
 };
 use axum::http::{Request, Response, header};
 use bytes::Bytes;
+use http_body_util::BodyExt;
 use roadstead_base::flow::Permit;
+use roadstead_http::metrics::{EtcdMeter, Method};
 use roadstead_proto::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -38,6 +42,21 @@ pub(super) const HEAD_BYTES: usize = 5;
 const WAITING: [&str; 5] = ["Watch", "LeaseKeepAlive", "Lock", "Campaign", "Observe"];
 /// Methods that answer with a stream of large messages, and do not count these themselves.
 const STREAMING: [&str; 3] = ["RangeStream", "Observe", "Snapshot"];
+
+/// Counts the calls of all methods that are served, in their order.
+pub(super) fn meter(quota_bytes: Option<u64>) -> EtcdMeter {
+    let methods = SERVED.iter().flat_map(|(service, methods)| {
+        methods.iter().map(|method| {
+            let kind = match *method {
+                "Watch" | "LeaseKeepAlive" => "bidi_stream",
+                method if STREAMING.contains(&method) => "server_stream",
+                _ => "unary",
+            };
+            Method::new([service, method, kind], kind == "unary" && !WAITING.contains(method))
+        })
+    });
+    EtcdMeter::new([ETCD_VERSION, ETCD_CLUSTER_VERSION], quota_bytes, methods.collect())
+}
 
 /// The services of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -95,17 +114,32 @@ impl Services {
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<StdError> + Send,
     {
-        self.admitted(share, request.map(Body::new)).await.unwrap_or_else(Status::into_http)
+        let path = request.uri().path();
+        let Some((number, names)) = served(path) else {
+            return error::not_served(path).into_http();
+        };
+        let mut counted = Counted::begin(&self.0.etcd.0.meter, number);
+        match self.admitted(share, names, request.map(Body::new)).await {
+            Ok((response, kept)) => {
+                counted.headers(response.headers());
+                let look = move |frame: &_| counted.frame(frame);
+                response.map(|body| memory::keeping_and_showing(body, kept, look))
+            }
+            Err(status) => {
+                counted.end(status.code());
+                status.into_http()
+            }
+        }
     }
 
+    /// Returns the response, and the memory that it takes until it has left.
     async fn admitted(
         self,
         share: Share,
+        (service, method): (&str, &str),
         mut request: Request<Body>,
-    ) -> Result<Response<Body>, Status> {
+    ) -> Result<(Response<Body>, (Call, Option<Arc<Permit>>)), Status> {
         name_client(&mut request);
-        let path = request.uri().path();
-        let (service, method) = served(path).ok_or_else(|| error::not_served(path))?;
         let account = if WAITING.contains(&method) { &share.waiting } else { &share.calls };
         let call = Call::open(account, &request)?;
         let answers = STREAMING.contains(&method).then(|| share.calls.clone());
@@ -121,7 +155,13 @@ impl Services {
                 response
             }
             _ => {
-                let request = request.map(|body| memory::counted(body, call.clone()));
+                let meter = Arc::clone(&self.0.etcd.0.meter);
+                let count = move |frame: hyper::body::Frame<Bytes>| {
+                    meter.received(frame.data_ref().map_or(0, Bytes::len));
+                    frame
+                };
+                let request =
+                    request.map(|body| memory::counted(body.map_frame(count), call.clone()));
                 self.call_counted(service, request).await?
             }
         };
@@ -129,7 +169,7 @@ impl Services {
             response = response.map(|body| memory::streamed(body, account));
         }
         let answer = response.extensions_mut().remove::<Arc<Permit>>();
-        Ok(response.map(|body| memory::keeping(body, (call, answer))))
+        Ok((response, (call, answer)))
     }
 
     /// Carries out a call whose request is one message.
@@ -155,11 +195,12 @@ impl Services {
     }
 }
 
-/// Service and method of a path `/SERVICE/METHOD`, if both are served.
-fn served(path: &str) -> Option<(&'static str, &'static str)> {
+/// Service and method of a path `/SERVICE/METHOD`, if both are served, with their position among
+/// all.
+fn served(path: &str) -> Option<(usize, (&'static str, &'static str))> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    let (service, methods) = SERVED.iter().find(|(name, _)| *name == service)?;
-    Some((*service, *methods.iter().find(|name| **name == method)?))
+    let all = SERVED.iter().flat_map(|(service, methods)| methods.iter().map(|it| (*service, *it)));
+    all.enumerate().find(|(_, names)| *names == (service, method))
 }
 
 /// The decoder's words for a message that is too large, in etcd's.

@@ -8,6 +8,7 @@ use super::{
     keyspace::Keyspace,
     memory::{self, Share},
     passwords::Passwords,
+    proxy::Hosts,
     reach::{PAUSE, Reach, left},
     watch::Feeds,
 };
@@ -16,6 +17,7 @@ use roadstead_base::{
     flow::{Account, AtomicQuota, Permit},
     response::{Rejection, Response},
 };
+use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
 use roadstead_kv::{Asker, COMMAND_BYTES_MAX, KvError, RangeRequest, Request};
 use roadstead_node::{Group, Handle};
@@ -42,6 +44,8 @@ pub(super) struct Shared {
     pub(super) watches: AtomicQuota,
     pub(super) keyspace: Keyspace,
     pub(super) reach: Reach,
+    pub(super) hosts: Hosts,
+    pub(super) meter: Arc<EtcdMeter>,
     /// What the cluster ids of all groups are made from.
     pub(super) cluster_id: u64,
     pub(super) terms: Terms,
@@ -176,7 +180,7 @@ impl Shared {
             return Ok(answered);
         }
         let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
-        match Box::pin(Group::of(self.handle.clone(), group, asked.timeout).request(exact)).await {
+        match Box::pin(self.respond(asked, group, exact)).await {
             // A member may run an earlier release, whose limit holds for all.
             Response::Rejected(Rejection::Malformed(_)) => Ok(answered),
             response => self.answered(asked, group, response),
@@ -202,6 +206,7 @@ impl Shared {
         request: &Request,
     ) -> Result<Answered, Status> {
         if self.reach.is_closed(group) {
+            let asked = &Asked { anywhere: false, ..asked.clone() };
             return self.query(asked, group, request, true).await;
         }
         let response = self.ask_members(asked, group, query(encode(asked, request), true), false);
@@ -215,21 +220,39 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        let is_own = asked.asker.as_deref() == Some(&Asker::Node);
-        let response = if is_own {
-            Box::pin(self.ask_members(asked, group, operation, false)).await
-        } else if asked.require_leader {
-            self.ask_with_leader(asked, group, operation).await
-        } else {
-            Group::of(self.handle.clone(), group, asked.timeout).request(operation).await
-        };
-        if !is_own
+        let response = self.respond(asked, group, operation).await;
+        if matches!(response, Response::Rejected(Rejection::NoSuchGroup)) && self.may_proxy(asked) {
+            return Err(error::nowhere(group));
+        }
+        if asked.asker.as_deref() != Some(&Asker::Node)
             && matches!(response, Response::Rejected(Rejection::NotLeader { .. }))
             && Box::pin(self.waits_for_users(group)).await
         {
             return Err(error::waits_for_users(group));
         }
         self.answered(asked, group, response)
+    }
+
+    /// From this node's member, or from a peer's if there is none here.
+    async fn respond(&self, asked: &Asked, group: GroupId, operation: Operation) -> Response {
+        let what = operation.clone();
+        let response = if asked.asker.as_deref() == Some(&Asker::Node) {
+            Box::pin(self.ask_members(asked, group, what, false)).await
+        } else if asked.require_leader {
+            self.ask_with_leader(asked, group, what).await
+        } else {
+            Group::of(self.handle.clone(), group, asked.timeout).request(what).await
+        };
+        match response {
+            Response::Rejected(Rejection::NoSuchGroup) if self.may_proxy(asked) => {
+                Box::pin(self.proxy(asked, group, operation)).await
+            }
+            // The member has just been added, and the others serve meanwhile.
+            Response::Rejected(why) if asked.anywhere && why == Rejection::OPENING => {
+                Box::pin(self.proxy(asked, group, operation)).await
+            }
+            response => response,
+        }
     }
 
     /// Waits for no leader, but repeats a read that is to go to one.

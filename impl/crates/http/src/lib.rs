@@ -1,12 +1,14 @@
-//! The HTTP handlers of the shared port: the admin API, metrics, JSON-RPC and GraphQL.
+//! The HTTP handlers of the shared port: the admin API, metrics, the console, JSON-RPC and GraphQL.
 //!
 //! Connections and access control are in `roadstead-server`, which calls these routers.
 
 mod backup;
+mod cluster;
+mod console;
 pub mod error;
 mod health;
 mod members;
-mod metrics;
+pub mod metrics;
 mod old_commands;
 mod process;
 pub mod refusal;

@@ -63,7 +63,7 @@ impl From<Refusal> for ApiError {
                 Self::new(ErrorCode::NotFound, format!("no such method: {path}"))
             }
             Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path")
-                .with_hint("paths are /v1/status, /v1/groups, /metrics, /livez and /readyz"),
+                .with_hint("paths are /ui, /v1/status, /v1/groups, /metrics, /livez and /readyz"),
             Refusal::OtherMethod(_) => {
                 Self::new(ErrorCode::MethodNotAllowed, "this path does not know the method")
             }

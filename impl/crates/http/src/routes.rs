@@ -1,12 +1,12 @@
 //! The admin API's router and handlers. Each path needs a row in
 //! [the access table](roadstead_net::access), which says who may call it.
 
-use super::{backup, error::ApiError, health, members, metrics, old_commands, process::Process};
+use super::{backup, cluster, console, error::ApiError, health, members, metrics, old_commands};
 use crate::refusal::Refusal;
 use axum::{
     Json, Router,
     extract::{DefaultBodyLimit, Path, Query, Request, State, rejection::JsonRejection},
-    http::{HeaderMap, header},
+    http::HeaderMap,
     middleware::{self, Next},
     response::{IntoResponse, Response},
     routing::{get, post},
@@ -20,7 +20,7 @@ use roadstead_node::{GroupOptions, Handle};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
 use roadstead_store::format::FORMAT;
 use serde::Deserialize;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// How long a request may take. Reads are answered at once and changes within some syncs; but a
 /// disk may stall for as long as it likes.
@@ -31,6 +31,21 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Admin {
     /// The way to the event loop.
     pub handle: Handle,
+    zone: Option<String>,
+    /// `None` in a build without etcd's API.
+    pub(super) etcd: Option<Arc<metrics::EtcdMeter>>,
+    pub(super) surveys: Arc<cluster::Surveys>,
+}
+
+impl Admin {
+    /// For a node in this zone.
+    pub fn new(
+        handle: Handle,
+        zone: Option<String>,
+        etcd: Option<Arc<metrics::EtcdMeter>>,
+    ) -> Self {
+        Self { handle, zone, etcd, surveys: Arc::default() }
+    }
 }
 
 pub(super) type Answer<T> = Result<Json<T>, ApiError>;
@@ -51,7 +66,10 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/members", post(members::change))
         .route("/v1/groups/{id}/recover", post(members::recover))
         .route("/v1/nodes", post(members::address))
-        .route("/metrics", get(exposition))
+        .route("/metrics", get(metrics::exposition))
+        .route("/v1/cluster", get(cluster::overview))
+        .route("/v1/cluster/groups/{id}", get(cluster::group))
+        .merge(console::router())
         // Paths of interfaces that this build lacks.
         .fallback(|| async { Refusal::NoPath })
         .layer(DefaultBodyLimit::max(body_bytes_max))
@@ -85,7 +103,9 @@ async fn in_time(request: Request, next: Next) -> Response {
 async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
     let status = admin.handle.status().await.ok_or_else(ApiError::ending)?;
     let named_alarms = admin.handle.named_alarms().await;
-    Ok(Json(StatusAnswer::new(status, FORMAT, named_alarms)))
+    let mut answer = StatusAnswer::new(status, FORMAT, named_alarms);
+    answer.zone = admin.zone;
+    Ok(Json(answer))
 }
 
 async fn groups(State(admin): State<Admin>) -> Answer<GroupList> {
@@ -172,19 +192,6 @@ async fn lead(
         next.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
     admin.handle.lead(id, NodeId(to)).await?;
     Ok(Json(Led { id: id.get(), leader: to }))
-}
-
-async fn exposition(State(admin): State<Admin>) -> Result<impl IntoResponse, ApiError> {
-    let observation = admin.handle.observe().await.ok_or_else(ApiError::ending)?;
-    let process = Process::read(); // what /proc says comes from memory
-    let (alarms, conditions) = (admin.handle.named_alarms().await, admin.handle.conditions());
-    let text =
-        metrics::encode(&observation, &alarms, &conditions, process, admin.handle.backup_age())
-            .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
-    Ok((
-        [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")],
-        text,
-    ))
 }
 
 /// The group that a part of a path names.

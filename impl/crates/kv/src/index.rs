@@ -188,6 +188,11 @@ impl Index {
         self.bytes
     }
 
+    /// How many keys exist.
+    pub(super) const fn live_keys(&self) -> u64 {
+        self.keys.live() as u64
+    }
+
     /// Adds a put and returns its generation: a new one if the key did not exist.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
         self.bytes += key.len() as u64 + u64::from(value_bytes);

@@ -1,9 +1,9 @@
 //! Publishes the [`Condition`] of each member, so that handlers read it without asking the event
 //! loop, and raises the alarm `not_applying`.
 
-use super::{event_loop::EventLoop, handle::Handle, open};
+use super::{event_loop::EventLoop, events::Kind, handle::Handle, open};
 use roadstead_base::api_types::NamedAlarm;
-use roadstead_shard::{Condition, Trouble};
+use roadstead_shard::{Condition, Millis, Trouble};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::BTreeMap,
@@ -17,12 +17,25 @@ pub struct Conditions {
     groups: BTreeMap<GroupId, Condition>,
     /// The groups that keys are routed to, the default group first.
     routed: Vec<GroupId>,
+    leader_changes: u64,
 }
 
 impl Conditions {
     /// That of the default group; `None` if there is no such group on this node.
     pub fn of_default_group(&self) -> Option<Condition> {
         self.groups.get(self.routed.first()?).copied()
+    }
+
+    /// The group that serves etcd's clients first, wherever it is.
+    #[doc(hidden)]
+    pub fn default_group(&self) -> Option<GroupId> {
+        self.routed.first().copied()
+    }
+
+    /// How often its member here has found a leader.
+    #[doc(hidden)]
+    pub const fn leader_changes(&self) -> u64 {
+        self.leader_changes
     }
 
     /// The members that have trouble.
@@ -33,16 +46,15 @@ impl Conditions {
     /// Why clients should go to another node, if they should. etcd's clients ask any node for any
     /// key, so each routed group counts. Other groups count only if none of them serves: one that is
     /// flooded on all its members must not take all nodes out. A sick disk always counts, since a
-    /// group that is idle would meet it with its next write.
+    /// group that is idle would meet it with its next write. A group that has moved away is served
+    /// through a peer.
     pub fn unready(&self) -> Option<String> {
         let routed = self.routed.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
-        let (removed, members): (Vec<_>, Vec<_>) =
-            routed.partition(|(_, trouble)| *trouble == Some(Trouble::Removed));
-        let deciding = if members.is_empty() { removed } else { members };
+        let mut members = routed.filter(|(_, trouble)| *trouble != Some(Trouble::Removed));
         let serves = |it: &Condition| it.trouble.is_none() && it.leader.is_some();
         let is_none_served = !self.groups.values().any(serves);
         let is_of_disk = |trouble| matches!(trouble, Trouble::DiskStalled | Trouble::DiskFull);
-        (deciding.into_iter().find_map(|(group, trouble)| Some((group, trouble?))))
+        (members.find_map(|(group, trouble)| Some((group, trouble?))))
             .or_else(|| self.troubles().find(|(_, it)| is_none_served || is_of_disk(*it)))
             .map(|(group, trouble)| explain(group, trouble))
             .or_else(|| {
@@ -51,7 +63,11 @@ impl Conditions {
             })
     }
 
-    fn set(&mut self, group: GroupId, condition: Option<Condition>) {
+    /// Returns the group's leader if that is a new one.
+    fn set(&mut self, group: GroupId, condition: Option<Condition>) -> Option<NodeId> {
+        let before = self.groups.get(&group).and_then(|it| it.leader);
+        let elected = condition.and_then(|it| it.leader).filter(|now| Some(*now) != before);
+        self.leader_changes += u64::from(elected.is_some() && self.default_group() == Some(group));
         // A node does not become ready by deleting the data of a group that it was removed from.
         let stays = self.routed.contains(&group)
             && self.groups.get(&group).is_some_and(|it| it.trouble == Some(Trouble::Removed));
@@ -60,6 +76,7 @@ impl Conditions {
             None if stays => {}
             None => drop(self.groups.remove(&group)),
         }
+        elected
     }
 }
 
@@ -88,6 +105,19 @@ impl Handle {
     #[doc(hidden)]
     pub fn condition(&self, group: GroupId) -> Option<Condition> {
         self.conditions.lock().groups.get(&group).copied()
+    }
+
+    /// Whether [`Conditions::unready`] finds nothing.
+    #[doc(hidden)]
+    pub fn is_ready(&self) -> bool {
+        self.conditions.lock().unready().is_none()
+    }
+
+    /// Whether the node was taken out of all its groups.
+    #[doc(hidden)]
+    pub fn has_left(&self) -> bool {
+        let groups = &self.conditions.lock().groups;
+        !groups.is_empty() && groups.values().all(|it| it.trouble == Some(Trouble::Removed))
     }
 
     /// Those of all members.
@@ -137,7 +167,7 @@ impl NotApplying {
 
 impl EventLoop {
     /// After each turn, and before its answers leave.
-    pub(super) fn publish_conditions(&mut self) {
+    pub(super) fn publish_conditions(&mut self, now: Millis) {
         let changed = self.parts.shard.take_conditions();
         if changed.is_empty() {
             return;
@@ -146,7 +176,10 @@ impl EventLoop {
         for (group, condition) in changed {
             let condition = condition
                 .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });
-            published.set(group, condition);
+            if published.set(group, condition) == Some(self.parts.options.node) {
+                let text = || format!("was elected in group {group}");
+                self.parts.surveyed.events.note_group(now, Kind::Leader, group, text);
+            }
             match condition.and_then(|it| it.trouble).filter(|trouble| trouble.is_lag()) {
                 Some(trouble) => self.not_applying.groups.insert(group, trouble),
                 None => self.not_applying.groups.remove(&group),
@@ -189,7 +222,8 @@ mod tests {
             (&[(1, None), (2, None), (3, lag)][..], true),
             (&[(1, None), (2, lag)], false),
             (&[(1, None), (2, removed)], true),
-            (&[(1, removed), (3, None)], false),
+            (&[(1, removed), (3, None)], true),
+            (&[(1, removed)], false),
             (&[(3, None), (4, lag)], true),
             (&[(3, lag)], false),
             (&[(3, lag), (LEADERLESS, None)], false),
@@ -204,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_removal_counts_after_the_data_is_gone() {
-        let mut node = node(&[(1, Some(Trouble::Removed)), (3, None)]);
+        let mut node = node(&[(1, Some(Trouble::Removed))]);
         node.set(GroupId::new(1).unwrap(), None);
         assert!(node.unready().is_some_and(|why| why.contains("removed")));
     }

@@ -116,7 +116,8 @@ impl EventLoop {
             Command::Remembered { reply } => drop(reply.send(self.remembered())),
             Command::Follow { group, reply } => self.follow(group, reply),
             Command::Relay(command) => self.relay(command),
-            Command::Observe { reply } => drop(reply.send(self.observe())),
+            Command::Survey { question, reply } => drop(reply.send(self.answer(question))),
+            Command::Observe { groups, reply } => drop(reply.send(self.observe(groups))),
             Command::Shutdown { deadline, reply } => self.shutdown(deadline, reply),
         }
     }
@@ -382,7 +383,7 @@ impl EventLoop {
         self.parts.space.as_ref().map(SpaceWatch::explain).unwrap_or_default()
     }
 
-    fn alarms(&self) -> Vec<Alarm> {
+    pub(super) fn alarms(&self) -> Vec<Alarm> {
         let no_space = |since: Instant| Alarm {
             kind: AlarmKind::NoSpace,
             seconds: since.elapsed().as_secs_f64(),
@@ -391,10 +392,12 @@ impl EventLoop {
         self.short_since.map(no_space).into_iter().collect()
     }
 
-    fn observe(&self) -> Observation {
+    fn observe(&self, groups: Option<Vec<GroupId>>) -> Observation {
+        let shard = &self.parts.shard;
+        let some = |ids: Vec<_>| ids.into_iter().filter_map(|id| shard.status(id)).collect();
         Observation {
             status: self.status(),
-            groups: self.parts.shard.statuses(),
+            groups: groups.map_or_else(|| shard.statuses(), some),
             counters: self.parts.shard.counters(),
             latencies: Arc::clone(self.parts.shard.latencies()),
             port: self.parts.port.status(),

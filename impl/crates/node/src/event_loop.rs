@@ -10,6 +10,7 @@ use super::{
     introductions::Introductions,
     open::{self, millis},
     options::{NodeOptions, StartError},
+    survey::Surveyed,
     threads::{Background, LogReads, Signatures},
     workers::{Applying, Durability},
 };
@@ -90,6 +91,7 @@ pub(crate) struct Parts {
     pub(crate) flushes: Option<super::alarms::FlushWatch>,
     pub(crate) conditions: Published,
     pub(crate) calls: Calls,
+    pub(crate) surveyed: Surveyed,
     /// Where the run is recorded.
     pub(crate) trace: Option<TraceFile>,
     /// Where the last records go when something is wrong; `None`: nowhere.
@@ -361,9 +363,10 @@ impl EventLoop {
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
             let outputs = shard.turn(now, backlog, &mut self.inbox);
             port.set_busy(shard.busy_groups());
-            self.publish_conditions();
+            self.publish_conditions(now);
             self.carry_out(outputs);
-            if self.at_once.is_empty() || self.fatal.is_some() {
+            let has_answered = self.serve_surveys(now);
+            if (self.at_once.is_empty() && !has_answered) || self.fatal.is_some() {
                 return;
             }
             std::mem::take(&mut self.at_once)

@@ -129,7 +129,13 @@ pub(crate) enum Command {
         reply: oneshot::Sender<watch::Receiver<Index>>,
     },
     Relay(super::relay::RelayCommand),
+    Survey {
+        question: super::survey::Question,
+        reply: oneshot::Sender<Option<bytes::Bytes>>,
+    },
     Observe {
+        /// `None`: all.
+        groups: Option<Vec<GroupId>>,
         reply: oneshot::Sender<Observation>,
     },
     Shutdown {
@@ -339,7 +345,13 @@ impl Handle {
 
     /// Everything that metrics are made of; `None` once the node has ended.
     pub async fn observe(&self) -> Option<Observation> {
-        self.ask(|reply| Command::Observe { reply }).await
+        self.ask(|reply| Command::Observe { groups: None, reply }).await
+    }
+
+    /// The same with only these groups.
+    #[doc(hidden)]
+    pub async fn observe_some(&self, groups: Vec<GroupId>) -> Option<Observation> {
+        self.ask(|reply| Command::Observe { groups: Some(groups), reply }).await
     }
 
     /// Tells the node to end, without waiting for it.

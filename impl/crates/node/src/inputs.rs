@@ -2,6 +2,7 @@
 
 use super::{
     event_loop::{EventLoop, Internal},
+    events::Kind,
     outputs::REGISTRY_TICKETS,
 };
 use roadstead_applier::Done;
@@ -47,6 +48,11 @@ impl EventLoop {
         }
     }
 
+    fn note_peer(&mut self, text: String) {
+        let now = self.now();
+        self.parts.surveyed.events.note(now, Kind::Peer, text);
+    }
+
     pub(super) fn take_port(&mut self, event: PortEvent) {
         match event {
             PortEvent::PeerUp { peer, lane, via, conn, identity, version } => {
@@ -68,6 +74,7 @@ impl EventLoop {
                     self.inbox.push(Input::Introduced { peer, features: identity.features });
                 }
                 if via == Via::Dialled && version == Version::Extended {
+                    self.note_peer(format!("connected to node {peer}"));
                     if self.introductions.linked(peer) {
                         self.inbox.push(Input::PeerUp(peer));
                     }
@@ -87,6 +94,7 @@ impl EventLoop {
             PortEvent::PeerDown { peer, via: Via::Dialled, conn, version, reason, .. } => {
                 tracing::info!(%peer, %reason, "connection to the peer lost");
                 self.introductions.unlinked(peer);
+                self.note_peer(format!("lost its connection to node {peer}"));
                 self.inbox.push(match version {
                     Version::Extended => Input::PeerDown(peer),
                     Version::Legacy => Input::LegacyDown { peer, conn },

@@ -13,6 +13,7 @@ mod conditions;
 mod control;
 mod dumps;
 mod event_loop;
+mod events;
 mod fatal;
 mod fence;
 mod files;
@@ -29,6 +30,7 @@ mod plan;
 mod relay;
 mod set_aside;
 mod stored_users;
+mod survey;
 mod threads;
 mod workers;
 
@@ -48,3 +50,5 @@ pub use open::{Resources, open};
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
 #[doc(hidden)]
 pub use roadstead_applier::lower_priority;
+#[doc(hidden)]
+pub use survey::{AlarmReport, MemberReport, NoReport, NodeReport};

@@ -4,10 +4,12 @@
 use super::{
     alarms::FlushWatch,
     event_loop::{EventLoop, Internal, Parts, PortInboxes},
+    events::Kind,
     files,
     handle::{COMMANDS_MAX, Handle},
     options::{Data, GroupError, NodeOptions, StartError, founding},
     plan,
+    survey::Surveyed,
     threads::{Background, LogReads, Signatures},
     workers::{Applying, Durability},
 };
@@ -48,14 +50,16 @@ const BULK_EVENTS_MAX: usize = 4;
 /// Threads for state machines, and again for signatures. One event loop feeds no more.
 const POOL_THREADS_MAX: usize = 4;
 
-/// What a node may use of its machine.
+/// Where a node's machine is, and what the node may use of it.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Resources {
     /// Of each pool, at most.
     pub threads: usize,
     /// See [`Shard::set_copy_bandwidth`].
     pub copy_bytes_per_second: NonZero<u64>,
+    /// Its failure domain.
+    pub zone: Option<String>,
 }
 
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop. `serve`
@@ -71,6 +75,9 @@ pub async fn open(
     options.limits.max_connections =
         files::connections_max(options.limits.max_connections, options.peers.len())?;
     let (tls, entrances) = listeners.open(options.tls.as_ref(), options.node)?;
+    let certificates = tls.iter().cloned().chain(entrances.tls()).collect();
+    let mut surveyed = Surveyed::new(resources.zone, certificates);
+    surveyed.events.note(Millis(0), Kind::Start, "started".to_owned());
     let room = measure(&options)?;
     let mut store = open_store(&options)?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
@@ -171,6 +178,7 @@ pub async fn open(
         flushes,
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
+        surveyed,
         trace,
         dumps,
     });
@@ -363,7 +371,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_EXACT_LIMITS
                 | wire::body::FEATURE_USERS
                 | wire::body::FEATURE_RESTORE
-                | wire::body::FEATURE_QUIET,
+                | wire::body::FEATURE_QUIET
+                | wire::body::FEATURE_DISCOVERY,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

@@ -6,14 +6,14 @@ use super::{
 };
 use roadstead_base::response::{Rejection, Response};
 use roadstead_shard::{Operation, ReplyTo, Request};
-use roadstead_spec::{GroupId, NodeId};
+use roadstead_spec::{GroupId, NodeId, wire::body::RelayKind};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::sync::oneshot;
 
 /// See the methods of [`Handle`] below.
 pub(crate) enum RelayCommand {
     Request {
-        via: Option<NodeId>,
+        via: Option<(NodeId, RelayKind)>,
         group: GroupId,
         operation: Operation,
         timeout: Duration,
@@ -31,6 +31,29 @@ impl Handle {
     pub async fn request_as_node(
         &self,
         via: Option<NodeId>,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+    ) -> Response {
+        self.relay(via.map(|peer| (peer, RelayKind::Own)), group, operation, timeout).await
+    }
+
+    /// Hands a request of any kind to a peer.
+    #[doc(hidden)]
+    pub async fn ask_peer(
+        &self,
+        peer: NodeId,
+        kind: RelayKind,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+    ) -> Response {
+        self.relay(Some((peer, kind)), group, operation, timeout).await
+    }
+
+    async fn relay(
+        &self,
+        via: Option<(NodeId, RelayKind)>,
         group: GroupId,
         operation: Operation,
         timeout: Duration,

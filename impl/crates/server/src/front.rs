@@ -186,9 +186,12 @@ impl Front {
             let users = Arc::clone(&asked);
             Box::pin(async move { users.header_token(group, &credentials).await })
         });
-        let routes =
-            routes::router(Admin { handle: handle.clone() }, options.limits.http_body_bytes)
-                .merge(services::router(handle, options, logins));
+        #[cfg(feature = "etcd")]
+        let admin = Admin::new(handle.clone(), extras.zone, Some(etcd.meter()));
+        #[cfg(not(feature = "etcd"))]
+        let admin = Admin::new(handle.clone(), extras.zone, None);
+        let routes = routes::router(admin, options.limits.http_body_bytes)
+            .merge(services::router(handle, options, logins));
         #[cfg(feature = "etcd")]
         let routes = routes.merge(etcd::router(etcd.clone()));
         let browsers = extras.browsers;

@@ -215,6 +215,13 @@ impl LauncherBuilder {
         self
     }
 
+    /// Names the failure domain of the node, such as a rack. The commands that place groups put
+    /// their members into different ones.
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        self.extras.zone = Some(zone.into());
+        self
+    }
+
     /// Serves HTTP and gRPC connections on at most so many threads; with 0, on the node's own. State
     /// machines and PBFT's signatures each get as many, up to four. The default is the number of
     /// cores less two, and at most 16.
@@ -323,7 +330,7 @@ async fn open(
         cores.saturating_sub(OWN_CORES).min(THREADS_DEFAULT_MAX)
     });
     let copy_bytes_per_second = extras.copy_bytes_per_second.unwrap_or(COPY_BYTES_PER_SECOND);
-    let resources = node::Resources { threads, copy_bytes_per_second };
+    let resources = node::Resources { threads, copy_bytes_per_second, zone: extras.zone.clone() };
     #[cfg(feature = "http")]
     let serve =
         |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));

@@ -4,6 +4,7 @@
 use crate::{context::Context, progress::Progress};
 use roadstead_spec::{Index, NodeId};
 use roadstead_store::space::Room;
+use serde::{Deserialize, Serialize};
 
 /// What a node knows of its member of one group. The shard reports each change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,8 +23,8 @@ pub struct Condition {
 /// The lineage of a member that does not know its group's first entry yet.
 pub(crate) const UNKNOWN_LINEAGE: u64 = 1;
 
-/// Why a member does not apply what its group commits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+/// Why a member does not apply what its group commits. Peers get it by its position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Trouble {
     /// It has the entries, and they are not durable.
     #[error("its disk is slow or stalled; check the disk")]

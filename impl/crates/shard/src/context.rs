@@ -85,6 +85,8 @@ pub struct Counters {
     pub no_space: u64,
     /// Writes acknowledged.
     pub writes: u64,
+    /// Requests answered with an unknown outcome.
+    pub unknown: u64,
     /// Queries answered.
     pub queries: u64,
     /// Elections begun (real ones, not pre-votes).
@@ -129,6 +131,8 @@ pub(crate) struct Context {
     pub(crate) tells_applied: bool,
     /// Those that have changed, and were not taken yet.
     pub(crate) conditions: BTreeMap<GroupId, Option<Condition>>,
+    /// The same for changes of members.
+    pub(crate) changed_members: BTreeMap<GroupId, String>,
     pub(crate) counters: Counters,
     pub(crate) latencies: Arc<Latencies>,
     /// Peers with a connection that speaks version 1.
@@ -151,6 +155,8 @@ pub(crate) struct Context {
     answers: AnswerLanes,
     /// Queries that the applier runs.
     pub(crate) queries: Queries,
+    /// The tokens of this node's own requests that wait. Their queries are no load of clients.
+    pub(crate) own_requests: BTreeSet<u64>,
     /// Bytes of entries that the applier has not finished.
     pub(crate) applying_bytes: usize,
     /// Bytes of recent entries that groups hold.
@@ -191,6 +197,7 @@ impl Context {
             large: LargeWrites::default(),
             tells_applied: false,
             conditions: BTreeMap::new(),
+            changed_members: BTreeMap::new(),
             counters: Counters::default(),
             latencies: Arc::default(),
             links: BTreeSet::new(),
@@ -203,6 +210,7 @@ impl Context {
             forwarded: Forwards::default(),
             answers: AnswerLanes::default(),
             queries: Queries::default(),
+            own_requests: BTreeSet::new(),
             applying_bytes: 0,
             tail_bytes: 0,
             backlog: Backlog::default(),
@@ -310,10 +318,14 @@ impl Context {
     pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, response: Response) {
         let from = self.options.node;
         let response = response.unless_closed();
+        self.counters.unknown += u64::from(matches!(response, Response::Unknown { .. }));
         let response =
             if let ReplyTo::Local(_) = reply { response } else { response.that_travels() };
         match reply {
-            ReplyTo::Local(token) => self.out.local.push((token, response)),
+            ReplyTo::Local(token) => {
+                self.own_requests.remove(&token);
+                self.out.local.push((token, response));
+            }
             ReplyTo::Nobody => {}
             ReplyTo::Legacy { conn, number } => self.legacy.reply(conn, number, &response),
             ReplyTo::Client { conn, request } => {

@@ -14,7 +14,7 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, Incarnation, NodeId, Term,
+    GroupId, Incarnation, Index, NodeId, Term,
     dispatch::Unroutable,
     quiet,
     trace::Dispatched,
@@ -203,6 +203,9 @@ impl Shard {
             return self.legacy_request(conn, None, &frame);
         };
         let (group, reply) = (header.group, ReplyTo::Client { conn, request: header.index });
+        if header.message_type == MessageType::Discover {
+            return self.discover(reply);
+        }
         if frame.body.is_empty() {
             // The port leaves out what is larger than a client may send; a request has some bytes.
             return self.ctx.reject(group, reply, Rejection::too_large(&self.ctx.options.limits));
@@ -233,6 +236,14 @@ impl Shard {
         };
         let deadline = self.ctx.now.plus(request.timeout_ms.into());
         self.request(Origin::Client, group, Request { operation, deadline, reply });
+    }
+
+    /// Tells a client where the other nodes are.
+    fn discover(&mut self, reply: ReplyTo) {
+        let nodes = Vec::from_iter(self.ctx.options.addresses.iter().map(|(id, at)| (id.0, at)));
+        let answer = postcard::to_allocvec(&nodes).unwrap_or_default().into();
+        let response = Response::Answered { applied: Index(0), term: Term(0), answer };
+        self.ctx.reply(GroupId::DEFAULT, reply, response);
     }
 
     /// How far a group is committed, as this node knows it.

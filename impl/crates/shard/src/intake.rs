@@ -11,6 +11,7 @@ use crate::{
     context::Context,
     io::{Operation, ReplyTo, Request},
     large::{LargeWrites, admit_due},
+    meter::Meter,
     outage::{Outage, RENEWALS_ROOM},
     pending::{PendingQuery, PendingReads},
     progress::Progress,
@@ -50,12 +51,28 @@ pub(crate) struct Intake {
     /// applier has it. Stale reads wait for it (I-L6).
     floor: Option<Index>,
     pub(crate) outage: Outage,
+    /// Writes that were acknowledged here.
+    pub(crate) written: Meter,
+    /// Queries that were answered here.
+    pub(crate) read: Meter,
 }
 
 impl Intake {
     pub(crate) fn new(group: GroupId, key: GroupKey, classifier: Classifier) -> Self {
-        let (arrived, large, reads, floor, outage) = Default::default();
-        Self { group, key, classifier, arrived, large, write_bytes: 0, reads, floor, outage }
+        let (arrived, large, reads, floor, outage, written, read) = Default::default();
+        Self {
+            group,
+            key,
+            classifier,
+            arrived,
+            large,
+            write_bytes: 0,
+            reads,
+            floor,
+            outage,
+            written,
+            read,
+        }
     }
 
     /// Whether no request waits here.
@@ -222,6 +239,7 @@ impl Intake {
     ) {
         ctx.counters.writes += 1;
         ctx.latencies.writes.record(ctx.lasted(since));
+        self.written.record(ctx.now, ctx.lasted(since));
         self.finish(ctx, reply, bytes, response);
     }
 

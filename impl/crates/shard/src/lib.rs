@@ -27,6 +27,7 @@ mod legacy;
 mod lifecycle;
 mod liveness;
 mod member;
+mod meter;
 mod outage;
 mod pace;
 pub mod pbft;
@@ -42,6 +43,7 @@ mod slot;
 mod slowness;
 mod space;
 mod status;
+mod summary;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -55,9 +57,11 @@ pub use io::{
     Outputs, ReadFor, ReplyTo, Request,
 };
 pub use member::Extent;
+pub use meter::Load;
 pub use raft::{leadership::NotPassedOn, membership::NotChanged};
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
+pub use summary::{Size, Summary};
 pub use timers::Millis;
 
 use crate::trace::Dump;
@@ -111,6 +115,8 @@ pub struct Shard {
     announced: usize,
     gates: relay::Gates,
     users_group: Option<GroupId>,
+    /// What peers have asked of this node in this turn.
+    surveys: Vec<(ReplyTo, bytes::Bytes)>,
 }
 
 impl Shard {
@@ -133,6 +139,7 @@ impl Shard {
             announced: 0,
             gates: relay::Gates::new(),
             users_group: None,
+            surveys: Vec::new(),
         }
     }
 
@@ -243,6 +250,12 @@ impl Shard {
     /// The conditions that have changed since the last call; `None` for a group that has gone.
     pub fn take_conditions(&mut self) -> BTreeMap<GroupId, Option<Condition>> {
         std::mem::take(&mut self.ctx.conditions)
+    }
+
+    /// The groups whose change of members this node has committed since the last call, each with
+    /// its members in words.
+    pub fn take_changed_members(&mut self) -> BTreeMap<GroupId, String> {
+        std::mem::take(&mut self.ctx.changed_members)
     }
 
     /// The last records of the process, which ends in order.

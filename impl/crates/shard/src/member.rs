@@ -5,6 +5,7 @@ use super::{
     context::Context,
     intake::Intake,
     io::{LogRead, Request},
+    summary::Summary,
 };
 use roadstead_applier::Outcome;
 use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
@@ -30,8 +31,10 @@ pub struct Extent {
 /// On whose behalf a request is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// A client of this node or of a peer.
+    /// A client of this node or of another member.
     Client,
+    /// A client of a peer that has no member of the group, and so no gate that would stop it.
+    Proxy,
     /// This node itself. No gate stops it, and its stale reads are about this very member.
     Node,
 }
@@ -112,6 +115,8 @@ pub(crate) trait Member {
     fn release(&mut self, ctx: &mut Context);
     /// Fills in its part of the status.
     fn fill(&self, status: &mut GroupStatus, ctx: &Context);
+    /// The same for the summary.
+    fn summarize(&self, summary: &mut Summary, ctx: &Context);
     /// How far the log reaches.
     fn extent(&self) -> Extent;
     /// Why the group must stop, if it must.

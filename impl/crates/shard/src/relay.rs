@@ -1,5 +1,5 @@
-//! Routes a node's own requests to a local group, or through a peer to a remote one. Also gates,
-//! which keep clients out of a group until the node has prepared it.
+//! Routes a node's requests to a local group, through a peer to a remote one, or to the peer itself.
+//! Also gates, which keep clients out of a group until the node has prepared it.
 
 use super::{
     Shard,
@@ -9,6 +9,7 @@ use super::{
     member::Origin,
     timers::Millis,
 };
+use bytes::Bytes;
 use roadstead_base::{
     frame::Frame,
     response::{Rejection, Response},
@@ -16,12 +17,15 @@ use roadstead_base::{
 use roadstead_spec::{
     GroupId, Index, NodeId, Term,
     wire::{
-        ExtendedHeader, MessageType, WireError,
-        body::{self, ClientResponse, FEATURE_USERS, ForwardResponse, Relay, Route},
+        ExtendedHeader, WireError,
+        body::{self, ClientResponse, FEATURE_USERS, ForwardResponse, Relay, RelayKind, Route},
     },
 };
 use roadstead_store::prefix::Local;
 use std::collections::BTreeMap;
+
+/// Surveys that one turn answers. Each may look at thousands of groups.
+const SURVEYS_MAX: usize = 16;
 
 /// The groups that have a gate, each with the generation for which it is open.
 pub(super) type Gates = BTreeMap<GroupId, Option<u64>>;
@@ -37,12 +41,22 @@ impl Shard {
         self.users_group = Some(group);
     }
 
-    /// Whether a gate stops a request. What a peer sends has passed the gate there.
-    pub(super) fn is_gated(&self, group: GroupId, local: Local, reply: ReplyTo) -> bool {
+    /// Whether a gate stops a request. What another member sends has passed the gate there.
+    pub(super) fn is_gated(
+        &self,
+        origin: Origin,
+        group: GroupId,
+        local: Local,
+        reply: ReplyTo,
+    ) -> bool {
         let Some(open_for) = self.gates.get(&group) else { return false };
         let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
-        !matches!(reply, ReplyTo::Peer { .. })
-            && slot.is_some_and(|slot| *open_for != Some(slot.record.generation))
+        let has_passed = match origin {
+            Origin::Client => matches!(reply, ReplyTo::Peer { .. }),
+            Origin::Proxy => false,
+            Origin::Node => true,
+        };
+        !has_passed && slot.is_some_and(|slot| *open_for != Some(slot.record.generation))
     }
 
     /// The peers that were met since the start, and whether each has [`FEATURE_USERS`].
@@ -57,36 +71,52 @@ impl Shard {
         !self.ctx.links.is_empty()
     }
 
-    /// Hands a request to this node's member of a group, past its gate, or to that of a peer.
+    /// Hands a request to this node's member of a group, past its gate, or to a peer.
     /// A stale read is one about the member that is asked, and never goes on to the leader.
     pub fn request_as_node(
         &mut self,
         now: Millis,
-        via: Option<NodeId>,
+        via: Option<(NodeId, RelayKind)>,
         group: GroupId,
         request: Request,
     ) {
         self.ctx.now = now;
-        if let Some(peer) = via {
-            if let Err(rejection) = self.ctx.relay(peer, group, &request, Index(0)) {
+        if let Some((peer, kind)) = via {
+            if let Err(rejection) = self.ctx.relay(kind, peer, group, &request, Index(0)) {
                 self.ctx.reject(group, request.reply, rejection);
             }
             return;
         }
+        if let ReplyTo::Local(token) = request.reply {
+            self.ctx.own_requests.insert(token);
+        }
         self.request(Origin::Node, group, request);
+    }
+
+    /// The questions that peers have put to this node since the last call.
+    pub fn take_surveys(&mut self) -> Vec<(ReplyTo, Bytes)> {
+        std::mem::take(&mut self.surveys)
+    }
+
+    /// Answers one of them, with the next turn.
+    pub fn answer_survey(&mut self, reply: ReplyTo, answer: Option<Bytes>) {
+        let unknown = || Response::Rejected(Rejection::Malformed("no such question".to_owned()));
+        let answered = |answer| Response::Answered { applied: Index(0), term: Term(0), answer };
+        self.ctx.reply(Relay::USERS, reply, answer.map_or_else(unknown, answered));
     }
 
     /// A frame with [`Relay::INCARNATION`]: a relayed request, or the answer to one.
     pub(super) fn relay_frame(&mut self, peer: NodeId, header: &ExtendedHeader, frame: &Frame) {
-        let is_sound = match header.message_type {
-            MessageType::Relay => self.relayed(peer, header, frame),
-            _ => self.relay_answered(peer, header, frame),
+        let is_sound = match RelayKind::of(header.message_type) {
+            Some(kind) => self.relayed(kind, peer, header, frame),
+            None => self.relay_answered(peer, header, frame),
         };
         self.ctx.counters.malformed += u64::from(is_sound.is_err());
     }
 
     fn relayed(
         &mut self,
+        kind: RelayKind,
         node: NodeId,
         header: &ExtendedHeader,
         frame: &Frame,
@@ -105,9 +135,21 @@ impl Shard {
             }
         };
         let deadline = self.ctx.now.plus(relay.timeout_ms.into());
-        let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
-        let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
-        self.request(Origin::Client, group, Request { operation, deadline, reply });
+        let request = Request { operation, deadline, reply };
+        match kind {
+            RelayKind::Own => {
+                let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
+                let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
+                self.request(Origin::Client, group, request);
+            }
+            RelayKind::Proxy => self.request(Origin::Proxy, header.group, request),
+            RelayKind::Survey if self.surveys.len() < SURVEYS_MAX => {
+                self.surveys.push((reply, request.operation.payload().clone()));
+            }
+            RelayKind::Survey => {
+                self.ctx.reject(header.group, reply, Rejection::Busy("too many surveys wait"));
+            }
+        }
         Ok(())
     }
 
@@ -141,19 +183,20 @@ impl Shard {
 }
 
 impl Context {
-    pub(crate) fn can_relay_to(&self, to: NodeId) -> bool {
-        self.links.contains(&to) && !self.features.may_lack(to, FEATURE_USERS)
+    pub(crate) fn can_relay_to(&self, to: NodeId, kind: RelayKind) -> bool {
+        self.links.contains(&to) && !self.features.may_lack(to, kind.feature())
     }
 
-    /// Hands a request to a peer's member of a group. An answer from before `floor` is refused.
+    /// Hands a request to a peer. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
+        kind: RelayKind,
         to: NodeId,
         group: GroupId,
         request: &Request,
         floor: Index,
     ) -> Result<(), Rejection> {
-        if !self.can_relay_to(to) {
+        if !self.can_relay_to(to, kind) {
             return Err(Rejection::NoSuchGroup);
         }
         let operation = match &request.operation {
@@ -171,7 +214,7 @@ impl Context {
         let relay =
             Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
         let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
-        encoded(relay.encode(&route, self.out.peer(to, lane)));
+        encoded(relay.encode_as(kind, &route, self.out.peer(to, lane)));
         let is_query = matches!(request.operation, Operation::Query { .. });
         self.forwarded
             .insert(number, Forwarded { to, lane, bytes, reply, group, deadline, is_query, floor });

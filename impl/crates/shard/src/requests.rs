@@ -33,8 +33,7 @@ impl Shard {
             return self.ctx.reject(group, request.reply, rejection);
         }
         // A group that is being restored cannot get its users, for which the gate waits.
-        let is_gated = origin == Origin::Client
-            && self.is_gated(group, local, request.reply)
+        let is_gated = self.is_gated(origin, group, local, request.reply)
             && !restore::is_message(request.operation.for_machine());
         self.disturb(local, quiet::Event::Check);
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
@@ -64,8 +63,13 @@ impl Shard {
 
     pub(super) fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
         let Some(Asked { reply, since, .. }) = self.ctx.queries.remove(id) else { return };
-        let slot = self.slots.get(key.local.0 as usize).and_then(Option::as_ref);
-        let group = slot.map_or(GroupId::DEFAULT, |slot| slot.record.group);
+        let slot = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut);
+        let group = slot.as_ref().map_or(GroupId::DEFAULT, |slot| slot.record.group);
+        let is_own =
+            matches!(reply, ReplyTo::Local(token) if self.ctx.own_requests.contains(&token));
+        if let Some(running) = slot.and_then(|slot| slot.running()).filter(|_| !is_own) {
+            running.member_mut().intake().read.record(self.ctx.now, self.ctx.lasted(since));
+        }
         self.ctx.counters.queries += 1;
         self.ctx.latencies.reads.record(self.ctx.lasted(since));
         self.ctx.reply(group, reply, response);

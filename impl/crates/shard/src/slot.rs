@@ -11,7 +11,10 @@ use super::{
     raft,
 };
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work};
-use roadstead_base::{response::Rejection, state_machine::StateMachine};
+use roadstead_base::{
+    response::Rejection,
+    state_machine::{SizeGauge, StateMachine},
+};
 use roadstead_spec::{EntryId, NodeId};
 use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
@@ -112,8 +115,10 @@ pub(crate) struct Slot {
     pub(crate) is_restoring: bool,
     /// Jobs that the applier has done for it, queries aside.
     pub(crate) jobs_done: u64,
+    /// Of its state machine, if that tells it.
+    pub(crate) size: Option<SizeGauge>,
     /// The condition that was reported last.
-    reported: Option<Condition>,
+    pub(crate) reported: Option<Condition>,
 }
 
 impl Slot {
@@ -121,6 +126,7 @@ impl Slot {
     pub(crate) fn open(ctx: &mut Context, open: OpenGroup) -> Self {
         let OpenGroup { record, recovered, size, epoch, machine } = open;
         let key = GroupKey { local: record.local, incarnation: record.incarnation };
+        let gauge = machine.as_ref().ok().and_then(|machine| machine.size());
         let phase = match (recovered, machine) {
             (Ok(recovered), Ok(machine)) => {
                 let classifier = Classifier::of(&*machine);
@@ -130,8 +136,16 @@ impl Slot {
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };
         let sleep = Sleep::default();
-        let mut slot =
-            Self { record, key, phase, sleep, is_restoring: false, jobs_done: 0, reported: None };
+        let mut slot = Self {
+            record,
+            key,
+            phase,
+            sleep,
+            is_restoring: false,
+            jobs_done: 0,
+            size: gauge,
+            reported: None,
+        };
         slot.report(ctx);
         slot
     }

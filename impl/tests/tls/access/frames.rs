@@ -81,7 +81,7 @@ async fn clients_send_only_what_their_rows_allow() {
             of_clients.push(it);
         }
     }
-    assert_eq!(of_clients, [MessageType::ClientRequest, MessageType::Login]);
+    assert_eq!(of_clients, [MessageType::ClientRequest, MessageType::Login, MessageType::Discover]);
     let requests = MessageType::ALL.iter().copied();
     let requests = requests.filter(|it| it.is_legacy() && it.direction() == Direction::Request);
     for it in requests.clone() {

@@ -108,6 +108,7 @@ async fn answers(caller: &Caller, root: &Caller) -> Vec<(String, &'static str, S
             // No such group, so nothing is removed or recovered.
             "operator" => "9",
             "probe" => "ping",
+            _ if path.starts_with("/ui") => "console.css",
             _ => "1",
         };
         let path = path.replace("{id}", id);

@@ -182,6 +182,17 @@ impl<'a> ClientRequest<'a> {
         self.encode_as(MessageType::Login, to, group, request_id, out)
     }
 
+    /// The same as a [`MessageType::Discover`], whose operation is an empty query.
+    pub fn encode_discover(
+        &self,
+        to: Option<NodeId>,
+        group: GroupId,
+        request_id: u64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
+        self.encode_as(MessageType::Discover, to, group, request_id, out)
+    }
+
     fn encode_as(
         &self,
         message_type: MessageType,

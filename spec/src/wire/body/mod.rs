@@ -35,7 +35,7 @@ pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,
 };
-pub use relay::{FEATURE_USERS, Relay};
+pub use relay::{FEATURE_DISCOVERY, FEATURE_USERS, Relay, RelayKind};
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 
 use super::bytes::Reader;
@@ -91,7 +91,10 @@ impl Route {
 /// body is decoded. `None` for a client's frames and for bodies too short to have one.
 pub fn incarnation_of(message_type: MessageType, body: &[u8]) -> Option<Incarnation> {
     match message_type {
-        MessageType::ClientRequest | MessageType::ClientResponse | MessageType::Login => None,
+        MessageType::ClientRequest
+        | MessageType::ClientResponse
+        | MessageType::Login
+        | MessageType::Discover => None,
         _ => Reader::new(body).u64().ok().map(Incarnation),
     }
 }

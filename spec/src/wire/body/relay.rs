@@ -1,4 +1,4 @@
-//! A node asks a group that it is no member of.
+//! A node asks a group that it is no member of, or another node itself.
 
 use super::{Operation, Route, agree, decode_group, encode_group, in_frame};
 use crate::{
@@ -12,8 +12,48 @@ use serde::{Deserialize, Serialize};
 /// key-value groups share users and leases.
 pub const FEATURE_USERS: u64 = 512;
 
-/// A node's own request to a peer's member of a group. The header's index is the request's number
-/// at the origin. The answer is a [`super::ForwardResponse`].
+/// Feature bit of a hello: this node knows [`MessageType::Proxy`], [`MessageType::Survey`] and
+/// [`MessageType::Discover`].
+pub const FEATURE_DISCOVERY: u64 = 8192;
+
+/// The frames that carry a [`Relay`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayKind {
+    /// A node's own request to a group, or one that its member of the group has admitted.
+    Own,
+    /// A client's request to a group. The receiver admits it as one of its own clients'.
+    Proxy,
+    /// A query of the receiving node. The header's group means nothing.
+    Survey,
+}
+
+impl RelayKind {
+    /// The type of its frames.
+    pub const fn message_type(self) -> MessageType {
+        match self {
+            Self::Own => MessageType::Relay,
+            Self::Proxy => MessageType::Proxy,
+            Self::Survey => MessageType::Survey,
+        }
+    }
+
+    /// The kind of the frames of this type, if they carry a [`Relay`].
+    pub fn of(message_type: MessageType) -> Option<Self> {
+        let all = [Self::Own, Self::Proxy, Self::Survey];
+        all.into_iter().find(|kind| kind.message_type() == message_type)
+    }
+
+    /// The feature bit that the receiver must have announced.
+    pub const fn feature(self) -> u64 {
+        match self {
+            Self::Own => FEATURE_USERS,
+            Self::Proxy | Self::Survey => FEATURE_DISCOVERY,
+        }
+    }
+}
+
+/// A request to a peer: see [`RelayKind`]. The header's index is the request's number at the
+/// origin. The answer is a [`super::ForwardResponse`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Relay<'a> {
     /// Boot nonce of the node that asks.
@@ -37,16 +77,27 @@ impl<'a> Relay<'a> {
 
     /// Appends a whole frame.
     pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
-        let header = route.header(MessageType::Relay, 0, self.request, false);
+        self.encode_as(RelayKind::Own, route, out)
+    }
+
+    /// The same for any kind.
+    pub fn encode_as(
+        &self,
+        kind: RelayKind,
+        route: &Route,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
+        let header = route.header(kind.message_type(), 0, self.request, false);
         encode_group(header, route.incarnation, self, out)
     }
 
-    /// Reads a body.
+    /// Reads a body of any kind.
     pub fn decode(
         header: &ExtendedHeader,
         body: &'a [u8],
     ) -> Result<(Incarnation, Self), WireError> {
-        let (incarnation, relay): (_, Self) = decode_group(header, MessageType::Relay, body)?;
+        let kind = RelayKind::of(header.message_type).unwrap_or(RelayKind::Own);
+        let (incarnation, relay): (_, Self) = decode_group(header, kind.message_type(), body)?;
         in_frame(header, || agree("index", header.index, relay.request))?;
         Ok((incarnation, relay))
     }

@@ -30,8 +30,7 @@ pub(in super::super) async fn changed(
     wanted: Wanted,
     revision: i64,
 ) -> Result<(), Status> {
-    let asked = &Asked::by_this_node();
-    let feed = etcd.0.feeds.of(etcd, asked, group).await?;
+    let feed = etcd.0.feeds.of(etcd, &Asked::by_this_node(), group).await?;
     let waker = Arc::<Waker>::default();
     let cursor = feed.add(&wanted, revision + 1, false, (Arc::clone(&waker), 0));
     let users = feed.users();
@@ -49,7 +48,7 @@ pub(in super::super) async fn changed(
                 }
             }
             Step::Store { from } => {
-                let found = changes(etcd, asked, group, &wanted, (from, false)).await?;
+                let found = changes(etcd, &waits.feed.asked, group, &wanted, (from, false)).await?;
                 if found.compact_revision > 0 || !found.events.marks().is_empty() {
                     return Ok(());
                 }

@@ -10,6 +10,7 @@ use super::{
     },
     cursors::{CursorId, Cursors, Waker, Wanted},
     message::Events,
+    remote,
     scan::{Scan, Scans},
 };
 use roadstead_base::{
@@ -56,6 +57,8 @@ impl Default for Feeds {
 #[derive(Debug)]
 pub(super) struct Feed {
     pub(super) group: GroupId,
+    /// For its reads: through a peer only if this node had no member when the feed began.
+    pub(super) asked: Asked,
     state: Mutex<State>,
     /// The window has moved, or the feed has ended.
     moved: Notify,
@@ -112,6 +115,8 @@ impl Feeds {
             return Ok(feed);
         }
         let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
+        let anywhere = etcd.0.member(group).is_none();
+        let asked = &Asked { anywhere, ..asked.clone() };
         let (revision, from) = retry(|| etcd.0.revision(asked, group, true)).await?;
         let users: UsersVersion =
             read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
@@ -133,12 +138,17 @@ impl Feeds {
         };
         let feed = Arc::new(Feed {
             group,
+            asked: Asked { anywhere, require_leader: !anywhere, ..Asked::by_this_node() },
             state: Mutex::new(state),
             moved: Notify::new(),
             scans: Scans::default(),
         });
         feeds.insert(group, Arc::downgrade(&feed));
-        tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
+        if anywhere {
+            tokio::spawn(remote::poll(etcd.clone(), Arc::downgrade(&feed)));
+        } else {
+            tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
+        }
         Ok(feed)
     }
 
@@ -179,9 +189,9 @@ async fn run(
     let follow = async {
         loop {
             let Some(feed) = feed.upgrade() else { return };
-            match feed.read_on(&etcd, asked).await {
-                Ok(true) => continue,
-                Ok(false) => {}
+            match feed.read_on(&etcd).await {
+                Ok(newest) if feed.now().1 < newest => continue,
+                Ok(_) => {}
                 Err(refused) => return feed.end(refused),
             }
             drop(feed);
@@ -205,13 +215,15 @@ async fn run(
     let goes_on_elsewhere = |why: &Status| {
         matches!(trouble, Some(Trouble::Removed | Trouble::Failed)) || error::has_stopped(why)
     };
-    feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(|| {
-        Status::aborted(format!(
-            "roadstead: group {} may have another history on this node now; read its keys again, \
-             and watch from there",
-            feed.group
-        ))
-    }));
+    feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(|| another_history(feed.group)));
+}
+
+/// Clients give up a watch that ends so, and do not resume it.
+pub(super) fn another_history(group: GroupId) -> Status {
+    Status::aborted(format!(
+        "roadstead: group {group} may have another history on this node now; read its keys again, \
+         and watch from there"
+    ))
 }
 
 fn is_busy(status: &Status) -> bool {
@@ -329,13 +341,13 @@ impl Feed {
         }
     }
 
-    /// Reads what is new; whether there is more.
-    async fn read_on(&self, etcd: &Etcd, asked: &Asked) -> Result<bool, Status> {
+    /// Reads what is new, or some of it. Returns the group's newest revision.
+    pub(super) async fn read_on(&self, etcd: &Etcd) -> Result<i64, Status> {
         let next = {
             let state = self.lock();
             (state.window.through + 1, state.want_previous > 0)
         };
-        let changes = changes(etcd, asked, self.group, &Wanted::all(), next).await?;
+        let changes = changes(etcd, &self.asked, self.group, &Wanted::all(), next).await?;
         let (newest, share) = (changes.revision, etcd.0.feeds.share());
         let state = &mut *self.lock();
         state.from = changes.from;
@@ -349,11 +361,11 @@ impl Feed {
         }
         state.cursors.moved(state.window);
         self.moved.notify_waiters();
-        Ok(state.window.through < newest)
+        Ok(newest)
     }
 
     /// Nothing more will come: the group is not here any more, or the node ends.
-    fn end(&self, why: Status) {
+    pub(super) fn end(&self, why: Status) {
         let mut state = self.lock();
         state.ended = Some(why);
         state.cursors.wake_all();

@@ -11,6 +11,7 @@ mod cursors;
 mod feed;
 mod message;
 mod outgoing;
+mod remote;
 mod scan;
 mod stream;
 

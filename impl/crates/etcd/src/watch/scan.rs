@@ -3,13 +3,12 @@
 //! Watches of other keys have nothing to share: the store finds their changes by its index.
 
 use super::{
-    super::{Etcd, asked::Asked},
+    super::Etcd,
     cursors::Wanted,
-    feed::{Changes, changes},
+    feed::{Changes, Feed, changes},
     message::Events,
 };
 use roadstead_base::flow::{Account, Permit};
-use roadstead_spec::GroupId;
 use std::{
     collections::{HashMap, VecDeque, hash_map::Entry},
     sync::{Arc, Mutex, PoisonError, Weak},
@@ -84,10 +83,10 @@ impl Scan {
     pub(super) async fn read(
         self: &Arc<Self>,
         etcd: &Etcd,
-        group: GroupId,
+        feed: &Feed,
         from: i64,
     ) -> Result<Changes, Status> {
-        let (asked, (wanted, prev_kv)) = (&Asked::by_this_node(), &self.subject);
+        let (asked, group, (wanted, prev_kv)) = (&feed.asked, feed.group, &self.subject);
         let read_store = || changes(etcd, asked, group, wanted, (from, *prev_kv));
         let mut pages = self.pages.lock().await;
         let Some((through, events)) = pages.find(from) else {

@@ -83,7 +83,7 @@ impl Drop for Watch {
 impl Stream {
     pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, permit: Permit) -> Self {
         Self {
-            monitor: Monitor::new(&asked),
+            monitor: Monitor::new(&etcd.0, &asked),
             etcd,
             asked,
             out,
@@ -297,7 +297,7 @@ impl Stream {
             Step::Store { from } => {
                 let join = || self.etcd.0.feeds.scan(&watch.feed, &watch.wanted, watch.prev_kv);
                 let scan = watch.scan.insert(scan.unwrap_or_else(join));
-                let read = scan.read(&self.etcd, watch.feed.group, from).await?;
+                let read = scan.read(&self.etcd, &watch.feed, from).await?;
                 if read.compact_revision > 0 {
                     self.cancel(id, read.compact_revision, "");
                     return Ok(());

@@ -67,6 +67,11 @@ pub(super) enum Visit {
 }
 
 impl Tree {
+    /// How many keys exist.
+    pub(super) const fn live(&self) -> usize {
+        self.tally.live
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&History> {
         match &self.items {
             Items::Leaf(items) => Some(&items[search(items, key).ok()?].1),

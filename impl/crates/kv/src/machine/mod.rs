@@ -25,7 +25,8 @@ use super::{
     view::{Failure, View},
 };
 use roadstead_base::state_machine::{
-    Command, Describes, Predicate, StateMachine, StateMachineError, StateRead, StateWrite,
+    Command, Describes, Predicate, SizeGauge, StateMachine, StateMachineError, StateRead,
+    StateWrite,
 };
 
 /// Revision of a store to which nothing was ever written. Source: etcd.
@@ -45,6 +46,7 @@ pub struct Kv {
     alarms: Alarms,
     /// Where answers are encoded before each gets an allocation of its size.
     scratch: Vec<u8>,
+    size: SizeGauge,
 }
 
 impl Default for Kv {
@@ -59,6 +61,7 @@ impl Default for Kv {
             auth: Auth::default(),
             alarms: Alarms::default(),
             scratch: Vec::new(),
+            size: SizeGauge::default(),
         }
     }
 }
@@ -72,12 +75,19 @@ impl StateMachine for Kv {
             leases: Leases::load(state)?,
             auth: Auth::load(state)?,
             alarms: Alarms::load(state)?,
+            size: self.size.clone(),
             ..Self::default()
         };
         state.scan(ITEMS_START..ITEMS_END, &mut |key, value| {
             self.load(Revision::of_key(key)?, Item::decode(&value)?);
             Ok(ControlFlow::Continue(()))
-        })
+        })?;
+        self.publish_size();
+        Ok(())
+    }
+
+    fn size(&self) -> Option<SizeGauge> {
+        Some(self.size.clone())
     }
 
     fn changes(&self, _: &dyn StateRead) -> Result<u64, StateMachineError> {
@@ -140,6 +150,7 @@ impl StateMachine for Kv {
                 Bytes::new()
             });
         }
+        self.publish_size();
         Ok(())
     }
 
@@ -239,6 +250,10 @@ impl Kv {
         };
         self.index.load(item.key, revision, value_bytes, generation);
         self.current = self.current.max(revision.main);
+    }
+
+    fn publish_size(&self) {
+        self.size.set(self.index.live_keys(), self.index.bytes());
     }
 
     fn view<'a>(&'a self, state: &'a dyn StateRead) -> View<'a> {

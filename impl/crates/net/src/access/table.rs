@@ -19,7 +19,7 @@ pub enum Rule {
     Root,
 }
 
-/// Method, path and rule. `{id}` stands for a group, or for a probe's check.
+/// Method, path and rule. `{id}` stands for a group, a probe's check, or a file of the console.
 pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/livez", Rule::Probe),
     ("GET", "/livez/{id}", Rule::Probe),
@@ -29,6 +29,11 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/metrics", Rule::Status),
     ("GET", "/v1/status", Rule::Status),
     ("GET", "/v1/client-addresses", Rule::Status),
+    ("GET", "/v1/cluster", Rule::Status),
+    ("GET", "/v1/cluster/groups/{id}", Rule::Status),
+    ("GET", "/ui", Rule::Status),
+    ("GET", "/ui/", Rule::Status),
+    ("GET", "/ui/{id}", Rule::Status),
     ("GET", "/v1/groups", Rule::Status),
     ("GET", "/v1/groups/{id}", Rule::Status),
     ("GET", "/v1/groups/{id}/log", Rule::Log),
@@ -126,7 +131,7 @@ pub(crate) const fn senders(frame: MessageType) -> Senders {
     use MessageType::*;
     match frame {
         ClientRequest => Senders::Clients,
-        Login => Senders::NativeClients,
+        Login | Discover => Senders::NativeClients,
         AddServer | RemoveServer => Senders::LegacyClients,
         PreVote => Senders::LegacyNonPeers,
         Ping => Senders::Legacy,
@@ -172,6 +177,8 @@ pub(crate) const fn senders(frame: MessageType) -> Senders {
         | Diverged
         | Comparison
         | Quiet
-        | Relay => Senders::Peers,
+        | Relay
+        | Proxy
+        | Survey => Senders::Peers,
     }
 }

@@ -50,6 +50,13 @@ pub struct Entrances {
     pub(super) further: Vec<(SocketAddr, Entrance)>,
 }
 
+impl Entrances {
+    /// The TLS of each address that has some.
+    pub fn tls(&self) -> impl Iterator<Item = NodeTls> {
+        self.further.iter().filter_map(|(_, entrance)| entrance.tls.clone())
+    }
+}
+
 /// What the connections of one address meet.
 #[derive(Debug)]
 pub(crate) struct Entrance {

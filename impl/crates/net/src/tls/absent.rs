@@ -1,7 +1,7 @@
 //! Stand-ins for TLS in a build without the cargo feature `tls`: uninhabited types, so that no
 //! other module needs to know about the feature.
 
-use super::{Demands, Policy, Proof, TlsError, TlsOptions};
+use super::{Demands, Expiry, Policy, Proof, TlsError, TlsOptions};
 use crate::port::Cipher;
 use roadstead_base::close::CloseReason;
 use roadstead_spec::NodeId;
@@ -23,6 +23,11 @@ impl NodeTls {
 
     pub(crate) const fn open_as(_: &TlsOptions, _: NodeId, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
+    }
+
+    #[doc(hidden)]
+    pub const fn expiry(&self) -> Expiry {
+        match self.0 {}
     }
 
     pub(crate) const fn demands(&self) -> Demands {

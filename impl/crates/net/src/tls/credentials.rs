@@ -4,6 +4,7 @@ use super::{
     certificate::{Named, malformed, read_authorities, read_chain, read_key},
     ecdsa::{self, P521Key},
     error::TlsError,
+    expiry::Expiry,
     options::{Policy, Role, TlsOptions},
     session::{KEYS, cause, names},
     verifier::{ClientVerifier, readable},
@@ -40,6 +41,7 @@ pub(super) struct Credentials {
     pub(super) not_after: Duration,
     /// The same for a person.
     pub(super) valid_until: String,
+    pub(super) expiry: Expiry,
 }
 
 impl Credentials {
@@ -66,12 +68,14 @@ impl Credentials {
             check_name(options, node, &own)?;
             verify(options, node, &authorities, &chain, own.not_after, &*verifier)?;
         }
+        let expiry = Expiry::of(&chain, &read_chain("ca", &options.ca).unwrap_or_default());
         let shown = (chain, key);
         Ok(Self {
             server: Arc::new(server(options, policy, verifier, &shown)?),
             client: Arc::new(client(authorities, Some(shown), &options.key)?),
             not_after: own.not_after,
             valid_until: own.valid_until,
+            expiry,
         })
     }
 }

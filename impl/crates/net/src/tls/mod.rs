@@ -9,6 +9,7 @@
 //! [`TlsError::NotBuilt`].
 
 mod error;
+mod expiry;
 mod options;
 mod proof;
 
@@ -40,6 +41,8 @@ pub use absent::{ClientTls, NodeTls};
 #[cfg(feature = "tls")]
 pub use client::ClientTls;
 pub use error::TlsError;
+#[doc(hidden)]
+pub use expiry::Expiry;
 #[cfg(feature = "tls")]
 pub use node::NodeTls;
 pub use options::{DOMAIN, Demands, Protection, TlsOptions};

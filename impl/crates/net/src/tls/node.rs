@@ -4,6 +4,7 @@ use super::{
     certificate::{is_valid_for, proof_of},
     credentials::Credentials,
     error::TlsError,
+    expiry::Expiry,
     handshake::{Steps, shake},
     options::{Demands, Policy, Protection, Role, TlsOptions, node_name},
     proof::Proof,
@@ -84,6 +85,12 @@ impl NodeTls {
             handshakes: Semaphore::new(handshakes_max),
             _watched: watched,
         })))
+    }
+
+    /// Of the certificates that new connections get.
+    #[doc(hidden)]
+    pub fn expiry(&self) -> Expiry {
+        self.0.current.get().expiry
     }
 
     /// What is asked of whom.

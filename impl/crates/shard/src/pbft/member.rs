@@ -353,6 +353,13 @@ impl Member for Replica {
         status.unavailable = self.unavailable(ctx).map(|why| format!("no leader: {why}"));
     }
 
+    fn summarize(&self, summary: &mut crate::Summary, ctx: &Context) {
+        summary.epoch = self.core.view().0;
+        summary.applied = self.apply.applied.index.0;
+        summary.has_liar = !self.log.record.evidence.is_empty();
+        summary.set_load(&self.clients.intake, ctx.now);
+    }
+
     fn extent(&self) -> Extent {
         let last = self.core.state.log.last().index;
         Extent { first: self.log.first, last, commit: self.core.committed() }

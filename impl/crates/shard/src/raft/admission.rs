@@ -17,7 +17,7 @@ use roadstead_spec::{
     Index, NodeId,
     wire::{
         FEATURE_NUMBERS, Lane,
-        body::{Consistency, Forward},
+        body::{Consistency, Forward, RelayKind},
     },
 };
 use roadstead_store::space::Room;
@@ -99,13 +99,15 @@ impl Admission<'_> {
 
 /// The leader, if it can answer reads in this member's place.
 pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Option<NodeId> {
-    histories.trusted_leader(ctx, core).filter(|leader| !core.leads() && ctx.can_relay_to(*leader))
+    histories
+        .trusted_leader(ctx, core)
+        .filter(|leader| !core.leads() && ctx.can_relay_to(*leader, RelayKind::Own))
 }
 
 /// Relays a read of this process to the leader. Others can go there themselves.
 fn read_at(ctx: &mut Context, core: &Core, leader: NodeId, request: &Request, floor: Index) {
     let relayed = match request.reply {
-        ReplyTo::Local(_) => ctx.relay(leader, core.group, request, floor),
+        ReplyTo::Local(_) => ctx.relay(RelayKind::Own, leader, core.group, request, floor),
         _ => Err(Rejection::NotLeader { leader: Some(leader) }),
     };
     if let Err(rejection) = relayed {

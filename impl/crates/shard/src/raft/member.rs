@@ -9,6 +9,7 @@ use crate::{
     intake::{EXPIRED, Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
     member::{Extent, Member, Origin},
+    summary::Summary,
 };
 use bytes::Bytes;
 use roadstead_applier::Outcome;
@@ -324,6 +325,17 @@ impl Member for Replica {
 
     fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
         super::status::fill(self, status, ctx);
+    }
+
+    fn summarize(&self, summary: &mut Summary, ctx: &Context) {
+        let (core, config) = (&self.core, self.core.config());
+        summary.voters = config.voters().map(|id| id.0).collect();
+        summary.learners =
+            config.members().filter(|id| !config.is_voter(*id)).map(|id| id.0).collect();
+        summary.epoch = core.state.hard.term.0;
+        summary.applied = self.apply.applied.index.0;
+        summary.lacks_space = core.leads() && space::rejects_writes(ctx, core).is_some();
+        summary.set_load(&self.intake, ctx.now);
     }
 
     fn extent(&self) -> Extent {

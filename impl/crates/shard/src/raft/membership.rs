@@ -233,6 +233,9 @@ impl Membership {
             tell_if_removed(ctx, core, member);
         }
         let config = core.config();
+        if !config.is_changing() {
+            ctx.changed_members.insert(core.group, config.to_string());
+        }
         self.absent.retain(|peer| config.part(*peer).is_some());
         self.out_of_order.retain(|peer| config.part(*peer).is_some());
         self.invited.retain(|peer, _| config.part(*peer).is_some());

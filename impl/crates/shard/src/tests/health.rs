@@ -287,7 +287,12 @@ fn a_relayed_read_names_the_entry_that_it_has_seen() {
     let operation = Operation::Query { bytes: Bytes::new(), consistency: Stale };
     let request =
         Request { operation, deadline: now.plus(1_000), reply: ReplyTo::Local(read as u64) };
-    group.host(asker).shard.request_as_node(now, Some(follower), GROUP, request);
+    group.host(asker).shard.request_as_node(
+        now,
+        Some((follower, roadstead_spec::wire::body::RelayKind::Own)),
+        GROUP,
+        request,
+    );
     let Response::Answered { applied, term: seen, .. } = group.answer(read, 200) else { panic!() };
     assert_eq!((applied, seen), (index, term));
 }

@@ -1,165 +1,16 @@
-//! Renders metrics in the OpenMetrics text format at scrape time. Each value is read from the
-//! component that owns it, so nothing is counted twice.
-//!
-//! Names carry their unit. A counter's name ends in `_total`, which the encoder adds.
+//! The metrics of a node as a whole: process, requests, alarms, peers and storage.
 
-use super::process::Process;
-use prometheus_client::{
-    encoding::{EncodeMetric, MetricEncoder, NoLabelSet},
-    metrics::MetricType,
-    registry::Registry,
-};
-use roadstead_base::api_types::{AlarmKind, GroupState, GroupStatus, NamedAlarm, PeerState, Role};
-use roadstead_node::{Conditions, Observation};
+use super::encode::{Kind, NO_LABELS, bounds, many, one, times};
+use crate::process::Process;
+use prometheus_client::registry::Registry;
+use roadstead_base::api_types::{AlarmKind, NamedAlarm, PeerState};
+use roadstead_node::{Conditions, NodeReport, Observation};
 use roadstead_shard::Trouble;
-use roadstead_store::stats::{BOUNDS_US, Histogram, StorageStats};
-use std::{
-    fmt,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
-};
-
-/// The exposition of one moment.
-pub(super) fn encode(
-    observation: &Observation,
-    named_alarms: &[NamedAlarm],
-    conditions: &Conditions,
-    process: Option<Process>,
-    backup_age: Option<std::time::Duration>,
-) -> Result<String, fmt::Error> {
-    let mut all = Registry::default();
-    process.iter().for_each(|process| of_process(&mut all, process));
-    let registry = all.sub_registry_with_prefix("roadstead");
-    node(registry, observation);
-    alarms(registry, observation, named_alarms);
-    troubles(registry, conditions);
-    peers(registry, observation);
-    storage(registry, &observation.storage);
-    groups(registry, &observation.groups);
-    if let Some(age) = backup_age {
-        let help = "Age of the schedule's last good backup; without one, time since the start";
-        one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());
-    }
-    let mut text = String::new();
-    prometheus_client::encoding::text::encode(&mut text, &all)?;
-    Ok(text)
-}
-
-/// Values of one name, each with its labels.
-#[derive(Debug)]
-struct Values {
-    kind: Kind,
-    values: Vec<(Vec<(&'static str, String)>, f64)>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Kind {
-    Counter,
-    Gauge,
-    /// The name stays as it is written.
-    Unknown,
-}
-
-impl Kind {
-    fn encode(self, encoder: &mut MetricEncoder<'_>, value: &f64) -> Result<(), fmt::Error> {
-        match self {
-            Self::Counter => encoder.encode_counter::<NoLabelSet, _, u64>(value, None),
-            Self::Gauge | Self::Unknown => encoder.encode_gauge(value),
-        }
-    }
-}
-
-impl EncodeMetric for Values {
-    fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), fmt::Error> {
-        for (labels, value) in &self.values {
-            if labels.is_empty() {
-                self.kind.encode(&mut encoder, value)?;
-            } else {
-                self.kind.encode(&mut encoder.encode_family(labels)?, value)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn metric_type(&self) -> MetricType {
-        match self.kind {
-            Kind::Counter => MetricType::Counter,
-            Kind::Gauge => MetricType::Gauge,
-            Kind::Unknown => MetricType::Unknown,
-        }
-    }
-}
-
-fn one(registry: &mut Registry, kind: Kind, name: &str, help: &str, value: f64) {
-    registry.register(name, help, Values { kind, values: vec![(Vec::new(), value)] });
-}
-
-fn many<'a, T: 'a>(
-    registry: &mut Registry,
-    kind: Kind,
-    (name, help): (&str, &str),
-    items: impl IntoIterator<Item = &'a T>,
-    of: impl Fn(&T) -> (Vec<(&'static str, String)>, f64),
-) {
-    registry.register(name, help, Values { kind, values: items.into_iter().map(of).collect() });
-}
-
-/// Durations under one name.
-#[derive(Debug)]
-struct Times(Vec<Series>);
-
-/// A histogram in seconds, with its labels.
-#[derive(Debug)]
-struct Series {
-    labels: Vec<(&'static str, String)>,
-    sum: f64,
-    /// Upper bounds and counts; not cumulative.
-    buckets: Vec<(f64, u64)>,
-}
-
-impl EncodeMetric for Times {
-    fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), fmt::Error> {
-        for Series { labels, sum, buckets } in &self.0 {
-            let count = buckets.iter().map(|(_, count)| count).sum();
-            if labels.is_empty() {
-                encoder.encode_histogram::<NoLabelSet>(*sum, count, buckets, None)?;
-            } else {
-                encoder
-                    .encode_family(labels)?
-                    .encode_histogram::<NoLabelSet>(*sum, count, buckets, None)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn metric_type(&self) -> MetricType {
-        MetricType::Histogram
-    }
-}
-
-/// Upper bounds of a histogram's buckets, in seconds.
-fn bounds() -> impl Iterator<Item = f64> {
-    BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY])
-}
-
-fn times(
-    registry: &mut Registry,
-    name: &str,
-    help: &str,
-    histograms: &[(&[(&'static str, &str)], &Histogram)],
-) {
-    let series = histograms.iter().map(|(labels, histogram)| {
-        let labels = labels.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
-        Series {
-            labels,
-            sum: histogram.sum().as_secs_f64(),
-            buckets: bounds().zip(histogram.counts()).collect(),
-        }
-    });
-    registry.register(name, help, Times(series.collect()));
-}
+use roadstead_store::stats::{Histogram, StorageStats};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Without our prefix: these names are the same for all programs.
-fn of_process(registry: &mut Registry, process: &Process) {
+pub(super) fn of_process(registry: &mut Registry, process: &Process) {
     one(
         registry,
         Kind::Counter,
@@ -192,7 +43,7 @@ fn of_process(registry: &mut Registry, process: &Process) {
     }
 }
 
-fn node(registry: &mut Registry, observation: &Observation) {
+pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     let counters = &observation.counters;
     one(
         registry,
@@ -206,6 +57,7 @@ fn node(registry: &mut Registry, observation: &Observation) {
     let counts = [
         ("wakes", "Groups that have woken", counters.wakes),
         ("writes", "Writes acknowledged", counters.writes),
+        ("unknown_outcomes", "Requests answered with an unknown outcome", counters.unknown),
         ("queries", "Queries answered", counters.queries),
         ("busy", "Requests answered busy, since a queue was full", counters.busy),
         ("no_space", "Writes refused for lack of disk space", counters.no_space),
@@ -221,17 +73,17 @@ fn node(registry: &mut Registry, observation: &Observation) {
         ("frames_no_such_group", "Frames for groups that are not here", counters.no_such_group),
         (
             "frames_wrong_incarnation",
-            "Frames for another life of a group",
+            "Frames for another incarnation of a group",
             counters.wrong_incarnation,
         ),
-        ("frames_malformed", "Frames whose body made no sense", counters.malformed),
+        ("frames_malformed", "Frames with a malformed body", counters.malformed),
     ];
     for (name, help, value) in counts {
         one(registry, Kind::Counter, name, help, value as f64);
     }
     let latencies = &observation.latencies;
-    let requests: [(&[_], _); 2] =
-        [(&[("kind", "read")], &latencies.reads), (&[("kind", "write")], &latencies.writes)];
+    let requests =
+        [([("kind", "read")], &latencies.reads), ([("kind", "write")], &latencies.writes)];
     times(
         registry,
         "request_seconds",
@@ -242,7 +94,7 @@ fn node(registry: &mut Registry, observation: &Observation) {
         registry,
         "apply_seconds",
         "Time in which committed entries were applied",
-        &[(&[], &latencies.applies)],
+        &[(NO_LABELS, &latencies.applies)],
     );
     let disk = &observation.status.storage;
     let sizes = [
@@ -277,7 +129,7 @@ fn node(registry: &mut Registry, observation: &Observation) {
     );
 }
 
-fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlarm]) {
+pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlarm]) {
     let raised = observation.status.alarms.iter().map(|alarm| alarm.kind.name());
     let raised: Vec<&str> = raised.chain(named.iter().map(|alarm| alarm.kind.as_str())).collect();
     let kinds = AlarmKind::ALL.map(AlarmKind::name).into_iter();
@@ -294,7 +146,21 @@ fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlar
     });
 }
 
-fn troubles(registry: &mut Registry, conditions: &Conditions) {
+pub(super) fn identity(registry: &mut Registry, node: u32, report: &NodeReport) {
+    let about = ("node_info", "1, with the node's id, release and zone");
+    many(registry, Kind::Gauge, about, [report], |it| {
+        let zone = it.zone.clone().unwrap_or_default();
+        (vec![("node", node.to_string()), ("version", it.version.clone()), ("zone", zone)], 1.0)
+    });
+    let ends = ["node", "authority"].into_iter().zip(report.certificates_end);
+    let ends = Vec::from_iter(ends.filter_map(|(name, end)| Some((name, end?))));
+    let about = ("certificate_expiry_timestamp_seconds", "End of a certificate, in Unix time");
+    many(registry, Kind::Gauge, about, &ends, |(name, end)| {
+        (vec![("certificate", (*name).to_owned())], *end as f64)
+    });
+}
+
+pub(super) fn troubles(registry: &mut Registry, conditions: &Conditions) {
     let about = ("groups_not_applying", "Members on this node that apply nothing new, by cause");
     many(registry, Kind::Gauge, about, &Trouble::ALL, |cause| {
         let count = conditions.troubles().filter(|(_, trouble)| trouble == cause).count();
@@ -302,7 +168,7 @@ fn troubles(registry: &mut Registry, conditions: &Conditions) {
     });
 }
 
-fn peers(registry: &mut Registry, observation: &Observation) {
+pub(super) fn peers(registry: &mut Registry, observation: &Observation) {
     let label = |id: u32| vec![("peer", id.to_string())];
     many(
         registry,
@@ -342,7 +208,7 @@ fn peers(registry: &mut Registry, observation: &Observation) {
     );
 }
 
-fn storage(registry: &mut Registry, stats: &StorageStats) {
+pub(super) fn storage(registry: &mut Registry, stats: &StorageStats) {
     let read = |counter: &AtomicU64| counter.load(Relaxed) as f64;
     let counts = [
         (
@@ -367,7 +233,7 @@ fn storage(registry: &mut Registry, stats: &StorageStats) {
         registry,
         "storage_sync_seconds",
         "Time of a commit to the log database with its sync",
-        &[(&[], &stats.syncs)],
+        &[(NO_LABELS, &stats.syncs)],
     );
     syncs_as_totals(registry, &stats.syncs);
 }
@@ -390,81 +256,10 @@ fn syncs_as_totals(registry: &mut Registry, syncs: &Histogram) {
     });
 }
 
-/// Name, meaning and value of a gauge that every group has.
-type GroupGauge = (&'static str, &'static str, fn(&GroupStatus) -> f64);
-
-fn groups(registry: &mut Registry, groups: &[GroupStatus]) {
-    let gauges: [GroupGauge; 14] = [
-        ("group_leader", "1 while this node leads the group", |group| {
-            f64::from(u8::from(group.role == Role::Leader))
-        }),
-        ("group_leader_node", "The leader that this node knows; 0: none", |group| {
-            f64::from(group.leader.unwrap_or(0))
-        }),
-        ("group_failed", "1 once the group has stopped on this node", |group| {
-            f64::from(u8::from(matches!(group.state, GroupState::Failed { .. })))
-        }),
-        ("group_epoch", "Raft's term", |group| group.epoch as f64),
-        ("group_first_index", "First index in the log", |group| group.first as f64),
-        ("group_last_index", "Last index in the log", |group| group.last as f64),
-        ("group_commit_index", "Last index known to be on a quorum", |group| group.commit as f64),
-        ("group_applied_index", "Last index that the state machine has", |group| {
-            group.applied as f64
-        }),
-        ("group_snapshot_index", "Last index of the newest snapshot", |group| {
-            group.snapshot as f64
-        }),
-        ("group_waiting_writes", "Writes without an outcome", |group| group.queues.writes as f64),
-        ("group_waiting_write_bytes", "Bytes of those writes", |group| {
-            group.queues.write_bytes as f64
-        }),
-        ("group_waiting_reads", "Reads that wait for their confirmation", |group| {
-            group.queues.reads as f64
-        }),
-        ("group_waiting_persists", "Writes of the log that are not durable yet", |group| {
-            group.queues.persist as f64
-        }),
-        ("group_idle_seconds", "Time since something of the group last happened here", |group| {
-            group.idle_seconds
-        }),
-    ];
-    for (name, help, of) in gauges {
-        many(registry, Kind::Gauge, (name, help), groups, |group| {
-            (vec![("group", group.id.to_string())], of(group))
-        });
-    }
-    let liars: Vec<_> = groups
-        .iter()
-        .flat_map(|group| group.equivocations.iter().map(|it| (group.id, it.member)))
-        .collect();
-    let about = ("group_equivocation", "1 for a member that is proved to lie");
-    many(registry, Kind::Gauge, about, &liars, |(group, member)| {
-        (vec![("group", group.to_string()), ("member", member.to_string())], 1.0)
-    });
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Registry, StorageStats, groups, storage};
-    use roadstead_base::api_types::{Equivocation, GroupStatus, Queues};
+    use super::{Registry, StorageStats, storage};
     use std::time::Duration;
-
-    #[test]
-    fn a_member_that_equivocates_is_named() {
-        let group: GroupStatus = serde_json::from_value(serde_json::json!({
-            "id": 1, "generation": 1, "incarnation": "", "service": "kv", "members": [1, 2, 3, 4],
-            "consensus_protocol": "pbft", "state": "running", "role": "follower", "epoch": 7,
-            "first": 1, "last": 9, "commit": 9, "applied": 9, "snapshot": 0, "progress": [],
-            "queues": Queues::default(), "idle_seconds": 0.5,
-        }))
-        .unwrap();
-        let (signed, signatures) = Default::default();
-        let equivocations = vec![Equivocation { member: 3, view: 7, signed, signatures }];
-        let (mut registry, mut text) = (Registry::default(), String::new());
-        groups(&mut registry, &[GroupStatus { equivocations, ..group }]);
-        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-        assert!(text.contains(r#"group_equivocation{group="1",member="3"} 1"#), "{text}");
-    }
 
     #[test]
     fn the_totals_of_syncs_have_the_values_of_the_histogram_and_families_of_their_own() {

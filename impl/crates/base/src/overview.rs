@@ -1,0 +1,184 @@
+//! The JSON of `GET /v1/cluster`: the whole cluster as one node finds it. The console and
+//! `roadstead top` show it. Fields are only ever added. Of a group, what is 0 or false is left out.
+
+use serde::{Deserialize, Serialize};
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Answer of `GET /v1/cluster`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Overview {
+    /// The node that answers.
+    pub node: u32,
+    /// How often to ask at most, so that it costs the nodes little.
+    pub interval_seconds: f64,
+    /// The worst of all groups; at best `degraded` while there are problems.
+    pub health: Health,
+    /// What is wrong, the worst first.
+    pub problems: Vec<Problem>,
+    /// Ascending by id.
+    pub nodes: Vec<NodeRow>,
+    /// Ascending by id.
+    pub groups: Vec<GroupRow>,
+    /// The newest first.
+    pub events: Vec<EventRow>,
+}
+
+/// How a group or a cluster is, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Health {
+    /// All members take part.
+    #[default]
+    Ok,
+    /// It takes writes, but a member is missing or behind.
+    Degraded,
+    /// No member has answered, though some are connected.
+    Unknown,
+    /// It takes no writes.
+    Unavailable,
+}
+
+impl Health {
+    /// The name in JSON and texts.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Degraded => "degraded",
+            Self::Unknown => "unknown",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+/// Something that an operator should look at.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Problem {
+    /// Whether clients fail, or data is in danger.
+    pub critical: bool,
+    /// What is wrong.
+    pub text: String,
+    /// What to do.
+    pub advice: String,
+    /// The first of the groups that it is about.
+    pub groups: Vec<i32>,
+}
+
+/// Whether a node has answered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeState {
+    /// It has.
+    #[default]
+    Up,
+    /// It has not, but some node is connected with it.
+    Unknown,
+    /// No node that has answered is connected with it.
+    Down,
+}
+
+/// A node. Unless it is up, the figures are those of its last answer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "docs/reference/admin-api.md has the fields")]
+pub struct NodeRow {
+    pub id: u32,
+    pub addr: String,
+    pub state: NodeState,
+    /// Why it is not up.
+    pub reason: Option<String>,
+    /// Of its last answer; `None`: there is none, and the figures mean nothing.
+    pub age_seconds: Option<f64>,
+    pub zone: Option<String>,
+    pub version: String,
+    pub uptime_seconds: f64,
+    pub groups: u64,
+    pub leading: u64,
+    pub writes_per_second: f32,
+    pub reads_per_second: f32,
+    pub disk_bytes: u64,
+    pub disk_free_bytes: u64,
+    pub sync_seconds_p50: f64,
+    pub sync_seconds_p99: f64,
+}
+
+/// A group, as its members that have answered show it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[allow(missing_docs, reason = "docs/reference/admin-api.md has the fields")]
+pub struct GroupRow {
+    pub id: i32,
+    pub health: Health,
+    pub leader: Option<u32>,
+    /// The voters.
+    pub members: Vec<u32>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub writes_per_second: f32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub reads_per_second: f32,
+    /// Mean time of those requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub latency_seconds: f32,
+    /// Committed entries that the slowest member has not applied.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lag: u64,
+    #[serde(skip_serializing_if = "is_default")]
+    pub keys: u64,
+    #[serde(skip_serializing_if = "is_default")]
+    pub bytes: u64,
+    /// No member has answered, so this is from an earlier answer.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stale: bool,
+}
+
+/// Something that has happened on a node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EventRow {
+    /// How long ago.
+    pub age_seconds: f64,
+    /// Where.
+    pub node: u32,
+    /// `start`, `peer`, `leader`, `members` or `alarm`.
+    pub kind: String,
+    /// In words.
+    pub text: String,
+    /// The first of the groups that it is about.
+    pub groups: Vec<i32>,
+}
+
+/// Answer of `GET /v1/cluster/groups/ID`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[allow(missing_docs, reason = "docs/reference/admin-api.md has the fields")]
+pub struct GroupDetail {
+    #[serde(flatten)]
+    pub row: GroupRow,
+    pub service: String,
+    pub consensus_protocol: &'static str,
+    pub generation: u64,
+    pub epoch: u64,
+    pub commit: u64,
+    /// Voters, then learners.
+    pub replicas: Vec<ReplicaRow>,
+}
+
+/// A member of a group. Without its answer it has no figures.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[allow(missing_docs, reason = "docs/reference/admin-api.md has the fields")]
+pub struct ReplicaRow {
+    pub node: u32,
+    /// `leader`, `follower` or `learner`.
+    pub role: &'static str,
+    /// `running`, `down`, `unknown`, `absent`, or why it applies nothing new.
+    pub state: &'static str,
+    /// What is wrong with it, and what to do.
+    pub reason: Option<String>,
+    pub epoch: Option<u64>,
+    pub commit: Option<u64>,
+    pub applied: Option<u64>,
+    pub lag: Option<u64>,
+}

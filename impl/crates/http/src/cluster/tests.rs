@@ -1,0 +1,107 @@
+use super::merge::{Heard, Said, believe_other_links, keep_earlier_answers, overview};
+use roadstead_base::overview::{Health, NodeState};
+use roadstead_node::NodeReport;
+use roadstead_shard::{Summary, Trouble};
+use std::time::Instant;
+
+fn member(id: i32, voters: &[u32], leader: u32) -> Summary {
+    let (voters, leader) = (voters.to_vec(), Some(leader));
+    Summary { id, voters, leader, epoch: 2, commit: 9, applied: 9, ..Summary::default() }
+}
+
+fn up(id: u32, groups: Vec<Summary>) -> Heard {
+    let said = Said { at: Instant::now(), node: NodeReport::default(), groups };
+    Heard { id, addr: format!("n{id}:1"), state: NodeState::Up, reason: None, said: Some(said) }
+}
+
+fn down(id: u32) -> Heard {
+    Heard { state: NodeState::Down, said: None, ..up(id, Vec::new()) }
+}
+
+fn three() -> Vec<Heard> {
+    Vec::from_iter((1..=3).map(|id| up(id, vec![member(7, &[1, 2, 3], 1)])))
+}
+
+fn on(nodes: &mut [Heard], node: usize) -> &mut Summary {
+    &mut nodes[node - 1].said.as_mut().unwrap().groups[0]
+}
+
+#[test]
+fn each_fault_has_its_health_and_is_told_once() {
+    type Fault = fn(&mut Vec<Heard>);
+    let cases: [(Fault, Health, &[&str]); 9] = [
+        (|_| {}, Health::Ok, &[]),
+        (
+            |it| it[2] = down(3),
+            Health::Degraded,
+            &["node 3 at n3:1 is down", "a member is down in group 7"],
+        ),
+        (
+            |it| it[0] = down(1),
+            Health::Unavailable,
+            &["no leader in group 7", "node 1 at n1:1 is down"],
+        ),
+        (|it| on(it, 1).leader = None, Health::Unavailable, &["no leader in group 7"]),
+        (
+            |it| on(it, 1).lacks_space = true,
+            Health::Unavailable,
+            &["full disks stop the writes of group 7"],
+        ),
+        (
+            |it| on(it, 2).trouble = Some(Trouble::Lag),
+            Health::Degraded,
+            &["node 2 applies nothing new in group 7"],
+        ),
+        (|it| it[1] = up(2, Vec::new()), Health::Degraded, &["node 2 lacks its copy of group 7"]),
+        (|it| on(it, 2).incarnation = 5, Health::Degraded, &["node 2 lacks its copy of group 7"]),
+        (
+            |it| (it[1], on(it, 3).trouble) = (down(2), Some(Trouble::Failed)),
+            Health::Unavailable,
+            &["no quorum in group 7", "node 2 at n2:1 is down"],
+        ),
+    ];
+    for (fault, health, problems) in cases {
+        let mut nodes = three();
+        fault(&mut nodes);
+        let view = overview(1, &nodes);
+        assert_eq!(Vec::from_iter(view.problems.iter().map(|it| &it.text)), problems);
+        assert_eq!((view.health, view.groups[0].health), (health, health), "{problems:?}");
+    }
+}
+
+#[test]
+fn rates_add_up_and_the_slowest_member_gives_the_lag() {
+    let mut nodes = three();
+    let writes = &mut on(&mut nodes, 1).writes;
+    (writes.per_second, writes.mean_seconds) = (100.0, 0.5);
+    let reads = &mut on(&mut nodes, 2).reads;
+    (reads.per_second, reads.mean_seconds) = (300.0, 0.1);
+    (on(&mut nodes, 3).commit, on(&mut nodes, 3).applied) = (5, 4);
+    let row = overview(1, &nodes).groups.remove(0);
+    assert_eq!((row.writes_per_second, row.reads_per_second, row.lag), (100.0, 300.0, 5));
+    assert!((row.latency_seconds - 0.2).abs() < 1e-6, "{row:?}");
+}
+
+#[test]
+fn old_data_is_shown_as_old_and_brings_no_group_back() {
+    let alone_and_removed = vec![member(8, &[3], 3), member(9, &[1, 3], 3)];
+    let before = vec![up(1, Vec::new()), up(3, alone_and_removed)];
+    let mut nodes = vec![up(1, Vec::new()), down(3)];
+    keep_earlier_answers(&mut nodes, before);
+    let view = overview(1, &nodes);
+    let groups =
+        Vec::from_iter(view.groups.iter().map(|it| (it.id, it.health, it.leader, it.stale)));
+    assert_eq!(groups, [(8, Health::Unavailable, None, true)]);
+    assert_eq!((view.nodes[1].state, view.nodes[1].groups), (NodeState::Down, 2));
+}
+
+#[test]
+fn a_node_that_others_reach_is_not_down() {
+    let mut nodes = three();
+    nodes[0] = down(1);
+    nodes[2].said.as_mut().unwrap().node.connected = vec![1, 2];
+    believe_other_links(&mut nodes);
+    let view = overview(2, &nodes);
+    assert_eq!((view.nodes[0].state, view.groups[0].leader), (NodeState::Unknown, Some(1)));
+    assert_eq!((view.health, view.groups[0].health), (Health::Degraded, Health::Ok));
+}

@@ -1,0 +1,69 @@
+//! Serves the console's files at `/ui`. They are part of the program, so the console needs no
+//! network. It reads `GET /v1/cluster`, and changes nothing.
+
+use super::refusal::Refusal;
+use axum::{
+    Router,
+    extract::Path,
+    http::header,
+    response::{IntoResponse, Redirect, Response},
+    routing::get,
+};
+
+macro_rules! files {
+    ($($name:literal),+ $(,)?) => { [$(($name, include_str!(concat!("files/", $name)))),+] };
+}
+
+const FILES: &[(&str, &str)] = &files![
+    "console.css",
+    "dom.js",
+    "events.js",
+    "format.js",
+    "group.js",
+    "groups.js",
+    "heatmap.js",
+    "index.html",
+    "main.js",
+    "nodes.js",
+    "plots.js",
+    "poll.js",
+    "samples.js",
+    "scales.js",
+    "search.js",
+    "summary.js",
+    "theme.css",
+    "theme.js",
+    "uPlot.iife.min.js",
+    "uPlot.min.css",
+];
+
+/// Whatever a name or an error text holds, the page runs and loads only these files.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
+                      img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    Router::new()
+        // Relative, like all addresses in the page, so that a proxy may put a path before them.
+        .route("/ui", get(async || Redirect::temporary("ui/")))
+        .route("/ui/", get(async || file("index.html")))
+        .route("/ui/{id}", get(async |Path(name): Path<String>| file(&name)))
+}
+
+fn file(name: &str) -> Response {
+    let Some((_, text)) = FILES.iter().find(|(known, _)| *known == name) else {
+        return Refusal::NoPath.into_response();
+    };
+    let content_type = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        _ => "text/javascript; charset=utf-8",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The files change with an upgrade, and keep their names.
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    (headers, *text).into_response()
+}

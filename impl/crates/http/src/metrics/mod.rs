@@ -1,0 +1,87 @@
+//! Renders metrics in the OpenMetrics text format at scrape time. Each value is read from the
+//! component that owns it, so nothing is counted twice.
+//!
+//! Names carry their unit. A counter's name ends in `_total`, which the encoder adds.
+
+mod encode;
+mod etcd;
+mod etcd_meter;
+mod groups;
+mod node;
+
+pub use etcd_meter::{EtcdMeter, Method};
+
+use super::{error::ApiError, process::Process, routes::Admin};
+use axum::{
+    extract::{RawQuery, State},
+    http::header,
+    response::IntoResponse,
+};
+use encode::{Kind, one};
+use prometheus_client::registry::Registry;
+use roadstead_base::api_types::ErrorCode;
+use roadstead_spec::GroupId;
+
+const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// `GET /metrics`.
+pub(super) async fn exposition(
+    State(Admin { handle, etcd: meter, .. }): State<Admin>,
+    RawQuery(query): RawQuery,
+) -> Result<impl IntoResponse, ApiError> {
+    let room = room(query.as_deref().unwrap_or_default())?;
+    if let Some(meter) = &meter {
+        meter.probe(&handle).await;
+    }
+    let summaries = handle.summaries(None).await.map_err(|_| ApiError::ending())?;
+    let report = handle.node_report(None).await.map_err(|_| ApiError::ending())?;
+    let chosen = groups::choose(summaries.iter().collect(), room.min(summaries.len()));
+    let ids = chosen.iter().filter_map(|it| GroupId::new(it.id)).collect();
+    let observation = handle.observe_some(ids).await.ok_or_else(ApiError::ending)?;
+    let (alarms, conditions) = (handle.named_alarms().await, handle.conditions());
+    let default = match conditions.default_group() {
+        Some(group) => handle.group(group).await,
+        None => None,
+    };
+
+    let (mut all, id) = (Registry::default(), observation.status.node);
+    // What /proc says comes from memory.
+    Process::read().iter().for_each(|process| node::of_process(&mut all, process));
+    if let Some(meter) = &meter {
+        etcd::server(&mut all, meter, &observation);
+        etcd::calls(&mut all, meter);
+        let summary = default.as_ref().and_then(|it| summaries.iter().find(|of| of.id == it.id));
+        etcd::size(&mut all, meter, &observation, summary);
+        default.iter().for_each(|group| etcd::member(&mut all, group, &conditions));
+    }
+    let registry = all.sub_registry_with_prefix("roadstead");
+    node::node(registry, &observation);
+    node::identity(registry, id, &report);
+    node::alarms(registry, &observation, &alarms);
+    node::troubles(registry, &conditions);
+    node::peers(registry, &observation);
+    node::storage(registry, &observation.storage);
+    groups::totals(registry, id, &summaries, chosen.len());
+    groups::statuses(registry, &observation.groups, chosen.len() == summaries.len());
+    groups::loads(registry, &chosen);
+    if let Some(age) = handle.backup_age() {
+        let help = "Age of the schedule's last good backup; without one, time since the start";
+        one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());
+    }
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &all)
+        .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
+    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text))
+}
+
+/// How many groups a query asks for. Scrapers may add parameters of their own.
+fn room(query: &str) -> Result<usize, ApiError> {
+    match query.split('&').find_map(|part| part.strip_prefix("groups=")) {
+        None => Ok(groups::GROUPS_MAX),
+        Some("all") => Ok(usize::MAX),
+        Some(count) => count.parse().map_err(|_| {
+            ApiError::new(ErrorCode::BadRequest, format!("groups={count:?} is no number of groups"))
+                .with_hint("for example /metrics?groups=100, or /metrics?groups=all")
+        }),
+    }
+}

@@ -1,0 +1,283 @@
+//! Surveys: a node says how it and its members are, to its own handlers and to its peers. So any
+//! node can show the whole cluster. Questions and answers are postcard (docs/reference/wire.md).
+
+use super::{
+    event_loop::EventLoop,
+    events::Events,
+    handle::{Command, Handle},
+};
+use bytes::Bytes;
+use roadstead_base::{
+    api_types::NamedAlarm,
+    histogram::{Counts, quantile},
+    overview::EventRow,
+    response::{Rejection, Response},
+};
+use roadstead_net::{
+    port::LinkState,
+    tls::{Expiry, NodeTls},
+};
+use roadstead_shard::{Millis, Operation, Summary};
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::body::{Consistency, Relay, RelayKind},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::time::Duration;
+
+/// How long a peer may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Pages that are taken from one node: a million groups. A peer that lies could go on for long.
+const PAGES_MAX: usize = 500;
+/// Time between two looks at the alarms.
+const LOOK_MS: u64 = 500;
+/// Times of syncs are those of the current window of this length and the one before.
+const SYNC_WINDOW_MS: u64 = 30_000;
+
+/// Variants are only ever added at the end.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Question {
+    Ping,
+    Node,
+    Groups { from: i32 },
+    Group(i32),
+}
+
+/// What a node says of itself.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct NodeReport {
+    /// Of the program.
+    pub version: String,
+    /// Of its configuration.
+    pub zone: Option<String>,
+    /// Since it began.
+    pub uptime_seconds: f64,
+    /// The peers that it is connected with.
+    pub connected: Vec<u32>,
+    /// Size of the data folder's disk.
+    pub disk_bytes: u64,
+    /// Of it, free.
+    pub disk_free_bytes: u64,
+    /// With fewer free bytes writes are refused.
+    pub reserve_bytes: u64,
+    /// p50 and p99 of the syncs of the last 30 to 60 seconds.
+    pub sync_seconds: [f64; 2],
+    /// When the first of its certificates ends, and the first of their authorities, in Unix time.
+    pub certificates_end: [Option<u64>; 2],
+    /// Those that last.
+    pub alarms: Vec<AlarmReport>,
+    /// The newest first.
+    pub events: Vec<EventRow>,
+}
+
+/// An alarm of either kind: see [`NamedAlarm`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AlarmReport {
+    /// What it is.
+    pub kind: String,
+    /// The node that it is about.
+    pub node: u32,
+    /// The group that it is about.
+    pub group: Option<i32>,
+    /// In words, with what to do.
+    pub reason: String,
+}
+
+/// What a node says of one member.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MemberReport {
+    /// Its numbers.
+    pub summary: Summary,
+    /// What it replicates.
+    pub service: String,
+    /// Why it takes no writes just now, and what to do.
+    pub unavailable: Option<String>,
+}
+
+/// Why a survey has no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoReport {
+    /// The peer is not connected, or its release has no surveys.
+    NotAsked,
+    /// No answer came in time, or none that can be read.
+    Unanswered,
+}
+
+/// Each takes the peer that is asked; `None` is this node.
+impl Handle {
+    /// Asks for nothing, to measure the round trip.
+    #[doc(hidden)]
+    pub async fn ping(&self, peer: NodeId) -> Result<(), NoReport> {
+        self.survey(Some(peer), Question::Ping).await
+    }
+
+    /// How a node is.
+    #[doc(hidden)]
+    pub async fn node_report(&self, peer: Option<NodeId>) -> Result<NodeReport, NoReport> {
+        self.survey(peer, Question::Node).await
+    }
+
+    /// How its member of a group is, if it has one.
+    #[doc(hidden)]
+    pub async fn member_report(
+        &self,
+        peer: Option<NodeId>,
+        group: GroupId,
+    ) -> Result<Option<MemberReport>, NoReport> {
+        self.survey(peer, Question::Group(group.get())).await
+    }
+
+    /// All its members, ascending. Each page takes a turn of its own.
+    #[doc(hidden)]
+    pub async fn summaries(&self, peer: Option<NodeId>) -> Result<Vec<Summary>, NoReport> {
+        let (mut all, mut from) = (Vec::new(), 0);
+        for _ in 0..PAGES_MAX {
+            let (page, next): (Vec<Summary>, _) =
+                self.survey(peer, Question::Groups { from }).await?;
+            all.extend(page);
+            match next {
+                Some(next) if next > from => from = next,
+                Some(_) => break,
+                None => return Ok(all),
+            }
+        }
+        Err(NoReport::Unanswered)
+    }
+
+    async fn survey<T: DeserializeOwned>(
+        &self,
+        peer: Option<NodeId>,
+        question: Question,
+    ) -> Result<T, NoReport> {
+        let answer = match peer {
+            None => self.ask(|reply| Command::Survey { question, reply }).await.flatten(),
+            Some(peer) => {
+                let bytes = encode(&question).unwrap_or_default();
+                let query = Operation::Query { bytes, consistency: Consistency::Stale };
+                match self.ask_peer(peer, RelayKind::Survey, Relay::USERS, query, TIMEOUT).await {
+                    Response::Answered { answer, .. } => Some(answer),
+                    Response::Rejected(Rejection::NoSuchGroup) => return Err(NoReport::NotAsked),
+                    _ => None,
+                }
+            }
+        };
+        answer.and_then(|it| postcard::from_bytes(&it).ok()).ok_or(NoReport::Unanswered)
+    }
+}
+
+/// What the event loop keeps only for surveys.
+#[derive(Debug, Default)]
+pub(crate) struct Surveyed {
+    pub(crate) zone: Option<String>,
+    /// Of all addresses.
+    pub(crate) certificates: Vec<NodeTls>,
+    pub(crate) events: Events,
+    looked: u64,
+    /// The histogram of syncs when the last window began, and when this one did.
+    sync_marks: [Counts; 2],
+}
+
+impl Surveyed {
+    pub(crate) fn new(zone: Option<String>, certificates: Vec<NodeTls>) -> Self {
+        Self { zone, certificates, ..Self::default() }
+    }
+}
+
+impl EventLoop {
+    /// After each turn. Returns whether it has answered a peer, which takes another turn.
+    pub(super) fn serve_surveys(&mut self, now: Millis) -> bool {
+        for (group, members) in self.parts.shard.take_changed_members() {
+            let text = || format!("changed the members of group {group} to {members}");
+            self.parts.surveyed.events.note_group(now, super::events::Kind::Members, group, text);
+        }
+        if now.0 >= self.parts.surveyed.looked + LOOK_MS {
+            self.look(now);
+        }
+        let surveys = self.parts.shard.take_surveys();
+        for (reply, question) in &surveys {
+            let answer = postcard::from_bytes(question).ok().and_then(|it| self.answer(it));
+            self.parts.shard.answer_survey(*reply, answer);
+        }
+        !surveys.is_empty()
+    }
+
+    fn look(&mut self, now: Millis) {
+        let raised = self.alarm_reports().into_iter().map(|alarm| alarm.kind).collect();
+        let surveyed = &mut self.parts.surveyed;
+        surveyed.events.set_alarms(now, raised);
+        if now.0 / SYNC_WINDOW_MS > surveyed.looked / SYNC_WINDOW_MS {
+            let syncs = self.parts.durability.stats().syncs.counts();
+            surveyed.sync_marks = [surveyed.sync_marks[1], syncs];
+        }
+        surveyed.looked = now.0;
+    }
+
+    pub(super) fn answer(&self, question: Question) -> Option<Bytes> {
+        let shard = &self.parts.shard;
+        match question {
+            Question::Ping => encode(&()),
+            Question::Node => encode(&self.report()),
+            Question::Groups { from } => {
+                let (page, next) = shard.summaries(GroupId::new(from)?);
+                encode(&(page, next.map(GroupId::get)))
+            }
+            Question::Group(id) => {
+                let group = GroupId::new(id)?;
+                let found = shard.summary(group).zip(shard.status(group));
+                encode(&found.map(|(summary, status)| MemberReport {
+                    summary,
+                    service: status.service,
+                    unavailable: status.unavailable,
+                }))
+            }
+        }
+    }
+
+    fn report(&self) -> NodeReport {
+        let (parts, surveyed) = (&self.parts, &self.parts.surveyed);
+        let peers = parts.port.status().peers.into_iter();
+        let connected = peers.filter(|peer| matches!(peer.state, LinkState::Connected { .. }));
+        let disk = parts.space.as_ref().map(|watch| (watch.disk(), watch.reserve().bytes()));
+        let mut syncs = parts.durability.stats().syncs.counts();
+        syncs.iter_mut().zip(surveyed.sync_marks[0]).for_each(|(count, before)| *count -= before);
+        let first_end = |of: fn(Expiry) -> Option<Duration>| {
+            let ends = surveyed.certificates.iter().filter_map(|tls| of(tls.expiry()));
+            ends.min().map(|end| end.as_secs())
+        };
+        NodeReport {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            zone: surveyed.zone.clone(),
+            uptime_seconds: parts.started.elapsed().as_secs_f64(),
+            connected: connected.map(|peer| peer.node.0).collect(),
+            disk_bytes: disk.map_or(0, |(disk, _)| disk.total),
+            disk_free_bytes: disk.map_or(0, |(disk, _)| disk.free),
+            reserve_bytes: disk.map_or(0, |(_, reserve)| reserve),
+            sync_seconds: [0.5, 0.99].map(|share| quantile(&syncs, share)),
+            certificates_end: [first_end(|it| Some(it.own)), first_end(|it| it.authority)],
+            alarms: self.alarm_reports(),
+            events: surveyed.events.rows(parts.options.node, self.now()),
+        }
+    }
+
+    fn alarm_reports(&self) -> Vec<AlarmReport> {
+        let node = self.parts.options.node.0;
+        let own = self.alarms().into_iter().map(|alarm| AlarmReport {
+            kind: alarm.kind.name().to_owned(),
+            node,
+            group: None,
+            reason: alarm.reason,
+        });
+        let named = self.named_alarms().into_iter();
+        own.chain(named.map(|NamedAlarm { kind, node, group, reason, .. }| AlarmReport {
+            kind,
+            node,
+            group,
+            reason,
+        }))
+        .collect()
+    }
+}
+
+fn encode(value: &impl Serialize) -> Option<Bytes> {
+    postcard::to_allocvec(value).ok().map(Bytes::from)
+}

@@ -1,0 +1,115 @@
+//! A member in a few numbers. Unlike a status it has no text, so a node can tell about thousands of
+//! groups every few seconds.
+
+use super::{
+    LOOKS_MAX, Shard,
+    condition::Trouble,
+    intake::Intake,
+    meter::Load,
+    slot::{Phase, Slot},
+    timers::Millis,
+};
+use roadstead_spec::GroupId;
+use roadstead_store::Protocol;
+use serde::{Deserialize, Serialize};
+
+/// One member, as it sees itself. Peers get it in postcard, so its fields never change.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The group.
+    pub id: i32,
+    /// Its generation.
+    pub generation: u64,
+    /// Its incarnation.
+    pub incarnation: u64,
+    /// Whether its protocol is PBFT, and not Raft.
+    pub is_pbft: bool,
+    /// Who votes, ascending.
+    pub voters: Vec<u32>,
+    /// Who only gets the log, ascending.
+    pub learners: Vec<u32>,
+    /// The leader that this member knows.
+    pub leader: Option<u32>,
+    /// Raft's term, PBFT's view.
+    pub epoch: u64,
+    /// Last index known to be on a quorum.
+    pub commit: u64,
+    /// Last index that the state machine has.
+    pub applied: u64,
+    /// Why the member applies nothing new.
+    pub trouble: Option<Trouble>,
+    /// It leads, and refuses writes because disks run full.
+    pub lacks_space: bool,
+    /// It holds proof that a member lies.
+    pub has_liar: bool,
+    /// Writes that it has acknowledged.
+    pub writes: Load,
+    /// Queries that it has answered.
+    pub reads: Load,
+    /// What its state machine holds, if that tells it.
+    pub size: Option<Size>,
+}
+
+/// See [`roadstead_base::state_machine::SizeGauge`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Size {
+    /// Keys.
+    pub keys: u64,
+    /// Their bytes.
+    pub bytes: u64,
+}
+
+impl Summary {
+    /// Requests a second, lately.
+    pub fn per_second(&self) -> f32 {
+        self.writes.per_second + self.reads.per_second
+    }
+
+    /// Their mean time in seconds; 0 if there were none.
+    pub fn mean_seconds(&self) -> f32 {
+        let waited = |load: Load| load.per_second * load.mean_seconds;
+        (waited(self.writes) + waited(self.reads)) / self.per_second().max(f32::MIN_POSITIVE)
+    }
+
+    pub(crate) fn set_load(&mut self, intake: &Intake, now: Millis) {
+        (self.writes, self.reads) = (intake.written.load(now), intake.read.load(now));
+    }
+}
+
+impl Shard {
+    /// One member.
+    pub fn summary(&self, group: GroupId) -> Option<Summary> {
+        self.summarize(self.slot(group)?)
+    }
+
+    /// The members from this group on, as many as one turn has time for; and the group with which
+    /// the next page begins.
+    pub fn summaries(&self, from: GroupId) -> (Vec<Summary>, Option<GroupId>) {
+        let mut groups = self.registry.groups_from(from);
+        let slots = groups.by_ref().take(LOOKS_MAX).filter_map(|(_, local)| self.slot_at(*local));
+        let page = slots.filter_map(|slot| self.summarize(slot)).collect();
+        (page, groups.next().map(|(group, _)| group))
+    }
+
+    fn summarize(&self, slot: &Slot) -> Option<Summary> {
+        let (record, condition) = (&slot.record, slot.reported.filter(|_| !slot.is_removed())?);
+        let mut summary = Summary {
+            id: record.group.get(),
+            generation: record.generation,
+            incarnation: record.incarnation.0,
+            is_pbft: record.protocol == Protocol::Pbft,
+            leader: condition.leader.map(|leader| leader.0),
+            trouble: condition.trouble,
+            size: slot.size.as_ref().map(|it| Size { keys: it.keys(), bytes: it.bytes() }),
+            ..Summary::default()
+        };
+        if let Phase::Running(running) = &slot.phase {
+            summary.commit = running.member().extent().commit.0;
+            running.member().summarize(&mut summary, &self.ctx);
+        }
+        if summary.voters.is_empty() {
+            summary.voters = record.members.iter().map(|member| member.0).collect();
+        }
+        Some(summary)
+    }
+}
