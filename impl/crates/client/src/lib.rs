@@ -21,6 +21,7 @@
 //! # }
 //! ```
 
+mod discovery;
 mod kv;
 mod large;
 mod link;
@@ -88,10 +89,14 @@ pub struct GroupClient {
 impl Client {
     /// A client; it connects when the first request needs it to.
     pub fn new(options: ClientOptions) -> Self {
+        Self::with(options, Some(discovery::Discovery::default()))
+    }
+
+    fn with(options: ClientOptions, discovery: Option<discovery::Discovery>) -> Self {
         let units = (options.inflight_bytes_max / INFLIGHT_UNIT_BYTES)
             .clamp(1, Semaphore::MAX_PERMITS.min(u32::MAX as usize));
         let shared = Shared {
-            nodes: Nodes::new(options),
+            nodes: Nodes::new(options, discovery),
             inflight: Semaphore::new(units),
             inflight_max: units as u32,
         };

@@ -66,6 +66,17 @@ pub(super) enum NotBegun {
     Wire(WireError),
 }
 
+/// Who is to answer a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Purpose {
+    /// The group.
+    Request,
+    /// The node, with a token.
+    Login,
+    /// The node, with the addresses of all nodes.
+    Discover,
+}
+
 /// Requests under way on a version 0 connection, given up ones included.
 const LEGACY_WAITING_MAX: usize = 16 << 10;
 
@@ -163,7 +174,7 @@ impl Link {
         self: &Arc<Self>,
         group: GroupId,
         request: &ClientRequest<'_>,
-        is_login: bool,
+        purpose: Purpose,
     ) -> Result<InFlight, NotBegun> {
         let (sender, reply) = oneshot::channel();
         let mut state = self.lock();
@@ -181,12 +192,15 @@ impl Link {
         }
         Limits::default().check_entry(request.operation.bytes().len()).map_err(NotBegun::Wire)?;
         match self.version {
-            Version::Extended if is_login => request
-                .encode_login(Some(self.node), group, id, &mut state.out)
-                .map_err(NotBegun::Wire)?,
-            Version::Extended => request
-                .encode(Some(self.node), group, id, &mut state.out)
-                .map_err(NotBegun::Wire)?,
+            Version::Extended => {
+                let encode = match purpose {
+                    Purpose::Request => ClientRequest::encode,
+                    Purpose::Login => ClientRequest::encode_login,
+                    Purpose::Discover => ClientRequest::encode_discover,
+                };
+                encode(request, Some(self.node), group, id, &mut state.out)
+                    .map_err(NotBegun::Wire)?
+            }
             Version::Legacy => self.begin_legacy(&mut state, group, id, &request.operation)?,
         }
         let at = state.appended;

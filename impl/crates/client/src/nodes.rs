@@ -1,8 +1,8 @@
 //! The nodes that a client knows, its link to each, and who is believed to lead which group.
 
 use super::{
-    large::Large, link::Link, options::ClientOptions, outcome::NoLink, sessions::Sessions,
-    target::Target,
+    discovery::Discovery, large::Large, link::Link, options::ClientOptions, outcome::NoLink,
+    sessions::Sessions, target::Target,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_net::port::{Address, Stream, tune};
@@ -27,7 +27,7 @@ use tokio::{
 
 /// Addresses that are learned from answers, beside the configured ones; further ones are not
 /// followed.
-const LEARNED_MAX: usize = 64;
+const LEARNED_MAX: usize = 256;
 
 /// One address.
 #[derive(Debug)]
@@ -56,6 +56,8 @@ pub(super) struct Nodes {
     endpoints: RwLock<Vec<Arc<Endpoint>>>,
     groups: Mutex<HashMap<GroupId, Arc<OfGroup>>>,
     rng: Mutex<StdRng>,
+    /// `None`: the client stands for one node, and no other may answer in its place.
+    pub(super) discovery: Option<Discovery>,
 }
 
 /// Requests for one group that are under way at most. A node reads no more from a connection that
@@ -74,7 +76,7 @@ pub(super) struct OfGroup {
 }
 
 impl Nodes {
-    pub(super) fn new(options: ClientOptions) -> Self {
+    pub(super) fn new(options: ClientOptions, discovery: Option<Discovery>) -> Self {
         // The standard library's hash keys are random: enough for jitter and for nonces, which only
         // tell connections apart.
         let mut rng = StdRng::seed_from_u64(RandomState::new().hash_one(()));
@@ -94,6 +96,7 @@ impl Nodes {
             endpoints: RwLock::new(endpoints),
             groups: Mutex::default(),
             rng: Mutex::new(rng),
+            discovery,
         }
     }
 
@@ -140,7 +143,8 @@ impl Nodes {
         position != from
     }
 
-    fn position_of(&self, node: NodeId, address: &str) -> Option<usize> {
+    /// Of a node's address, which is learned if it is new.
+    pub(super) fn position_of(&self, node: NodeId, address: &str) -> Option<usize> {
         let mut endpoints = self.endpoints.write().unwrap_or_else(PoisonError::into_inner);
         let is_it = |endpoint: &Arc<Endpoint>| endpoint.node.load(Ordering::Relaxed) == node.0;
         let known = endpoints

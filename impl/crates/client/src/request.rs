@@ -5,7 +5,7 @@
 
 use super::{
     GroupClient,
-    link::{InFlight, Link, NotBegun, Reply},
+    link::{InFlight, Link, NotBegun, Purpose, Reply},
     nodes::Nodes,
     outcome::{Answer, Outcome, Rejected, Unknown},
     target::Target,
@@ -236,7 +236,14 @@ impl<'a> Attempts<'a> {
             reply = timeout_at(self.request.deadline, inflight.reply()).await;
         }
         match reply {
-            Ok(Reply::Answer(header, body)) => self.check(at, &header, &body),
+            Ok(Reply::Answer(header, body)) => {
+                let verdict = self.check(at, &header, &body);
+                if matches!(verdict, Err(Verdict::NotHere)) {
+                    let _ = timeout_at(self.request.deadline, self.nodes.discover(&link)).await;
+                    self.nodes.rotate(self.target, at);
+                }
+                verdict
+            }
             Ok(Reply::Legacy(header, body)) => self.check_legacy(at, &header, &body),
             Ok(Reply::Lost { sent: false, why }) => Err(self.leave(at, why)),
             Ok(Reply::Lost { sent: true, why }) => {
@@ -271,7 +278,7 @@ impl<'a> Attempts<'a> {
         link.begin(
             self.request.group,
             &ClientRequest { timeout_ms, operation: self.request.operation },
-            self.request.is_login,
+            if self.request.is_login { Purpose::Login } else { Purpose::Request },
         )
     }
 
@@ -368,10 +375,7 @@ impl<'a> Attempts<'a> {
             }
             Rejection::Unnumbered => Ok(End::Unnumbered),
             Rejection::Busy => Err(Verdict::Again("the node is busy".to_owned())),
-            Rejection::NoSuchGroup => {
-                self.nodes.rotate(self.target, at);
-                Err(Verdict::NotHere)
-            }
+            Rejection::NoSuchGroup => Err(Verdict::NotHere),
             Rejection::PeerIsLegacy(why) => {
                 self.nodes.rotate(self.target, at);
                 Err(Verdict::Legacy(why.to_owned()))

@@ -58,8 +58,11 @@ impl VerifyingClient {
     /// It connects when a request needs it to. The endpoints of `options` are not used.
     pub fn new(group: GroupId, members: Members, options: &ClientOptions) -> Self {
         let client = |(address, _): &(String, _)| {
-            Client::new(ClientOptions { endpoints: vec![address.clone()], ..options.clone() })
-                .group(group)
+            Client::with(
+                ClientOptions { endpoints: vec![address.clone()], ..options.clone() },
+                None,
+            )
+            .group(group)
         };
         Self(Arc::new(Shared {
             group,

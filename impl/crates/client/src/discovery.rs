@@ -1,0 +1,52 @@
+//! Learns the addresses of all nodes from one that lacks a group, so that one endpoint is enough.
+
+use super::{
+    link::{Link, Purpose, Reply},
+    nodes::Nodes,
+};
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::body::{ClientRequest, ClientResponse, Consistency, FEATURE_DISCOVERY, Operation},
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout},
+};
+
+/// So long the addresses count as new, and so long a node may take to give them.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// When a client last got the addresses. Locked while it asks, so that many requests ask once.
+#[derive(Debug, Default)]
+pub(super) struct Discovery {
+    last: Mutex<Option<Instant>>,
+}
+
+impl Nodes {
+    pub(super) async fn discover(&self, link: &Arc<Link>) {
+        let Some(discovery) = &self.discovery else { return };
+        let mut last = discovery.last.lock().await;
+        if last.is_some_and(|at| at.elapsed() < INTERVAL) {
+            return;
+        }
+        let Ok(Some(nodes)) = timeout(INTERVAL, addresses(link)).await else { return };
+        *last = Some(Instant::now());
+        for (node, address) in nodes {
+            self.position_of(NodeId(node), &address);
+        }
+    }
+}
+
+/// `None` from a node of an earlier release.
+async fn addresses(link: &Arc<Link>) -> Option<Vec<(u32, String)>> {
+    link.require(FEATURE_DISCOVERY).ok()?;
+    let operation = Operation::Query { bytes: &[], consistency: Consistency::Stale };
+    let request = ClientRequest { timeout_ms: INTERVAL.as_millis() as u32, operation };
+    let mut asked = link.begin(GroupId::DEFAULT, &request, Purpose::Discover).ok()?;
+    let Reply::Answer(header, body) = asked.reply().await else { return None };
+    match ClientResponse::decode(&header, &body).ok()? {
+        ClientResponse::QueryResult { bytes, .. } => postcard::from_bytes(bytes).ok(),
+        _ => None,
+    }
+}
