@@ -307,7 +307,8 @@ fn a_group_is_removed_only_with_yes() {
     let gone = roadstead(&nodes[0], &["group", "remove", "9", "--yes"]);
     assert_eq!(gone.status.code(), Some(1));
     assert!(
-        String::from_utf8_lossy(&gone.stderr).contains("node 1 has no group 9\nhint: the hint"),
+        String::from_utf8_lossy(&gone.stderr)
+            .contains("node 1 has no group 9, nor on another one that answers\nhint: the hint"),
         "{gone:?}"
     );
 }

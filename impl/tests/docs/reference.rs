@@ -81,7 +81,10 @@ async fn metrics_are_those_of_a_node() {
     let words = expressions.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
     for name in words.filter(|it| it.starts_with("roadstead_") || it.starts_with("process_")) {
         let family = format!("`{}`", name.trim_end_matches("_bucket"));
-        assert!(listed.iter().any(|row| row[0] == family), "packaging/monitoring: no metric {name}");
+        assert!(
+            listed.iter().any(|row| row[0] == family),
+            "packaging/monitoring: no metric {name}"
+        );
     }
 }
 

@@ -28,6 +28,23 @@ pub(super) struct NodeAnswer {
     pub(super) answer: Result<(StatusAnswer, Vec<GroupStatus>), AdminError>,
 }
 
+/// Asks the endpoints, and then the further nodes that they name.
+pub(super) async fn ask_cluster(admin: &Admin, endpoints: &[HostPort]) -> Vec<NodeAnswer> {
+    let mut answers = ask_all(admin, endpoints).await;
+    let known =
+        answers.iter().filter_map(|it| Some((&it.endpoint, &it.answer.as_ref().ok()?.0.status)));
+    let known = Vec::from_iter(known);
+    // It may be a server of NuRaft, which knows no HTTP.
+    let is_legacy = |node: u32| {
+        known.iter().any(|(_, it)| peer(it, node).is_some_and(|it| it.header_version == Some(0)))
+    };
+    let further = super::nodes::others(admin, &known).await.into_iter();
+    let further = further.filter(|(node, at)| !endpoints.contains(at) && !is_legacy(*node));
+    let further = Vec::from_iter(further.map(|(_, address)| address));
+    answers.extend(ask_all(admin, &further).await);
+    answers
+}
+
 /// Asks all endpoints at once; the answers are in the order of the endpoints.
 pub(super) async fn ask_all(admin: &Admin, endpoints: &[HostPort]) -> Vec<NodeAnswer> {
     let mut questions = JoinSet::new();

@@ -26,14 +26,17 @@ mod log;
 mod logging;
 mod members;
 mod node;
-mod nodes;
+mod placement;
 mod repair;
 mod status;
+mod top;
 
 use clap::{Parser, Subcommand};
 use output::Output;
 use roadstead_bench as bench;
-use roadstead_command::{admin, block_on, endpoints, failure, output, service, signals, wallet};
+use roadstead_command::{
+    admin, block_on, endpoints, failure, nodes, output, service, signals, wallet,
+};
 use roadstead_store::format::FORMAT;
 use std::{process::ExitCode, sync::LazyLock};
 
@@ -46,6 +49,7 @@ Examples:
   roadstead kv put hello world
   roadstead kv get hello
   roadstead status                             is there a leader, is a quorum alive, who is behind
+  roadstead top                                which groups are busy or slow
   roadstead node --config node.toml            one node of a real cluster
   roadstead group list --endpoints 10.0.0.1:7400
   roadstead backup save all.backup
@@ -81,6 +85,7 @@ enum Command {
     #[command(subcommand)]
     Config(config::Command),
     Status(status::Args),
+    Top(top::Args),
     Group(group::Args),
     Kv(kv::Args),
     /// Deploy and call contracts of a group
@@ -127,6 +132,7 @@ pub fn main(serve: node::Serve) -> ExitCode {
         Command::Backup(command) => backup::run(&command, output),
         Command::Man(args) => completions::man(&args),
         Command::Status(args) => status::run(&args, output),
+        Command::Top(args) => top::run(&args, output),
         Command::Group(args) => group::run(&args, output),
         Command::Kv(args) => kv::run(&args, output),
         #[cfg(feature = "evm")]

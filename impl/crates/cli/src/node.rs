@@ -24,7 +24,7 @@ Examples:
   roadstead node --config node.toml
   roadstead node --config node.toml --log json 2>> node.log";
 
-/// Run a node; or replace, drain or move one
+/// Run a node; or replace, remove, drain or move one
 #[derive(ClapArgs, Debug)]
 #[command(
     after_help = AFTER_HELP,

@@ -22,9 +22,9 @@ Examples:
   roadstead status --endpoints 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400
   roadstead status --all --json | jq '.groups[] | select(.leader == null)'
 
-One endpoint is enough for the groups that it has. A group is healthy if it takes writes,
+One endpoint is enough: the nodes that it names are asked, too. A group is healthy if it takes writes,
 and no members serve different data.
-Exit code 1: a group is not healthy, or an endpoint does not answer and no other has a group.
+Exit code 1: a group is not healthy, or a node does not answer and no other has a group.
 Exit code 0 does not say that all nodes run.";
 
 /// Groups up to which the table shows all, and members that are missing in more.
@@ -59,7 +59,8 @@ struct NodeReport {
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let admin = Admin::reader(&args.endpoints)?;
-    let answers = block_on(async { Ok(cluster::ask_all(&admin, &args.endpoints.nodes()).await) })?;
+    let answers =
+        block_on(async { Ok(cluster::ask_cluster(&admin, &args.endpoints.nodes()).await) })?;
     if answers.iter().all(|node| node.answer.is_err()) {
         let reasons: Vec<String> = answers
             .iter()

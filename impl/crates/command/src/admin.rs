@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use futures_util::{StreamExt, stream::FuturesUnordered};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     Method, Request, Response, StatusCode,
@@ -159,7 +160,7 @@ impl Admin {
     }
 
     /// `GET path` of the first endpoint that answers with success; else the last refusal, and the
-    /// reasons why endpoints did not answer.
+    /// reasons why nodes did not answer. A group that the endpoints lack is looked for on all nodes.
     pub async fn get_any<T: DeserializeOwned>(
         &self,
         options: &Endpoints,
@@ -174,6 +175,23 @@ impl Admin {
             }
         }
         let Some(mut refusal) = refusal else { return Err(options.nobody(&reasons)) };
+        if refusal.code() == Some(ErrorCode::NoSuchGroup) && path.starts_with("/v1/groups/") {
+            let (named, nodes) = (options.nodes(), super::nodes::addresses(self, options).await?);
+            let further = nodes.values().filter(|it| !named.contains(it));
+            let mut answers: FuturesUnordered<_> =
+                further.map(async |node| (node, self.get(node, path).await)).collect();
+            if let (AdminError::Refused { body, .. }, false) = (&mut refusal, answers.is_empty()) {
+                body.error += ", nor on another one that answers";
+            }
+            while let Some((node, answer)) = answers.next().await {
+                match answer {
+                    Ok(answer) => return Ok((node.clone(), answer)),
+                    Err(error) if error.code() == Some(ErrorCode::NoSuchGroup) => {}
+                    Err(error @ AdminError::Refused { .. }) => refusal = error,
+                    Err(error) => reasons.push(error.to_string()),
+                }
+            }
+        }
         if let AdminError::Refused { body, .. } = &mut refusal
             && !reasons.is_empty()
         {

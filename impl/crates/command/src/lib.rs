@@ -8,6 +8,7 @@ pub mod admin;
 pub mod connector;
 pub mod endpoints;
 pub mod failure;
+pub mod nodes;
 pub mod output;
 pub mod service;
 pub mod signals;

@@ -56,6 +56,7 @@ fn groups() -> Lines {
     keys_and_values(&mut session);
     session.run("status", "");
     session.run("group list", "");
+    session.run("top", "");
     session.run("log show", "");
     session.run_failing("log show", "--group 9");
     session.run("group add", "2 --members 1 --consensus-protocol raft");
@@ -83,6 +84,7 @@ fn groups() -> Lines {
     session.run("node replace", &format!("2 {new}"));
     cluster.node(2).kill();
     session.run("group balance", "--dry-run");
+    session.run("node remove", "2");
     session.run("node forget", "2");
     cluster.node(new).kill();
     cluster.node(3).kill();

@@ -89,6 +89,10 @@ impl Screen {
                 quoted(&place.log())
             ))?;
         }
+        if let Some(place) = self.places.first() {
+            let scheme = if self.tls.is_some() { "https" } else { "http" };
+            out.line(&format!("console: {scheme}://{}/ui", place.endpoint))?;
+        }
         if cfg!(debug_assertions) {
             out.line(
                 "this is a debug build, and many times slower; `cargo install --locked --path \

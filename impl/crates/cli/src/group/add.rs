@@ -1,6 +1,10 @@
 //! `roadstead group add`.
 
-use super::outcome::{Outcome, finish};
+use super::{
+    ids::Ids,
+    outcome::{Outcome, finish},
+    place,
+};
 use crate::{
     admin::{Admin, AdminError},
     block_on,
@@ -18,7 +22,12 @@ use roadstead_config::{GroupDraft, Protocol, read_genesis};
 use std::collections::BTreeMap;
 
 pub(super) const HELP: &str = "\
+With --replicas, the members of each group are put into different zones, and on the nodes that have \
+the fewest. If the command is
+interrupted, run it again.
+
 Examples:
+  roadstead group add 1..1000 --replicas 3
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft --generation 2     (9 was \
   removed before)
@@ -26,13 +35,21 @@ Examples:
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
-    /// The group's id, 0 to 2147483647
+    /// The group's id, 0 to 2147483647; or a range with both ends, such as 1..1000
     #[arg(allow_negative_numbers = true)]
-    id: i64,
+    id: Ids,
     /// Its members, by node id
-    #[arg(long, value_name = "NODE,…", required = true)]
+    #[arg(long, value_name = "NODE,…", required_unless_present = "replicas")]
     members: Vec<endpoints::List<u32>>,
-    /// "raft"; absent means "pbft", as in the configuration
+    /// Choose so many members for each group
+    #[arg(
+        long,
+        value_name = "COUNT",
+        conflicts_with = "members",
+        value_parser = clap::value_parser!(u8).range(1..)
+    )]
+    replicas: Option<u8>,
+    /// "raft"; absent means "pbft", as in the configuration, but "raft" with --replicas 1 to 3
     #[arg(long, value_name = "PROTOCOL")]
     consensus_protocol: Option<String>,
     /// What it replicates
@@ -49,28 +66,44 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let replicas = args.replicas.map(usize::from);
+    // So few members can only be meant for Raft.
+    let only_raft = replicas.filter(|count| Protocol::choose(None, *count).is_err());
     let spec = GroupSpec {
-        id: args.id,
+        id: args.id.first,
         generation: Some(args.generation),
         service: Some(args.service.clone()),
         members: endpoints::items(&args.members),
-        consensus_protocol: args.consensus_protocol.clone(),
+        consensus_protocol: args
+            .consensus_protocol
+            .clone()
+            .or_else(|| only_raft.map(|_| Protocol::Raft.name().to_owned())),
         genesis: args.genesis.clone().unwrap_or_default(),
         is_new: false,
     };
     // The nodes check it, too; but a slip should not cost a request to each of them.
-    GroupDraft::from(&spec).check().map_err(refuse)?;
+    let any = replicas.map(|count| Vec::from_iter(1..=count as u32));
+    let members = any.as_deref().unwrap_or(&spec.members);
+    for id in [args.id.first, args.id.last] {
+        GroupDraft { id, members, ..GroupDraft::from(&spec) }.check().map_err(refuse)?;
+    }
+    if replicas.is_some() || args.id.last > args.id.first {
+        return block_on(place::run(&args.writer, (args.id, &spec), members.len(), output));
+    }
     let admin = Admin::writer(&args.writer)?;
     let outcomes = block_on(async {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &spec.members)?;
         let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
         // The members of a pbft group never change, so it cannot have moved to a silent node.
-        let may_move = spec.consensus_protocol.as_deref() == Some("raft");
-        let is_new = (is_nowhere || !may_move) && is_new(&admin, &members, spec.id).await;
+        let is_new = (is_nowhere || !is_raft(&spec)) && is_new(&admin, &members, spec.id).await;
         Ok(add(&admin, &members, &GroupSpec { is_new, ..spec.clone() }).await)
     })?;
     finish(output, &format!("group {}", spec.id), outcomes)
+}
+
+pub(super) fn is_raft(spec: &GroupSpec) -> bool {
+    spec.consensus_protocol.as_deref().and_then(Protocol::parse) == Some(Protocol::Raft)
 }
 
 /// Adds a group on each of its members.
@@ -140,10 +173,7 @@ async fn refuse_if_elsewhere(
         output.warn_of_silent(&copies.silent, &format!("another group {id} there is not noticed"));
         return Ok(copies.silent.is_empty());
     };
-    Err(Failure::refused(format!(
-        "group {id} exists on node {node}; reach it with --endpoints {}, or choose another id",
-        nodes[node]
-    )))
+    Err(Failure::refused(format!("group {id} exists on node {node}; choose another id")))
 }
 
 /// Whether all members say that they do not have the group. Then none of them has anything to ask

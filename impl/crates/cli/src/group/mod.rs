@@ -5,7 +5,10 @@
 //! where, and may be repeated.
 
 mod add;
+mod ids;
+mod list;
 mod outcome;
+mod place;
 mod remove;
 
 pub(crate) use add::{add, refuse, same};
@@ -17,10 +20,10 @@ use super::{
     failure::Failure,
     members,
     nodes::{addresses, pick},
-    output::{Output, lines, table},
+    output::Output,
 };
 use clap::{Args as ClapArgs, Subcommand};
-use roadstead_base::api_types::{GroupList, GroupStatus, Led, NextLeader};
+use roadstead_base::api_types::{GroupStatus, Led, NextLeader};
 
 const LEAD_HELP: &str = "\
 The leader stops taking writes, brings the other member's log up to date, and lets it campaign at \
@@ -42,10 +45,10 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the groups of the first answering endpoint
+    /// List the groups of all nodes
     #[command(after_help = "Example:\n  roadstead group list --endpoints 10.0.0.1:7400")]
     List(List),
-    /// Add a group on all its members
+    /// Add groups on all their members
     #[command(after_help = add::HELP)]
     Add(add::Args),
     /// Remove a group, with its data, from all its members
@@ -54,7 +57,7 @@ enum Command {
     /// Have another member lead a group
     #[command(after_help = LEAD_HELP)]
     Lead(Lead),
-    Balance(members::leaders::Args),
+    Balance(members::moves::Balance),
     Members(members::group::Args),
     Recover(members::recover::Args),
     Digest(super::digest::Args),
@@ -80,11 +83,11 @@ struct List {
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     match &args.command {
-        Command::List(list) => run_list(list, output),
+        Command::List(args) => list::run(&args.endpoints, output),
         Command::Add(args) => add::run(args, output),
         Command::Remove(args) => remove::run(args, output),
         Command::Lead(lead) => run_lead(lead, output),
-        Command::Balance(args) => members::leaders::run(args, output),
+        Command::Balance(args) => members::moves::balance(args, output),
         Command::Members(args) => members::group::run(args, output),
         Command::Recover(args) => members::recover::run(args, output),
         Command::Digest(args) => super::digest::run(args, output),
@@ -107,33 +110,4 @@ fn run_lead(args: &Lead, output: Output) -> Result<(), Failure> {
         admin.post(&endpoint, &format!("{path}/lead"), &next).await.map_err(Failure::from)
     })?;
     output.value(&led, |led| format!("group {}: node {} leads\n", led.id, led.leader))
-}
-
-fn run_list(args: &List, output: Output) -> Result<(), Failure> {
-    let admin = Admin::reader(&args.endpoints)?;
-    let (_, list): (_, GroupList) = block_on(admin.get_any(&args.endpoints, "/v1/groups"))?;
-    output.value(&list, |list| {
-        let mut table = table(&[
-            ">GROUP",
-            ">GENERATION",
-            "SERVICE",
-            "PROTOCOL",
-            "MEMBERS",
-            "LEADER",
-            "ROLE HERE",
-        ]);
-        for group in &list.groups {
-            let members: Vec<String> = group.members.iter().map(ToString::to_string).collect();
-            table.add_row([
-                group.id.to_string(),
-                group.generation.to_string(),
-                group.service.clone(),
-                group.consensus_protocol.clone(),
-                members.join(","),
-                group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
-                format!("{:?}", group.role).to_lowercase(),
-            ]);
-        }
-        format!("{} groups on node {}\n{}", list.groups.len(), list.node, lines(&table))
-    })
 }

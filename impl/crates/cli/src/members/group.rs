@@ -64,7 +64,11 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
             change = edit(&seen, verb, &crate::endpoints::items(&args.nodes), args.learner)?;
             nodes.post(&seen, "members", &change).await?;
         }
-        if args.wait { nodes.wait(args.id, &change).await } else { nodes.group(args.id).await }
+        if args.wait {
+            nodes.wait(args.id, &change, &roadstead_command::terminal::report).await
+        } else {
+            nodes.group(args.id).await
+        }
     })?;
     output.value(&seen.status, |_| seen.progress())
 }
@@ -121,13 +125,7 @@ pub(super) fn edit(
         return no_member(*node);
     }
     if now.changing && change.goal() != now.goal() {
-        let hint = format!(
-            "wait for it with `roadstead group members {id} --wait`, or give it up with `cancel`"
-        );
-        return Err(Failure::unavailable(
-            format!("another change is under way; {}", seen.progress()),
-            hint,
-        ));
+        return Err(super::another_change(seen));
     }
     Ok(change)
 }

@@ -1,39 +1,37 @@
-//! `roadstead group balance` and `roadstead node drain`: even out leaders, or move them off a node.
+//! Evens out leaders, or moves them off a node.
 
-use super::{Nodes, Seen};
-use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
-use clap::Args as ClapArgs;
+use super::{Nodes, Seen, batch::Batch, moves::naming};
+use crate::{
+    failure::Failure,
+    output::Output,
+    placement::{Move, leaders},
+};
 use roadstead_base::api_types::{Led, NextLeader, Role};
 use roadstead_spec::{GroupId, balance::preference};
 
-/// Spread the leaders of Raft groups evenly over the nodes that answer
-#[derive(ClapArgs, Debug)]
-#[command(after_help = "Example:\n  roadstead group balance --dry-run")]
-pub(crate) struct Args {
-    /// Only say which leaders would move
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    writer: Writer,
+/// Transfers at a time. Each stops the writes of its group for some milliseconds.
+const TRANSFERS_MAX: usize = 16;
+
+pub(super) async fn balance(nodes: &Nodes, dry_run: bool, output: Output) -> Result<(), Failure> {
+    led(nodes, |_| true)?;
+    carry_out(nodes, &plan(nodes, |_| true), dry_run, output).await
 }
 
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    block_on(async {
-        let nodes = Nodes::find(&args.writer).await?;
-        output.warn_of_silent(&nodes.silent, "no leader moves to or from there");
-        let led = led(&nodes, |_| true)?.into_iter();
-        let moves = led.filter_map(|seen| Some((preferred(&nodes, &seen, None)?, seen)));
-        let moves: Vec<_> = moves.filter(|(to, seen)| *to != seen.node).collect();
-        carry_out(&nodes, &moves, args.dry_run, output).await
-    })
+/// Transfers of `these` groups that even out the leaders of all.
+pub(crate) fn plan(nodes: &Nodes, these: impl Fn(i32) -> bool) -> Vec<Move> {
+    let led = nodes.all().filter(|it| it.status.role == Role::Leader).map(|seen| {
+        let candidates = if these(seen.status.id) { candidates(nodes, &seen) } else { Vec::new() };
+        leaders::Led { id: seen.status.id, leader: seen.node, candidates }
+    });
+    leaders::balance(&Vec::from_iter(led))
 }
 
 pub(super) async fn drain(nodes: &Nodes, node: u32, output: Output) -> Result<(), Failure> {
     if !nodes.addresses.contains_key(&node) {
         return Err(Failure::refused(format!("node {node} does not answer")));
     }
-    let away = |seen: Seen| match preferred(nodes, &seen, Some(node)) {
-        Some(to) => Ok((to, seen)),
+    let away = |seen: Seen| match candidates(nodes, &seen).into_iter().find(|it| *it != node) {
+        Some(to) => Ok(Move { group: seen.status.id, from: node, to }),
         None => Err(Failure::refused(format!(
             "group {} has no other voter that answers",
             seen.status.id
@@ -51,27 +49,48 @@ fn led(nodes: &Nodes, these: impl Fn(u32) -> bool) -> Result<Vec<Seen>, Failure>
     Ok(led)
 }
 
-fn preferred(nodes: &Nodes, Seen { status, .. }: &Seen, except: Option<u32>) -> Option<u32> {
-    let order = preference(GroupId::new(status.id)?, &status.configuration.as_ref()?.goal().voters);
-    let can = |id: &u32| status.members.contains(id) && nodes.addresses.contains_key(id);
-    order.into_iter().map(|id| id.0).find(|id| can(id) && Some(*id) != except)
+/// The voters that can take over, the preferred one first. A PBFT group has none.
+fn candidates(nodes: &Nodes, seen: &Seen) -> Vec<u32> {
+    let status = &seen.status;
+    let Some((group, it)) = GroupId::new(status.id).zip(status.configuration.as_ref()) else {
+        return Vec::new();
+    };
+    let order = preference(group, &it.goal().voters).into_iter().map(|id| id.0);
+    order.filter(|id| status.members.contains(id) && nodes.runs(*id, seen)).collect()
 }
 
 async fn carry_out(
     nodes: &Nodes,
-    moves: &[(u32, Seen)],
+    moves: &[Move],
     dry_run: bool,
     output: Output,
 ) -> Result<(), Failure> {
-    for (to, seen) in moves {
-        if !dry_run {
-            nodes.post(seen, "lead", &NextLeader { to: *to }).await?;
-        }
-        let verb = if dry_run { "would lead" } else { "leads" };
-        let led = Led { id: seen.status.id, leader: *to };
-        output.value(&led, |led| {
-            format!("group {}: node {to} {verb} in place of node {}", led.id, seen.node)
-        })?;
+    if moves.is_empty() && !output.json {
+        return output.line("no leader has to move");
     }
-    if moves.is_empty() && !output.json { output.line("no leader has to move") } else { Ok(()) }
+    let verb = if dry_run { "would lead" } else { "leads" };
+    let show = |Move { group, from, to }| {
+        let text = |_: &_| format!("group {group}: node {to} {verb} in place of node {from}");
+        output.value(&Led { id: group, leader: to }, text)
+    };
+    if dry_run {
+        return moves.iter().copied().try_for_each(show);
+    }
+    transfer(nodes, moves, output, show).await
+}
+
+pub(crate) async fn transfer(
+    nodes: &Nodes,
+    moves: &[Move],
+    output: Output,
+    show: impl FnMut(Move) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let work = async |it: &Move| {
+        let (path, next) = (format!("/v1/groups/{}/lead", it.group), NextLeader { to: it.to });
+        let led = nodes.admin.post::<Led>(&nodes.addresses[&it.from], &path, &next).await;
+        led.map(|_| *it).map_err(|error| naming(it.group, error.into()))
+    };
+    let failed =
+        Batch::new(output, "moving leaders", TRANSFERS_MAX).run(moves.iter(), work, show).await?;
+    super::all_done(failed, || format!("{failed} of {} leaders have not moved", moves.len()))
 }

@@ -1,7 +1,10 @@
 //! Commands that change a group's membership or transfer its leadership.
 
+pub(super) mod batch;
 pub(super) mod group;
+pub(super) mod layout;
 pub(super) mod leaders;
+pub(super) mod moves;
 pub(crate) mod node;
 pub(super) mod recover;
 
@@ -11,9 +14,12 @@ use super::{
     endpoints::Writer,
     failure::Failure,
     nodes::addresses,
+    output::{lines, table},
 };
 use roadstead_base::{
-    api_types::{Configuration, GroupList, GroupState, GroupStatus, MembersChange, Role},
+    api_types::{
+        Configuration, ErrorCode, GroupList, GroupState, GroupStatus, MembersChange, Role,
+    },
     settings::HostPort,
 };
 use roadstead_config::Protocol;
@@ -27,10 +33,13 @@ const REPORT: Duration = Duration::from_secs(1);
 /// How long a new member may lack its group before a command stops waiting for it.
 const JOIN: Duration = Duration::from_secs(15);
 
+/// Groups that are copied side by side: as many snapshots as one leader sends at once.
+const COPIES_MAX: usize = 8;
+
 /// The nodes of a cluster that answered when the command began.
-struct Nodes {
-    admin: Admin,
-    addresses: BTreeMap<u32, HostPort>,
+pub(super) struct Nodes {
+    pub(super) admin: Admin,
+    pub(super) addresses: BTreeMap<u32, HostPort>,
     /// What each of them said of its groups then.
     groups: BTreeMap<u32, GroupList>,
     /// The nodes that did not answer, ascending.
@@ -39,9 +48,9 @@ struct Nodes {
 
 /// A group as the member with the newest knowledge sees it: its leader, if it has one.
 #[derive(Clone)]
-struct Seen {
-    node: u32,
-    status: GroupStatus,
+pub(super) struct Seen {
+    pub(super) node: u32,
+    pub(super) status: GroupStatus,
 }
 
 impl Seen {
@@ -93,7 +102,7 @@ impl Seen {
 
 impl Nodes {
     /// Nodes that do not answer are left out, so that later requests do not wait for them.
-    async fn find(writer: &Writer) -> Result<Self, Failure> {
+    pub(super) async fn find(writer: &Writer) -> Result<Self, Failure> {
         let admin = Admin::writer(writer)?;
         let mut addresses = addresses(&admin, &writer.endpoints).await?;
         let Answers { said: mut groups, silent } =
@@ -102,6 +111,39 @@ impl Nodes {
         groups.retain(|node, list| list.node == *node);
         addresses.retain(|node, _| groups.contains_key(node));
         Ok(Self { admin, addresses, groups, silent })
+    }
+
+    /// The same once `these` groups have leaders, or no further one has got one within the timeout.
+    pub(super) async fn find_led(
+        writer: &Writer,
+        these: impl Fn(i32) -> bool,
+    ) -> Result<Self, Failure> {
+        let (mut fewest, mut since) = (usize::MAX, Instant::now());
+        loop {
+            let (begun, nodes) = (Instant::now(), Self::find(writer).await?);
+            let waits = |it: &Seen| these(it.status.id) && it.status.role != Role::Leader;
+            let leaderless = nodes.all().filter(waits).count();
+            if leaderless < fewest {
+                (fewest, since) = (leaderless, Instant::now());
+            }
+            if leaderless == 0 {
+                return Ok(nodes);
+            } else if since.elapsed() > writer.endpoints.timeout.max(JOIN) {
+                let error = format!("{leaderless} of the groups have no leader");
+                return Err(Failure::unavailable(error, "`roadstead status` says why"));
+            }
+            // A look at thousands of groups takes the nodes' time.
+            sleep(LOOK_AGAIN + begun.elapsed()).await;
+        }
+    }
+
+    /// A table of how many groups each node has.
+    pub(super) fn shares(&self) -> String {
+        let mut table = table(&[">NODE", ">GROUPS"]);
+        for (node, list) in &self.groups {
+            table.add_row([node.to_string(), list.groups.len().to_string()]);
+        }
+        lines(&table)
     }
 
     /// Of the node that a command is about, silence is no surprise.
@@ -178,8 +220,38 @@ impl Nodes {
         ))
     }
 
-    /// Waits until a group has these members, with progress on stderr.
-    async fn wait(&self, id: i32, change: &MembersChange) -> Result<Seen, Failure> {
+    /// Asks for a change that was planned on `planned`, and waits for its end. The group may have
+    /// another leader by now, or be electing one.
+    async fn change(
+        &self,
+        planned: &Seen,
+        change: &MembersChange,
+        report: &dyn Fn(&str),
+    ) -> Result<Seen, Failure> {
+        let (id, begun, mut seen) = (planned.status.id, Instant::now(), planned.clone());
+        let is_begun = |it: &Seen| {
+            it.status.configuration.as_ref().is_some_and(|it| it.goal() == change.goal())
+        };
+        while !is_begun(&seen) {
+            match self.post(&seen, "members", change).await {
+                Ok(()) => break,
+                Err(Failure::Failed(body)) if is_transient(body.code) && begun.elapsed() < JOIN => {
+                    sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+                }
+                Err(failure) => return Err(failure),
+            }
+            seen = self.group(id).await?;
+        }
+        self.wait(id, change, report).await
+    }
+
+    /// Waits until a group has these members, and reports its progress.
+    async fn wait(
+        &self,
+        id: i32,
+        change: &MembersChange,
+        report: &dyn Fn(&str),
+    ) -> Result<Seen, Failure> {
         let (mut reported, mut last) = (Instant::now(), String::new());
         let (begun, mut checked) = (Instant::now(), Instant::now());
         loop {
@@ -205,10 +277,30 @@ impl Nodes {
             }
             if reported.elapsed() >= REPORT && seen.progress() != last {
                 (reported, last) = (Instant::now(), seen.progress());
-                eprintln!("{last}");
+                report(&last);
             }
             // Each look costs every node a connection, so a long copy is looked at less often.
             sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
         }
     }
+}
+
+const fn is_transient(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::Unavailable | ErrorCode::Busy | ErrorCode::OutcomeUnknown)
+}
+
+fn another_change(seen: &Seen) -> Failure {
+    let id = seen.status.id;
+    Failure::unavailable(
+        format!("another change is under way; {}", seen.progress()),
+        format!(
+            "wait for it with `roadstead group members {id} --wait`, or give it up with `cancel`"
+        ),
+    )
+}
+
+/// The end of a command for many groups, of which so many have failed.
+pub(super) fn all_done(failed: usize, error: impl FnOnce() -> String) -> Result<(), Failure> {
+    let hint = "fix what is reported above, and repeat the command";
+    if failed == 0 { Ok(()) } else { Err(Failure::unavailable(error(), hint)) }
 }

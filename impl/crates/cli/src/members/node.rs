@@ -1,25 +1,38 @@
-//! `roadstead node replace`, `address`, `forget` and `drain`: operations on one node across all its
+//! `roadstead node replace`, `remove`, `address`, `forget` and `drain`: operations on one node across all its
 //! groups.
 
 use super::{
-    Nodes,
+    COPIES_MAX, LOOK_AGAIN, Nodes, Seen, all_done,
+    batch::Batch,
     group::{Verb, edit},
     leaders,
+    moves::{self, Moving},
 };
 use crate::{
     block_on,
+    copies::ask_each,
     endpoints::Writer,
     failure::Failure,
     output::{Output, list},
 };
 use clap::Subcommand;
-use futures_util::{StreamExt, stream};
-use roadstead_base::{api_types::NodeAddress, settings::HostPort};
+use roadstead_base::{
+    api_types::{GroupList, NodeAddress},
+    settings::HostPort,
+};
 use roadstead_config::Protocol;
 use std::collections::BTreeSet;
+use tokio::time::{Instant, sleep};
 
-/// Groups that are copied side by side: as many snapshots as one leader sends at once.
-const COPIES_MAX: usize = 8;
+const REMOVE_HELP: &str = "\
+Each of its groups gets a member on another node, chosen by zone and load. Then the node is \
+forgotten, and can be stopped. It
+may be dead already. Clients write on, through the other nodes. If the command is interrupted, run \
+it again.
+
+Examples:
+  roadstead node remove 5 --dry-run
+  roadstead node remove 5";
 
 const REPLACE_HELP: &str = "\
 Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
@@ -52,6 +65,16 @@ pub(crate) enum Command {
         /// Where the new one is, unless the cluster knows that
         #[arg(long, value_name = "HOST:PORT")]
         addr: Option<HostPort>,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// Move all members of a node to other nodes, and forget it
+    #[command(after_help = REMOVE_HELP)]
+    Remove {
+        /// The node
+        node: u32,
+        #[command(flatten)]
+        moving: Moving,
         #[command(flatten)]
         writer: Writer,
     },
@@ -89,6 +112,9 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         match command {
             Command::Address { node, addr, writer } => {
                 set_address(writer, *node, Some(addr), output).await
+            }
+            Command::Remove { node, moving, writer } => {
+                remove(writer, *node, *moving, output).await
             }
             Command::Forget { node, writer } => set_address(writer, *node, None, output).await,
             Command::Drain { node, writer } => {
@@ -167,36 +193,44 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     }
     let consequence = format!("node {old} stays a member of groups that no other node has");
     output.warn_of_silent(&nodes.silent_besides(old), &consequence);
-    let (mut done, mut failed) = (0, 0);
     let ids = nodes.all().filter(|it| it.status.everybody().contains(&old)).map(|it| it.status.id);
-    let replacements = stream::iter(ids).map(|id| async move {
-        let seen = nodes.group(id).await?;
+    let (ids, batch) = (Vec::from_iter(ids), Batch::new(output, "replacing", COPIES_MAX));
+    if ids.is_empty() {
+        return Err(Failure::refused(format!("no node that answers has a group with node {old}")));
+    }
+    let work = async |id: &i32| {
+        let seen = nodes.group(*id).await?;
         let change = edit(&seen, Verb::Replace, &[old, new], false)?;
         nodes.post(&seen, "members", &change).await?;
-        nodes.wait(id, &change).await
-    });
-    let mut replacements = replacements.buffered(COPIES_MAX);
-    while let Some(replaced) = replacements.next().await {
-        // One group that cannot change must not leave the others with a dead member.
-        match replaced {
-            Ok(seen) => {
-                done += 1;
-                output.value(&seen.status, |_| seen.progress())?;
-            }
-            Err(failure) => {
-                failed += 1;
-                failure.report(output.json);
-            }
-        }
+        nodes.wait(*id, &change, &|line| batch.note(line)).await
+    };
+    let show = |seen: Seen| output.value(&seen.status, |_| seen.progress());
+    let failed = batch.run(ids.iter(), work, show).await?;
+    all_done(failed, || format!("node {old} is still a member of {failed} of {} groups", ids.len()))
+}
+
+async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> Result<(), Failure> {
+    let mut nodes = Nodes::find(writer).await?;
+    let is_member = nodes.all().any(|it| it.status.everybody().contains(&node));
+    if !is_member && !nodes.addresses.contains_key(&node) && !nodes.silent.contains(&node) {
+        return Err(Failure::refused(format!("the cluster has no node {node}, or not any more")));
     }
-    match (done, failed) {
-        (0, 0) => {
-            Err(Failure::refused(format!("no node that answers has a group with node {old}")))
-        }
-        (_, 0) => Ok(()),
-        _ => Err(Failure::unavailable(
-            format!("node {old} is still a member of {failed} of {} groups", done + failed),
-            "fix what is reported above, and repeat the command",
-        )),
+    moves::empty(&nodes, node, moving, output).await?;
+    if moving.dry_run {
+        return Ok(());
     }
+    // Followers hear of the last change a little later, and so does the node itself. Once it is
+    // forgotten, nobody tells it to delete its copies.
+    let begun = Instant::now();
+    while begun.elapsed() < writer.endpoints.timeout {
+        nodes.groups = ask_each(&nodes.admin, &nodes.addresses, "/v1/groups").await.said;
+        let lists_it = |(own, list): (&u32, &GroupList)| {
+            list.groups.iter().any(|it| *own == node || it.everybody().contains(&node))
+        };
+        if !nodes.groups.iter().any(lists_it) {
+            break;
+        }
+        sleep(LOOK_AGAIN).await;
+    }
+    set_address(writer, node, None, output).await
 }

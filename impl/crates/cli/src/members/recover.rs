@@ -65,7 +65,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
                 let seen = nodes.group(args.id).await?;
                 let change = seen.configuration()?.unchanged().with_voter(*survivor);
                 nodes.post(&seen, "members", &change).await?;
-                nodes.wait(args.id, &change).await?;
+                nodes.wait(args.id, &change, &roadstead_command::terminal::report).await?;
             }
         }
         Ok(plan)

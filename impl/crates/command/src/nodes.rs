@@ -1,31 +1,40 @@
 //! Finds the addresses of all nodes through the endpoints.
 
 use super::{admin::Admin, endpoints::Endpoints, failure::Failure};
+use futures_util::future::join_all;
 use roadstead_base::{api_types::NodeStatus, settings::HostPort};
 use std::collections::BTreeMap;
 
 /// Where each node of the cluster is reached: the endpoints themselves, and the peers that they
 /// name.
-pub(super) async fn addresses(
+pub async fn addresses(
     admin: &Admin,
     options: &Endpoints,
 ) -> Result<BTreeMap<u32, HostPort>, Failure> {
-    let (mut own, mut told, mut reasons) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-    for endpoint in options.nodes() {
-        match admin.get::<NodeStatus>(&endpoint, "/v1/status").await {
-            Ok(status) => {
-                own.insert(status.node, endpoint);
-                told.extend(
-                    status
-                        .peers
-                        .into_iter()
-                        .filter_map(|peer| Some((peer.id, peer.addr.parse::<HostPort>().ok()?))),
-                );
-            }
+    let (endpoints, mut own, mut reasons) = (options.nodes(), Vec::new(), Vec::new());
+    let answers =
+        join_all(endpoints.iter().map(|it| admin.get::<NodeStatus>(it, "/v1/status"))).await;
+    for (endpoint, answer) in endpoints.iter().zip(&answers) {
+        match answer {
+            Ok(status) => own.push((endpoint, status)),
             Err(error) => reasons.push(error.to_string()),
         }
     }
-    let Some(endpoint) = own.values().next() else { return Err(options.nobody(&reasons)) };
+    if own.is_empty() {
+        return Err(options.nobody(&reasons));
+    }
+    let mut all = others(admin, &own).await;
+    all.extend(own.into_iter().map(|(endpoint, status)| (status.node, endpoint.clone())));
+    Ok(all)
+}
+
+/// The addresses of the further nodes that these name.
+pub async fn others(admin: &Admin, known: &[(&HostPort, &NodeStatus)]) -> BTreeMap<u32, HostPort> {
+    let peers = known.iter().flat_map(|(_, status)| &status.peers);
+    let further = peers.filter(|peer| known.iter().all(|(_, status)| status.node != peer.id));
+    let mut told: BTreeMap<u32, HostPort> =
+        further.filter_map(|peer| Some((peer.id, peer.addr.parse().ok()?))).collect();
+    let Some((endpoint, _)) = known.first().filter(|_| !told.is_empty()) else { return told };
     // Under etcd's flags the addresses of peers serve no command. Older nodes lack the route.
     let apart = admin.get::<BTreeMap<u32, String>>(endpoint, "/v1/client-addresses").await;
     for (node, address) in apart.unwrap_or_default() {
@@ -33,12 +42,11 @@ pub(super) async fn addresses(
             *known = address;
         }
     }
-    told.extend(own);
-    Ok(told)
+    told
 }
 
 /// The members' addresses, or which of them nobody knows.
-pub(super) fn pick(
+pub fn pick(
     nodes: &BTreeMap<u32, HostPort>,
     members: &[u32],
 ) -> Result<Vec<(u32, HostPort)>, Failure> {

@@ -1,0 +1,63 @@
+//! One group's id, or a range of them.
+
+use std::{fmt, str::FromStr};
+
+/// Groups of one command at most.
+const COUNT_MAX: i64 = 100_000;
+
+/// Both ends are included. They are wider than an id, so that a wrong one gets an answer that says
+/// what is allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Ids {
+    pub(super) first: i64,
+    pub(super) last: i64,
+}
+
+impl FromStr for Ids {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let ends = ["..=", "...", "..", "…"].iter().find_map(|dots| text.split_once(dots));
+        let (first, last) = ends.unwrap_or((text, text));
+        let (Ok(first), Ok(last)) = (first.trim().parse::<i64>(), last.trim().parse::<i64>())
+        else {
+            return Err("write a whole number, or a range such as 1..1000".to_owned());
+        };
+        match last.checked_sub(first) {
+            _ if last < first => Err(format!("write the lower id first: {last}..{first}")),
+            Some(more) if more < COUNT_MAX => Ok(Self { first, last }),
+            _ => Err(format!("one command adds at most {COUNT_MAX} groups")),
+        }
+    }
+}
+
+impl fmt::Display for Ids {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self { first, last } if first == last => write!(f, "group {first}"),
+            Self { first, last } => write!(f, "groups {first}..{last}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Ids;
+
+    #[test]
+    fn ranges_are_read_as_people_type_them() {
+        for text in ["1..1000", "1..=1000", "1...1000", "1…1000", " 1 .. 1000"] {
+            assert_eq!(text.parse(), Ok(Ids { first: 1, last: 1_000 }), "{text}");
+        }
+        assert_eq!("-7".parse(), Ok(Ids { first: -7, last: -7 }));
+        for (text, why) in [
+            ("1-1000", "such as 1..1000"),
+            ("1..", "such as 1..1000"),
+            ("9..1", "1..9"),
+            ("0..100000", "at most 100000"),
+            ("-9223372036854775808..1", "at most 100000"),
+        ] {
+            assert!(text.parse::<Ids>().unwrap_err().contains(why), "{text}");
+        }
+    }
+}

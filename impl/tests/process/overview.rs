@@ -1,0 +1,104 @@
+//! What an operator sees of the whole cluster through one node: `/v1/cluster`, `top` and metrics.
+
+use crate::{
+    admin,
+    cluster::{Cluster, roadstead, until},
+    writers::Load,
+};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+fn view(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    until(what, || admin::get(cluster.endpoint(1), "/v1/cluster").ok().filter(&holds))
+}
+
+fn tells(view: &Value, list: &str, text: &str) -> bool {
+    view[list].as_array().unwrap().iter().any(|it| it["text"].as_str().unwrap().contains(text))
+}
+
+#[test]
+fn one_node_shows_the_load_and_the_faults_of_all() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.does("group add 2 --members 2,3 --consensus-protocol raft");
+    cluster.does("group add 3 --members 3 --consensus-protocol raft");
+    let mut load = Load::new(&cluster, &[2], 2, Duration::from_secs(10));
+    load.start();
+    let busy =
+        view(&cluster, "load", |it| it["health"] == "ok" && it["groups"][1]["keys"].is_u64());
+    let group = &busy["groups"][1];
+    assert!(group["writes_per_second"].is_f64() && group["latency_seconds"].is_f64(), "{group}");
+    assert!(busy["groups"][2]["writes_per_second"].is_null(), "{busy}");
+    assert!(tells(&busy, "events", "node 3 was elected in"), "{busy}");
+    let top = roadstead(&["top", "--json", "--endpoints", cluster.endpoint(1)]);
+    assert_eq!(serde_json::from_slice::<Value>(&top.stdout).unwrap()["busiest"][0]["id"], 2);
+    load.stop();
+
+    cluster.does("group members 2 add 1 --learner --wait");
+    view(&cluster, "the change", |it| tells(it, "events", "changed the members of group 2"));
+    cluster.node(3).kill();
+    let down = view(&cluster, "the loss", |it| it["groups"][0]["health"] == "degraded");
+    assert_eq!(
+        (&down["health"], &down["nodes"][2]["state"]),
+        (&json!("unavailable"), &json!("down"))
+    );
+    assert_eq!(down["groups"][2]["stale"], true, "{down}");
+    assert!(tells(&down, "problems", "no quorum in 2 groups"), "{down}");
+    let detail = admin::get(cluster.endpoint(1), "/v1/cluster/groups/2").unwrap();
+    let replicas = detail["replicas"].as_array().unwrap().iter();
+    let replicas =
+        Value::from_iter(replicas.map(|it| json!([it["node"], it["role"], it["state"]])));
+    let expected =
+        json!([[2, "follower", "running"], [3, "follower", "down"], [1, "learner", "running"]]);
+    assert!(replicas == expected || replicas[0][1] == "leader", "{detail}");
+    let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/3").unwrap_err().to_string();
+    assert!(unknown.contains("no answer from node 3"), "{unknown}");
+}
+
+#[test]
+fn metrics_say_how_busy_and_how_large_a_group_is() {
+    let cluster = Cluster::start(&[1, 2, 3], "[etcd]\ndefault_group = 1");
+    ["a 1234", "b 1234", "a 56"]
+        .iter()
+        .for_each(|it| _ = cluster.does(&format!("kv put {it} --group 2")));
+    cluster.wait_until_level();
+    let sum = |name: &str| -> f64 {
+        cluster.endpoints().iter().map(|node| admin::metric(node, name).unwrap()).sum()
+    };
+    assert_eq!(sum(r#"roadstead_group_writes_total{group="2"}"#), 3.0);
+    assert!(sum(r#"roadstead_group_write_seconds_total{group="2"}"#) >= 0.003);
+    assert_eq!(sum(r#"roadstead_group_keys{group="2"}"#), 3.0 * 2.0);
+    assert_eq!(sum(r#"roadstead_group_bytes{group="2"}"#), 3.0 * 13.0);
+    assert_eq!(sum(r#"roadstead_group_keys{group="3"}"#), 0.0);
+    until("one leader", || (sum("etcd_server_has_leader") == 3.0).then_some(()));
+
+    let node = cluster.endpoint(1);
+    admin::send(node, "POST", "/v3/kv/put", &json!({ "key": "YQ==" })).unwrap();
+    admin::send(node, "POST", "/v3/kv/put", &json!({ "key": "" })).unwrap_err();
+    for code in ["OK", "InvalidArgument"] {
+        let labels = r#"grpc_service="etcdserverpb.KV",grpc_method="Put",grpc_type="unary""#;
+        let name = format!("grpc_server_handled_total{{{labels},grpc_code=\"{code}\"}}");
+        assert_eq!(admin::metric(node, &name).unwrap(), 1.0, "{code}");
+    }
+    let exported = |query: &str| {
+        let text = admin::text(node, &format!("/metrics?groups={query}"))?;
+        std::io::Result::Ok(text.matches("\nroadstead_group_keys{").count())
+    };
+    assert_eq!([exported("1").unwrap(), exported("all").unwrap()], [1, 3]);
+    assert!(exported("many").unwrap_err().to_string().contains("groups=all"));
+}
+
+#[test]
+fn the_console_has_every_file_that_its_page_names() {
+    let cluster = Cluster::start(&[], "");
+    let page = admin::text(cluster.endpoint(1), "/ui/").unwrap();
+    let named = page.split('"').filter(|it| it.ends_with(".js") || it.ends_with(".css"));
+    let sizes =
+        named.map(|name| admin::text(cluster.endpoint(1), &format!("/ui/{name}")).unwrap().len());
+    assert!(sizes.filter(|size| *size > 0).count() > 3);
+    assert!(
+        admin::text(cluster.endpoint(1), "/ui/..%2Fnode.toml")
+            .unwrap_err()
+            .to_string()
+            .contains("404")
+    );
+}
