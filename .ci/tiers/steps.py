@@ -251,6 +251,21 @@ PARTS = {
                 f"PROGRAMS=$PWD/{DEBUG} conformance/services/run {{}}", r"printf '%s\n' kv contract utxo ledger"
             ),
         ),
+        Step(
+            "console",
+            "a browser shows 1,000 groups, the one with load, and a node that is killed",
+            f"ROADSTEAD=$PWD/{DEBUG}/roadstead conformance/console/run",
+            15,
+            BUILT,
+        ),
+        Step(
+            "monitoring",
+            "Prometheus answers the dashboard's queries, and fires the alerts of real faults",
+            f"ROADSTEAD=$PWD/{DEBUG}/roadstead conformance/monitoring/run",
+            15,
+            BUILT,
+            pieces=lambda: ["conformance/monitoring/run rules"],
+        ),
     ],
     "etcd": [
         Step(
