@@ -92,6 +92,7 @@ async fn scrape() -> String {
     let listen = "127.0.0.1:0".parse().unwrap();
     let silent_peer = TcpListener::bind(listen).await.unwrap();
     let mut options = NodeOptions::in_memory(NodeId(1), listen);
+    options.etcd.default_group = Some(GroupId::DEFAULT);
     options.peers.insert(NodeId(2), silent_peer.local_addr().unwrap().to_string());
     let folder = tempfile::tempdir().unwrap();
     let schedule = roadstead::config::BackupSchedule::new(
