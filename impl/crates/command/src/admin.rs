@@ -30,6 +30,10 @@ use super::{
 /// is refused.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 
+/// A node closes a connection that is idle for `read_timeout_ms`, and a request that meets that
+/// moment is lost. So an idle connection is given up well before.
+const IDLE_MAX: Duration = Duration::from_secs(2);
+
 /// Nodes answer a request without it as the commands of releases 0.1 and 0.2 need it.
 const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
 
@@ -117,7 +121,8 @@ impl Admin {
     ) -> Result<Self, Failure> {
         let connector = Connector::new(timeout, tls);
         let scheme = connector.scheme();
-        let client = Client::builder(TokioExecutor::new()).build(connector);
+        let client =
+            Client::builder(TokioExecutor::new()).pool_idle_timeout(IDLE_MAX).build(connector);
         let authorization = authorization.map(HeaderValue::from_str).transpose();
         let mut authorization = authorization.map_err(|_| {
             Failure::Usage("--token: only visible ASCII characters can be in a token".to_owned())
