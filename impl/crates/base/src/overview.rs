@@ -162,6 +162,8 @@ pub struct GroupDetail {
     pub generation: u64,
     pub epoch: u64,
     pub commit: u64,
+    /// The worst that is wrong with it.
+    pub problem: Option<Problem>,
     /// Voters, then learners.
     pub replicas: Vec<ReplicaRow>,
 }

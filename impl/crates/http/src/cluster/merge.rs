@@ -129,10 +129,19 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Followers may still name a leader that is gone, or has stepped down.
+    fn alive(&self) -> usize {
+        self.newest.1.voters.iter().filter(|id| self.takes_part(**id)).count()
+    }
+
+    fn has_quorum(&self) -> bool {
+        self.alive() >= protocol(self.newest.1).quorum(self.newest.1.voters.len())
+    }
+
+    /// Members may still name a leader that is gone, has stepped down, or is about to.
     fn leader(&self) -> Option<u32> {
         let leads = |id: &u32| self.member(*id).is_none_or(|it| it.leader == Some(*id));
-        self.newest.1.leader.filter(|id| !self.is_stale() && self.takes_part(*id)).filter(leads)
+        let named = self.newest.1.leader.filter(|_| !self.is_stale() && self.has_quorum());
+        named.filter(|id| self.takes_part(*id)).filter(leads)
     }
 
     fn commit(&self) -> u64 {
@@ -142,13 +151,12 @@ impl<'a> Group<'a> {
     /// The worst that is wrong with it.
     fn cause(&self) -> Option<Cause> {
         let newest = self.newest.1;
-        let alive = newest.voters.iter().filter(|id| self.takes_part(**id)).count();
         let any = |is: fn(&Summary) -> bool| self.members().any(|(_, it)| is(it));
         let is_absent =
             |id: &u32| self.state_of(*id) == NodeState::Up && self.member(*id).is_none();
         let troubled = self.members().filter(|(node, _)| newest.voters.contains(&node.id));
         Some(match troubled.filter_map(|(node, it)| Some((node.id, it.trouble?))).next() {
-            _ if alive < protocol(newest).quorum(newest.voters.len()) => Cause::NoQuorum,
+            _ if !self.has_quorum() => Cause::NoQuorum,
             _ if self.is_stale() => Cause::Unheard,
             _ if self.leader().is_none() => Cause::NoLeader,
             _ if any(|it| it.lacks_space) => Cause::NoSpace,
@@ -157,7 +165,7 @@ impl<'a> Group<'a> {
             Some((node, trouble)) => Cause::Member(node, trouble),
             None => match newest.voters.iter().find(|id| is_absent(id)) {
                 Some(node) => Cause::Absent(*node),
-                None if alive < newest.voters.len() => Cause::NodeDown,
+                None if self.alive() < newest.voters.len() => Cause::NodeDown,
                 None => return None,
             },
         })
@@ -253,7 +261,7 @@ pub(super) fn detail(
 ) -> Option<GroupDetail> {
     let copies = replicas(nodes);
     let group = Group::of(nodes, &copies)?;
-    let ((teller, newest), commit) = (group.newest, group.commit());
+    let ((source, newest), commit) = (group.newest, group.commit());
     let replica = |&node: &u32| {
         let member = group.member(node);
         let unavailable = member.and(reports.get(&node)).and_then(|it| it.unavailable.clone());
@@ -283,9 +291,11 @@ pub(super) fn detail(
             lag: member.map(|it| commit.saturating_sub(it.applied)),
         }
     };
+    let cause = group.cause();
     Some(GroupDetail {
-        row: group.row(group.cause()),
-        service: reports.get(&teller.id)?.service.clone(),
+        row: group.row(cause),
+        problem: cause.map(|cause| cause.problem(vec![newest.id])),
+        service: reports.get(&source.id)?.service.clone(),
         consensus_protocol: protocol(newest).name(),
         generation: newest.generation,
         epoch: newest.epoch,

@@ -52,6 +52,17 @@ impl Cause {
         }
     }
 
+    pub(super) fn problem(self, mut groups: Vec<i32>) -> Problem {
+        let (text, advice) = self.explain();
+        let text = match groups[..] {
+            [id] => format!("{text} group {id}"),
+            _ => format!("{text} {} groups", groups.len()),
+        };
+        groups.truncate(NAMED_MAX);
+        let critical = self.health() == Health::Unavailable || self == Self::Liar;
+        Problem { critical, text, advice, groups }
+    }
+
     /// What is wrong, to be followed by the groups; and what to do.
     fn explain(self) -> (String, String) {
         let (text, advice) = match self {
@@ -172,14 +183,5 @@ fn of_groups(unwell: &[(Cause, i32)]) -> impl Iterator<Item = Problem> {
             None => causes.push((cause, vec![id])),
         }
     }
-    causes.into_iter().map(|(cause, mut groups)| {
-        let (text, advice) = cause.explain();
-        let text = match groups[..] {
-            [id] => format!("{text} group {id}"),
-            _ => format!("{text} {} groups", groups.len()),
-        };
-        groups.truncate(NAMED_MAX);
-        let critical = cause.health() == Health::Unavailable || cause == Cause::Liar;
-        Problem { critical, text, advice, groups }
-    })
+    causes.into_iter().map(|(cause, groups)| cause.problem(groups))
 }

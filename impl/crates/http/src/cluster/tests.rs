@@ -1,6 +1,6 @@
-use super::merge::{Heard, Said, believe_other_links, keep_earlier_answers, overview};
+use super::merge::{Heard, Said, believe_other_links, detail, keep_earlier_answers, overview};
 use roadstead_base::overview::{Health, NodeState};
-use roadstead_node::NodeReport;
+use roadstead_node::{MemberReport, NodeReport};
 use roadstead_shard::{Summary, Trouble};
 use std::time::Instant;
 
@@ -27,7 +27,7 @@ fn on(nodes: &mut [Heard], node: usize) -> &mut Summary {
 }
 
 #[test]
-fn each_fault_has_its_health_and_is_told_once() {
+fn each_fault_has_its_health_and_is_reported_once() {
     type Fault = fn(&mut Vec<Heard>);
     let cases: [(Fault, Health, &[&str]); 9] = [
         (|_| {}, Health::Ok, &[]),
@@ -67,6 +67,16 @@ fn each_fault_has_its_health_and_is_told_once() {
         assert_eq!(Vec::from_iter(view.problems.iter().map(|it| &it.text)), problems);
         assert_eq!((view.health, view.groups[0].health), (health, health), "{problems:?}");
     }
+}
+
+#[test]
+fn a_group_without_a_quorum_has_no_leader_and_its_own_advice() {
+    let nodes = [up(1, vec![member(7, &[1, 2, 3], 1)]), down(2), down(3)];
+    let summary = member(7, &[1, 2, 3], 1);
+    let report = MemberReport { summary, service: "kv".into(), unavailable: None };
+    let group = detail(&nodes, &[(1, report)].into()).unwrap();
+    assert_eq!((group.row.leader, group.replicas[0].role), (None, "follower"));
+    assert_eq!(group.problem.unwrap().text, "no quorum in group 7");
 }
 
 #[test]

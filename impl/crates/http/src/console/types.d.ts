@@ -66,6 +66,7 @@ interface GroupDetail extends Group {
   generation: number;
   epoch: number;
   commit: number;
+  problem: Problem | null;
   replicas: Replica[];
 }
 

@@ -69,7 +69,10 @@ const groupView = (() => {
       "group-cluster",
       overview && dom.badge(cluster.isOld ? "unknown" : overview.health, summary.verdict(overview, cluster.isOld)),
     );
-    const problems = (overview?.problems ?? []).filter((it) => it.groups.includes(id));
+    // The cluster's problems name only their first groups, but they include alarms.
+    const own = group?.problem;
+    const problems = (overview?.problems ?? []).filter((it) => it.groups.includes(id) && it.advice !== own?.advice);
+    if (own) problems.unshift(own);
     if (failure) problems.unshift({ critical: true, text: failure.text, advice: failure.hint ?? "", groups: [] });
     dom.show("group-problems", problems.map((it) => summary.problem({ ...it, groups: [] })));
     dom.byId("group").classList.toggle("is-old", Boolean(group) && poll.isOld);

@@ -33,7 +33,7 @@ const nodesView = (() => {
     cell: (node) => (node.age_seconds == null ? format.NONE : cell(node)),
   });
 
-  /** The search finds what is so now, which an old count does not tell. @param {NodeRow} node @param {number} count */
+  /** The search finds what is so now, which an old count may not match. @param {NodeRow} node @param {number} count */
   const leaders = (node, count) =>
     node.state === "up" ? dom.searchLink(`leader:${node.id}`, format.count(count)) : format.count(count);
 
