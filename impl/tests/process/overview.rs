@@ -12,7 +12,7 @@ fn view(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) -> Value 
     until(what, || admin::get(cluster.endpoint(1), "/v1/cluster").ok().filter(&holds))
 }
 
-fn tells(view: &Value, list: &str, text: &str) -> bool {
+fn mentions(view: &Value, list: &str, text: &str) -> bool {
     view[list].as_array().unwrap().iter().any(|it| it["text"].as_str().unwrap().contains(text))
 }
 
@@ -28,13 +28,13 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
     let group = &busy["groups"][1];
     assert!(group["writes_per_second"].is_f64() && group["latency_seconds"].is_f64(), "{group}");
     assert!(busy["groups"][2]["writes_per_second"].is_null(), "{busy}");
-    assert!(tells(&busy, "events", "node 3 was elected in"), "{busy}");
+    assert!(mentions(&busy, "events", "node 3 was elected in"), "{busy}");
     let top = roadstead(&["top", "--json", "--endpoints", cluster.endpoint(1)]);
     assert_eq!(serde_json::from_slice::<Value>(&top.stdout).unwrap()["busiest"][0]["id"], 2);
     load.stop();
 
     cluster.does("group members 2 add 1 --learner --wait");
-    view(&cluster, "the change", |it| tells(it, "events", "changed the members of group 2"));
+    view(&cluster, "the change", |it| mentions(it, "events", "changed the members of group 2"));
     cluster.node(3).kill();
     let down = view(&cluster, "the loss", |it| it["groups"][0]["health"] == "degraded");
     assert_eq!(
@@ -42,7 +42,7 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
         (&json!("unavailable"), &json!("down"))
     );
     assert_eq!(down["groups"][2]["stale"], true, "{down}");
-    assert!(tells(&down, "problems", "no quorum in 2 groups"), "{down}");
+    assert!(mentions(&down, "problems", "no quorum in 2 groups"), "{down}");
     let detail = admin::get(cluster.endpoint(1), "/v1/cluster/groups/2").unwrap();
     let replicas = detail["replicas"].as_array().unwrap().iter();
     let replicas =

@@ -95,7 +95,7 @@ async fn live(
 ) -> Result<(), Failure> {
     let (mut seen, mut silence) = (Instant::now(), String::new());
     loop {
-        // Some terminals, such as a container's, do not tell their size.
+        // Some terminals, such as a container's, do not report their size.
         let height = terminal::size().ok().filter(|it| it.1 > 0).map_or(24, |it| usize::from(it.1));
         let room = height.saturating_sub(FIXED_LINES + view.problems.len().min(PROBLEMS_MAX));
         let text = silence.clone() + &Top::of(&view, rows.unwrap_or((room / 2).max(1))).text();

@@ -32,17 +32,17 @@ pub async fn addresses(
 pub async fn others(admin: &Admin, known: &[(&HostPort, &NodeStatus)]) -> BTreeMap<u32, HostPort> {
     let peers = known.iter().flat_map(|(_, status)| &status.peers);
     let further = peers.filter(|peer| known.iter().all(|(_, status)| status.node != peer.id));
-    let mut told: BTreeMap<u32, HostPort> =
+    let mut named: BTreeMap<u32, HostPort> =
         further.filter_map(|peer| Some((peer.id, peer.addr.parse().ok()?))).collect();
-    let Some((endpoint, _)) = known.first().filter(|_| !told.is_empty()) else { return told };
+    let Some((endpoint, _)) = known.first().filter(|_| !named.is_empty()) else { return named };
     // Under etcd's flags the addresses of peers serve no command. Older nodes lack the route.
     let apart = admin.get::<BTreeMap<u32, String>>(endpoint, "/v1/client-addresses").await;
     for (node, address) in apart.unwrap_or_default() {
-        if let (Some(known), Ok(address)) = (told.get_mut(&node), address.parse()) {
+        if let (Some(known), Ok(address)) = (named.get_mut(&node), address.parse()) {
             *known = address;
         }
     }
-    told
+    named
 }
 
 /// The members' addresses, or which of them nobody knows.

@@ -33,7 +33,7 @@ impl Hosts {
     }
 }
 
-/// What etcd's API tells of a group, wherever it is.
+/// What etcd's API reports of a group, wherever it is.
 #[derive(Debug)]
 pub(super) struct Standing {
     pub(super) id: GroupId,

@@ -25,7 +25,7 @@ pub(crate) enum Kind {
 struct Event {
     at: Millis,
     kind: Kind,
-    /// Follows the node's name. Of several groups it tells about the first.
+    /// Follows the node's name. Of several groups it names the first.
     text: String,
     groups: Vec<i32>,
     count: u64,
@@ -121,9 +121,9 @@ mod tests {
         events.set_alarms(Millis(5_000), ["no_space".to_owned()].into());
         events.set_alarms(Millis(6_000), BTreeSet::new());
         let rows = events.rows(NodeId(2), Millis(7_000));
-        let told = rows.iter().map(|it| (it.age_seconds, &*it.text, it.groups.len()));
+        let shown = rows.iter().map(|it| (it.age_seconds, &*it.text, it.groups.len()));
         assert_eq!(
-            Vec::from_iter(told),
+            Vec::from_iter(shown),
             [
                 (1.0, "node 2 ended the alarm no_space", 0),
                 (3.0, "node 2 raised the alarm no_space", 0),

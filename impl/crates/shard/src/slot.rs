@@ -115,7 +115,7 @@ pub(crate) struct Slot {
     pub(crate) is_restoring: bool,
     /// Jobs that the applier has done for it, queries aside.
     pub(crate) jobs_done: u64,
-    /// Of its state machine, if that tells it.
+    /// Of its state machine, if that reports it.
     pub(crate) size: Option<SizeGauge>,
     /// The condition that was reported last.
     pub(crate) reported: Option<Condition>,

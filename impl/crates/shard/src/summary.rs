@@ -1,4 +1,4 @@
-//! A member in a few numbers. Unlike a status it has no text, so a node can tell about thousands of
+//! A member in a few numbers. Unlike a status it has no text, so a node can report on thousands of
 //! groups every few seconds.
 
 use super::{
@@ -46,7 +46,7 @@ pub struct Summary {
     pub writes: Load,
     /// Queries that it has answered.
     pub reads: Load,
-    /// What its state machine holds, if that tells it.
+    /// What its state machine holds, if that reports it.
     pub size: Option<Size>,
 }
 

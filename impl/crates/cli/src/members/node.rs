@@ -220,7 +220,7 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
         return Ok(());
     }
     // Followers hear of the last change a little later, and so does the node itself. Once it is
-    // forgotten, nobody tells it to delete its copies.
+    // forgotten, nobody asks it to delete its copies.
     let begun = Instant::now();
     while begun.elapsed() < writer.endpoints.timeout {
         nodes.groups = ask_each(&nodes.admin, &nodes.addresses, "/v1/groups").await.said;

@@ -1,4 +1,4 @@
-//! Keeps the feed of a group on other nodes up to date. Nothing tells this node of a change there,
+//! Keeps the feed of a group on other nodes up to date. This node is not notified of changes there,
 //! so it asks: often while the group changes, and less often while it does not.
 
 use super::{

@@ -23,7 +23,7 @@ pub(super) fn server(registry: &mut Registry, meter: &EtcdMeter, observation: &O
         ("etcd_server_version", "server_version", meter.versions[0]),
         ("etcd_cluster_version", "cluster_version", meter.versions[1]),
     ] {
-        let about = (name, "1, with what etcd's clients are told");
+        let about = (name, "1, with what etcd's clients see");
         many(registry, Kind::Gauge, about, [&value], |it| (vec![(label, (*it).to_owned())], 1.0));
     }
     let help = "Requests answered with an unknown outcome";

@@ -42,7 +42,7 @@ pub(super) const CODES: [&str; 17] = [
 /// See the [module](self).
 #[derive(Debug)]
 pub struct EtcdMeter {
-    /// Of the server and of the cluster, as clients are told.
+    /// Of the server and of the cluster, as clients see it.
     pub(super) versions: [&'static str; 2],
     /// `--quota-backend-bytes`.
     pub(super) quota_bytes: Option<u64>,
