@@ -111,8 +111,8 @@ impl From<Refusal> for ApiError {
             ),
             Refusal::UsersUnknown => Self::new(
                 ErrorCode::Unavailable,
-                "this node cannot tell whether users are on: their group recovers here, or its \
-                 state cannot be read",
+                "this node cannot tell whether users are on: their group is on nodes that do not \
+                 answer, recovers here, or cannot be read",
             )
             .with_hint(
                 "try again later, or show the token of [admin] (--token) or a node's certificate \

@@ -60,6 +60,36 @@ async fn a_node_without_groups_goes_by_the_users_of_its_peers() {
     }
 }
 
+/// Node 2 has a group, and reaches node 3. The default group is on node 1, which is down.
+#[tokio::test]
+async fn a_node_whose_users_are_out_of_reach_takes_no_client_for_an_operator() {
+    let certificates = crate::Certificates::new();
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = Vec::new();
+    for (node, address) in (1..).zip(addresses).skip(1) {
+        let peers = (1..).map(NodeId).zip(addresses.map(|it| it.to_string()));
+        let own = GroupId::new(10 + node as i32).unwrap();
+        let mut options = NodeOptions {
+            tls: Some(certificates.options(node)),
+            peers: peers.filter(|(peer, _)| peer.0 != node).collect(),
+            groups: vec![GroupOptions::raft(own, "kv", &[NodeId(node)])],
+            ..NodeOptions::in_memory(NodeId(node), address)
+        };
+        options.etcd.default_group = Some(super::GROUP);
+        nodes.push(Launcher::bind(address, options).await.unwrap());
+    }
+    let guest = Some(config(&certificates, Some("guest"), &["h2"]));
+    let (guest, begun) = (Caller::connect(addresses[1], guest).await, Instant::now());
+    loop {
+        let has_met = nodes[0].handle().can_relay().await;
+        assert_eq!(guest.ask("DELETE /v1/groups/12").await.status, 503);
+        if has_met {
+            return;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(60), "node 2 does not reach node 3");
+    }
+}
+
 /// Goal: a certificate is an identity, not a right. Method: a node with and without an admin token,
 /// before and after users are turned on.
 #[tokio::test]

@@ -2,7 +2,7 @@
 //! whether the caller is root.
 
 use roadstead_base::{
-    api_types::{GroupState, GroupStatus},
+    api_types::{GroupState, GroupStatus, NodeStatus, PeerState},
     response::{Rejection, Response},
 };
 use roadstead_config::Protocol;
@@ -20,7 +20,10 @@ use roadstead_spec::{
 };
 use sha2::{Digest, Sha256};
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 use tokio::time::{sleep, timeout};
@@ -66,6 +69,8 @@ pub(crate) struct Users {
     /// SHA-256 over the last right password and its hash. A command sends its password with each of
     /// its requests, which may be thousands.
     last_right: Mutex<Option<[u8; 32]>>,
+    /// Whether users were on when peers last answered.
+    peers_had_users: AtomicBool,
 }
 
 impl Users {
@@ -86,6 +91,7 @@ impl Users {
             #[cfg(feature = "etcd")]
             etcd: etcd.clone(),
             last_right: Mutex::default(),
+            peers_had_users: AtomicBool::default(),
         }
     }
 
@@ -104,13 +110,19 @@ impl Users {
         if found.0.is_none() { (None, self.of_peers(identity).await) } else { found }
     }
 
-    /// What the peers say, of a node that has no routed group: it is new, or has lost its disk. What
-    /// an operator does here reaches them, as addresses do.
+    /// What the peers say, of a node that has no routed group: it is new, has lost its disk, or the
+    /// groups have moved away. What an operator does here reaches them, as addresses do.
     async fn of_peers(&self, identity: &Identity) -> Standing {
         // A peer that cannot be asked gives the same answer as one without users.
         let could_ask = self.handle.can_relay().await;
+        let are_all_up =
+            |it: &NodeStatus| it.peers.iter().all(|it| it.state == PeerState::Connected);
+        let were_all_up = self.handle.status().await.as_ref().is_some_and(are_all_up);
         match self.standing(Relay::USERS, Consistency::Linearizable, identity).await {
-            Ok(standing) => standing,
+            Ok(standing) => {
+                self.peers_had_users.store(!matches!(standing, Standing::Off), Relaxed);
+                standing
+            }
             Err(Rejection::NoSuchGroup) => {
                 let Some(node) = self.handle.status().await else { return Standing::Unknown };
                 let has_asked = could_ask && self.handle.can_relay().await;
@@ -118,7 +130,10 @@ impl Users {
                 let has_legacy_peer = node.peers.iter().any(|it| it.header_version == Some(0));
                 let is_cut_off = !has_asked && !has_legacy_peer;
                 let waits = node.groups.total == 0 && !node.peers.is_empty() && is_cut_off;
-                if waits { Standing::Unknown } else { Standing::Off }
+                // The group with the users may be on the very peers that are down.
+                let expects_group = !self.routed.is_empty() || self.peers_had_users.load(Relaxed);
+                let may_miss_it = expects_group && !(were_all_up && are_all_up(&node));
+                if waits || may_miss_it { Standing::Unknown } else { Standing::Off }
             }
             Err(_) => Standing::Unknown,
         }
