@@ -324,24 +324,39 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     cluster.wait_for_equal_digests();
 }
 
+fn raft_group_beside_pbft(nodes: u32) -> Cluster {
+    let mut cluster = Cluster::pbft_of(nodes, &[2], "");
+    for node in &cluster.nodes[..3] {
+        let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
+        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
+    }
+    cluster.start_all();
+    cluster.wait_until_connected();
+    cluster
+}
+
+/// Node 1 shares a PBFT group with node 4, and was down while that became a voter and the leader.
+#[test]
+fn a_member_follows_a_new_leader_on_the_word_of_an_old_member() {
+    let mut cluster = raft_group_beside_pbft(4);
+    cluster.node(1).kill();
+    until("the new voter", || cluster.head_for(&[1, 3, 4]));
+    until("node 4 to lead", || cluster.command("group lead 1 --to 4").0.then_some(()));
+    cluster.node(1).start();
+    until("node 1 to follow it", || (cluster.node(1).group(1)?["leader"] == 4).then_some(()));
+}
+
 /// Node 3 shares a PBFT group with nodes 4 and 5, and was down while they became voters.
 #[test]
 fn a_member_that_trusts_none_of_the_voters_is_brought_back_by_the_operator() {
     for has_quorum in [true, false] {
-        let mut cluster = Cluster::pbft_of(5, &[2], "");
-        for node in &cluster.nodes[..3] {
-            let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
-            fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
-        }
-        cluster.start_all();
-        cluster.wait_until_connected();
+        let mut cluster = raft_group_beside_pbft(5);
         cluster.node(3).kill();
         until("the new voters", || cluster.head_for(&[3, 4, 5]));
         cluster.does("kv put kept yes --group 1");
         let asked = if has_quorum {
             cluster.node(3).start();
             until("a voter that it knows", || cluster.head_for(&[1, 3, 4, 5]));
-            until("node 1 to lead", || cluster.command("group lead 1 --to 1").0.then_some(()));
             3
         } else {
             let last = cluster.leading().unwrap().1.last;

@@ -370,6 +370,8 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
     assert_eq!(Summary::decode(&header, &body), Ok((route.incarnation, summary)));
 
     Members::Stores(invitation().stores).encode(&route, &mut stores).unwrap();
+    let mut leader = Vec::new();
+    Members::Leader(NodeId(4)).encode(&route, &mut leader).unwrap();
 
     let local = |node| Local {
         node,
@@ -394,6 +396,7 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("recovery with a summary", asked),
         ("diverged", diverged),
         ("members, stores", stores),
+        ("members, leader", leader),
         ("offer with a recollection", offer),
     ]
 }

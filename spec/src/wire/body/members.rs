@@ -35,6 +35,9 @@ pub enum Members {
     /// The data folders whose acknowledgements the sender has counted as a leader. The frame's group
     /// means nothing. Only for nodes with [`super::FEATURE_HISTORY`].
     Stores(Vec<(NodeId, StoreId)>),
+    /// The sender follows this node, which the receiver may not know as a member yet. Only for nodes
+    /// with [`super::FEATURE_DISCOVERY`].
+    Leader(NodeId),
 }
 
 /// All that a node needs to create a group that runs elsewhere.

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 /// key-value groups share users and leases.
 pub const FEATURE_USERS: u64 = 512;
 
-/// Feature bit of a hello: this node knows [`MessageType::Proxy`], [`MessageType::Survey`] and
-/// [`MessageType::Discover`].
+/// Feature bit of a hello: this node knows [`MessageType::Proxy`], [`MessageType::Survey`],
+/// [`MessageType::Discover`] and [`super::Members::Leader`].
 pub const FEATURE_DISCOVERY: u64 = 8192;
 
 /// The frames that carry a [`Relay`].

@@ -16,6 +16,7 @@ pub(crate) use add::{add, refuse, same};
 use super::{
     admin::Admin,
     block_on,
+    copies::{ask_each, newest},
     endpoints::{Endpoints, Writer},
     failure::Failure,
     members,
@@ -94,17 +95,22 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
 }
 
-/// Whichever node was asked knows who leads; only the leader can pass the group on.
+/// Only the leader can pass the group on, and a member that is behind may not know it.
 fn run_lead(args: &Lead, output: Output) -> Result<(), Failure> {
     let admin = Admin::writer(&args.writer)?;
     let path = format!("/v1/groups/{}", args.id);
     let led: Led = block_on(async {
         let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
-        let leader = group.leader.ok_or_else(|| {
+        let nodes = addresses(&admin, &args.writer.endpoints).await?;
+        let mut leader = group.leader;
+        if leader.is_none() {
+            leader = newest(ask_each(&admin, &nodes, &path).await.said.values())
+                .and_then(|it| it.leader);
+        }
+        let leader = leader.ok_or_else(|| {
             let hint = "`roadstead status` says why; try again when it has one";
             Failure::unavailable(format!("group {} has no leader", args.id), hint)
         })?;
-        let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let (_, endpoint) = pick(&nodes, &[leader])?.remove(0);
         let next = NextLeader { to: args.to };
         admin.post(&endpoint, &format!("{path}/lead"), &next).await.map_err(Failure::from)

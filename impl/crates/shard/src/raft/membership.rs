@@ -21,7 +21,7 @@ use roadstead_spec::{
     raft::{Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
     wire::{
         FEATURE_MEMBERS, Lane, StoreId,
-        body::{FEATURE_USERS, Invitation, Members, Route},
+        body::{FEATURE_DISCOVERY, FEATURE_USERS, Invitation, Members, Route},
     },
 };
 use roadstead_store::GroupRecord;
@@ -106,6 +106,8 @@ pub(crate) struct Membership {
     /// When each was last invited.
     invited: BTreeMap<NodeId, Millis>,
     removed: Option<Removed>,
+    /// The leader that a trusted member has named last.
+    named_leader: Option<NodeId>,
 }
 
 impl Membership {
@@ -153,7 +155,22 @@ impl Membership {
     /// than a node that is invited, so it hears whichever leader adds it again.
     pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
         (core.has_founders() || !ctx.is_too_old(peer))
-            && (trusts(ctx, core, peer) || self.is_removed())
+            && (self.trusts(ctx, core, peer) || self.is_removed())
+    }
+
+    /// A node that this log does not name may be a member that was added later. One that may lie is
+    /// not trusted to be that, except by a member that is joining, or on another member's word.
+    fn trusts(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
+        let is_joining = core.state.hard.held > core.state.log.last_id();
+        let is_known = core.config().part(peer).is_some() || self.named_leader == Some(peer);
+        is_known || is_joining || !ctx.may_lie.contains(&peer)
+    }
+
+    /// `from` says whom it follows.
+    pub(super) fn on_leader(&mut self, ctx: &Context, core: &Core, from: NodeId, leader: NodeId) {
+        if self.trusts(ctx, core, from) {
+            self.named_leader = Some(leader);
+        }
     }
 
     /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
@@ -258,7 +275,7 @@ impl Membership {
         message: &Message,
     ) -> bool {
         if matches!(message, Message::PreVote { .. } | Message::Recovery { .. }) {
-            tell_if_removed(ctx, core, from);
+            answer_leaderless(ctx, core, from);
         }
         if !self.talks_to(ctx, core, from) {
             return false;
@@ -266,7 +283,7 @@ impl Membership {
         self.mark_present(from);
         match message {
             // It was added again. If the message is only late, the next timeout finds that out.
-            Message::AppendEntries { .. } if trusts(ctx, core, from) => self.removed = None,
+            Message::AppendEntries { .. } if self.trusts(ctx, core, from) => self.removed = None,
             Message::Recovery { .. } => self.mark_out_of_order(from),
             _ => {}
         }
@@ -358,13 +375,6 @@ impl Membership {
     }
 }
 
-/// A node that this log does not name may be a member that was added later. One that may lie is
-/// not trusted to be that, except by a member that is joining.
-fn trusts(ctx: &Context, core: &Core, peer: NodeId) -> bool {
-    let is_joining = core.state.hard.held > core.state.log.last_id();
-    core.config().part(peer).is_some() || is_joining || !ctx.may_lie.contains(&peer)
-}
-
 /// After an election timeout, a member that does not campaign asks whether it was removed. Those
 /// who campaign ask by their pre-votes.
 pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
@@ -374,8 +384,21 @@ pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
     }
 }
 
+/// A peer hears no leader. It may have been removed, or have missed that the leader was added.
+pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId) {
+    tell_if_removed(ctx, core, peer);
+    let may_lack_leader =
+        !core.has_founders() && !core.leads() && core.config().part(peer).is_some();
+    if let Some(leader) = core.state.leader()
+        && may_lack_leader
+        && ctx.features.has(peer, FEATURE_DISCOVERY)
+    {
+        ctx.send_members(&core.route(peer), &Members::Leader(leader));
+    }
+}
+
 /// Tells a peer if its removal is committed and it was not added again.
-pub(super) fn tell_if_removed(ctx: &mut Context, core: &Core, peer: NodeId) {
+fn tell_if_removed(ctx: &mut Context, core: &Core, peer: NodeId) {
     let committed = core.state.log.configs().at(core.state.commit);
     let is_out = committed.is_some_and(|(_, config)| config.part(peer).is_none());
     if is_out && core.config().part(peer).is_none() {

@@ -160,8 +160,9 @@ impl Replica {
     pub(crate) fn on_members(&mut self, ctx: &mut Context, from: NodeId, message: Members) {
         let Self { core, membership, intake, .. } = self;
         match message {
-            Members::Ask => super::membership::tell_if_removed(ctx, core, from),
+            Members::Ask => super::membership::answer_leaderless(ctx, core, from),
             _ if !membership.talks_to(ctx, core, from) => {}
+            Members::Leader(leader) => membership.on_leader(ctx, core, from, leader),
             Members::Removed(at) => membership.on_removed(ctx, core, intake, from, at),
             // Whoever has asked sees in its own log what became of it.
             Members::Change { on, goal } if core.leads() => {
