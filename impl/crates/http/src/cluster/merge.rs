@@ -148,6 +148,15 @@ impl<'a> Group<'a> {
         self.members().map(|(_, it)| it.commit).max().unwrap_or(self.newest.1.commit)
     }
 
+    /// A node on which a group of another incarnation runs under this id.
+    fn other_group(&self) -> Option<u32> {
+        let is_other = |(node, it): &&Replica<'a>| {
+            let runs = node.state == NodeState::Up && it.trouble.is_none_or(Trouble::is_lag);
+            runs && it.incarnation != self.newest.1.incarnation
+        };
+        self.copies.iter().find(is_other).map(|(node, _)| node.id)
+    }
+
     /// The worst that is wrong with it.
     fn cause(&self) -> Option<Cause> {
         let newest = self.newest.1;
@@ -155,6 +164,10 @@ impl<'a> Group<'a> {
         let is_absent =
             |id: &u32| self.state_of(*id) == NodeState::Up && self.member(*id).is_none();
         let troubled = self.members().filter(|(node, _)| newest.voters.contains(&node.id));
+        let is_leaderless = |id: &&u32| self.member(**id).is_some_and(|it| it.leader.is_none());
+        if let Some(node) = self.other_group() {
+            return Some(Cause::OtherGroup(node));
+        }
         Some(match troubled.filter_map(|(node, it)| Some((node.id, it.trouble?))).next() {
             _ if !self.has_quorum() => Cause::NoQuorum,
             _ if self.is_stale() => Cause::Unheard,
@@ -166,7 +179,7 @@ impl<'a> Group<'a> {
             None => match newest.voters.iter().find(|id| is_absent(id)) {
                 Some(node) => Cause::Absent(*node),
                 None if self.alive() < newest.voters.len() => Cause::NodeDown,
-                None => return None,
+                None => Cause::Leaderless(*newest.voters.iter().find(is_leaderless)?),
             },
         })
     }

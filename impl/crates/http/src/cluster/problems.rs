@@ -38,6 +38,10 @@ pub(super) enum Cause {
     Member(u32, Trouble),
     /// This node is a voter, and does not have the group.
     Absent(u32),
+    /// This node runs another group with the same id.
+    OtherGroup(u32),
+    /// The voter on this node knows no leader, while others do.
+    Leaderless(u32),
     NodeDown,
 }
 
@@ -48,7 +52,12 @@ impl Cause {
                 Health::Unavailable
             }
             Self::Unheard => Health::Unknown,
-            Self::Liar | Self::Member(..) | Self::Absent(_) | Self::NodeDown => Health::Degraded,
+            Self::Liar
+            | Self::Member(..)
+            | Self::Absent(_)
+            | Self::OtherGroup(_)
+            | Self::Leaderless(_)
+            | Self::NodeDown => Health::Degraded,
         }
     }
 
@@ -59,7 +68,8 @@ impl Cause {
             _ => format!("{text} {} groups", groups.len()),
         };
         groups.truncate(NAMED_MAX);
-        let critical = self.health() == Health::Unavailable || self == Self::Liar;
+        let critical = self.health() == Health::Unavailable
+            || matches!(self, Self::Liar | Self::OtherGroup(_));
         Problem { critical, text, advice, groups }
     }
 
@@ -88,6 +98,18 @@ impl Cause {
             ),
             Self::Member(node, trouble) => {
                 return (format!("node {node} applies nothing new in"), trouble.to_string());
+            }
+            Self::OtherGroup(node) => {
+                let advice = "clients of the two see different data; delete the copies of one with \
+                              `roadstead group remove ID --only-on NODE --even-healthy`";
+                return (
+                    format!("node {node} has another group in the place of"),
+                    advice.to_owned(),
+                );
+            }
+            Self::Leaderless(node) => {
+                let advice = "if it lasts, check that it has the leader's address and reaches it";
+                return (format!("node {node} does not hear the leader of"), advice.to_owned());
             }
             Self::Absent(node) => {
                 let advice =
@@ -130,7 +152,7 @@ fn of_silence(Heard { id, addr, state, reason, .. }: &Heard) -> Option<Problem> 
             format!("node {id} at {addr} is down"),
             format!(
                 "start it; if it is lost, `roadstead node remove {id}` moves its members to other \
-                 nodes, and `roadstead node replace {id} NEW` to a new one"
+                 nodes, and `roadstead node replace {id} NEW` to a new one (Raft groups only)"
             ),
         ),
         NodeState::Unknown => {

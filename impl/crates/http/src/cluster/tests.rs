@@ -29,7 +29,7 @@ fn on(nodes: &mut [Heard], node: usize) -> &mut Summary {
 #[test]
 fn each_fault_has_its_health_and_is_reported_once() {
     type Fault = fn(&mut Vec<Heard>);
-    let cases: [(Fault, Health, &[&str]); 9] = [
+    let cases: [(Fault, Health, &[&str]); 10] = [
         (|_| {}, Health::Ok, &[]),
         (
             |it| it[2] = down(3),
@@ -53,7 +53,16 @@ fn each_fault_has_its_health_and_is_reported_once() {
             &["node 2 applies nothing new in group 7"],
         ),
         (|it| it[1] = up(2, Vec::new()), Health::Degraded, &["node 2 lacks its copy of group 7"]),
-        (|it| on(it, 2).incarnation = 5, Health::Degraded, &["node 2 lacks its copy of group 7"]),
+        (
+            |it| on(it, 2).incarnation = 5,
+            Health::Degraded,
+            &["node 2 has another group in the place of group 7"],
+        ),
+        (
+            |it| on(it, 2).leader = None,
+            Health::Degraded,
+            &["node 2 does not hear the leader of group 7"],
+        ),
         (
             |it| (it[1], on(it, 3).trouble) = (down(2), Some(Trouble::Failed)),
             Health::Unavailable,
