@@ -162,6 +162,26 @@ fn members_go_to_different_zones_and_no_move_costs_a_quorum() {
     assert!(!members_of(&cluster, 7).contains(&4.into()));
 }
 
+#[test]
+fn a_node_that_is_lost_while_it_joins_can_be_removed() {
+    let mut cluster = nodes(&[""; 4]);
+    does(&cluster, "group add 1 --replicas 3");
+    join(&mut cluster, 4);
+    cluster.node(4).kill();
+    does(&cluster, "group members 1 replace 3 4");
+    assert!(does(&cluster, "node remove 4").contains("no other member is not moved"));
+    assert_eq!(does(&cluster, "group members 1"), "group 1: 1, 2, 3\n");
+}
+
+#[test]
+fn a_range_of_groups_is_removed_as_it_was_added() {
+    let cluster = nodes(&[""; 3]);
+    does(&cluster, "group add 1..4 --replicas 2");
+    refuses(&cluster, "group remove 2..9", "this deletes 3 groups");
+    assert!(does(&cluster, "group remove 2..9 --yes").contains("groups 2..9: 3 removed"));
+    assert!(does(&cluster, "status").starts_with("1 of 1 groups healthy"));
+}
+
 fn members_of(cluster: &Cluster, group: i32) -> Vec<Value> {
     cluster.nodes[2].group(group).unwrap()["members"].as_array().unwrap().clone()
 }

@@ -5,6 +5,7 @@ use crate::{
     failure::Failure,
     output::{Output, list},
 };
+use roadstead_base::api_types::{ErrorBody, ErrorCode};
 use serde::Serialize;
 
 /// What one member answered.
@@ -13,11 +14,13 @@ pub(crate) struct Outcome {
     node: u32,
     pub(crate) done: bool,
     pub(crate) message: String,
+    #[serde(skip)]
+    code: Option<ErrorCode>,
 }
 
 impl Outcome {
     pub(super) fn done(node: u32, message: &str) -> Self {
-        Self { node, done: true, message: message.to_owned() }
+        Self { node, done: true, message: message.to_owned(), code: None }
     }
 
     pub(super) fn failed(node: u32, error: &AdminError) -> Self {
@@ -27,7 +30,22 @@ impl Outcome {
             }
             AdminError::Unreachable { .. } => None,
         };
-        Self { node, done: false, message: format!("{error}{}", hint.unwrap_or_default()) }
+        Self {
+            node,
+            done: false,
+            message: format!("{error}{}", hint.unwrap_or_default()),
+            code: error.code(),
+        }
+    }
+
+    /// The first refusal among a group's outcomes, for a command that has many groups.
+    pub(super) fn all_done(id: i64, outcomes: &[Self]) -> Result<(), Failure> {
+        let Some(Self { message, code, .. }) = outcomes.iter().find(|it| !it.done) else {
+            return Ok(());
+        };
+        let (error, code) =
+            (format!("group {id}: {message}"), code.unwrap_or(ErrorCode::Unavailable));
+        Err(Failure::Failed(ErrorBody { error, code, hint: None }))
     }
 }
 

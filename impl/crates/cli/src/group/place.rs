@@ -38,14 +38,12 @@ pub(super) async fn run(
         return Err(Failure::unavailable(format!("node {node} does not answer"), hint));
     }
     pick(&nodes.addresses, &model.members)?;
-    output.warn_of_silent(&unheard, "it gets no members, and groups there are not noticed");
+    output.warn_of_silent(&unheard, "no members go there, and groups there are not noticed");
     let plan = plan(&nodes, &layout, (ids, model), replicas, unheard.is_empty())?;
     let work = async |(spec, lacking): (GroupSpec, Vec<u32>)| {
         let outcomes = add(&nodes.admin, &pick(&nodes.addresses, &lacking)?, &spec).await;
-        match outcomes.iter().find(|it| !it.done) {
-            Some(it) => Err(Failure::refused(format!("group {}: {}", spec.id, it.message))),
-            None => Ok(Placed { id: spec.id, members: spec.members, outcomes }),
-        }
+        Outcome::all_done(spec.id, &outcomes)?;
+        Ok(Placed { id: spec.id, members: spec.members, outcomes })
     };
     let (count, mut added, mut members) = (plan.len(), Vec::new(), Vec::new());
     let show = |placed: Placed| {

@@ -3,6 +3,7 @@
 use crate::{failure::Failure, output::Output};
 use futures_util::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use roadstead_base::api_types::ErrorCode;
 
 /// Failures that are shown in words. With one cause, thousands look alike.
 const SHOWN_MAX: usize = 10;
@@ -30,6 +31,7 @@ impl Batch {
 
     /// Shows each result in the order of `items`, and returns how many have failed. A failure stops
     /// no other work: one group that cannot change must not leave the others with a dead member.
+    /// Only a caller without the right ends all of it.
     pub(crate) async fn run<I, T, F: Future<Output = Result<T, Failure>>>(
         &self,
         items: impl ExactSizeIterator<Item = I>,
@@ -50,6 +52,9 @@ impl Batch {
                 failed += usize::from(result.is_err());
                 match result {
                     Ok(done) => self.bar.suspend(|| show(done))?,
+                    Err(Failure::Failed(body)) if body.code == ErrorCode::Forbidden => {
+                        return Err(Failure::Failed(body));
+                    }
                     Err(_) if failed > SHOWN_MAX && !self.output.json => {}
                     Err(failure) => _ = self.bar.suspend(|| failure.report(self.output.json)),
                 }

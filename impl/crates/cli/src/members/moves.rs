@@ -8,8 +8,9 @@ use crate::{
     output::{Output, list},
     placement::Group,
 };
-use roadstead_base::api_types::{ErrorBody, MembersChange};
+use roadstead_base::api_types::{ErrorBody, GroupState, MembersChange, NodeStatus};
 use serde::Serialize;
+use std::{cell::RefCell, collections::BTreeSet};
 
 const BALANCE_HELP: &str = "\
 Members of Raft groups move until each group is spread over the zones, and nodes have equally many. \
@@ -100,6 +101,12 @@ pub(super) async fn empty(
 ) -> Result<(), Failure> {
     let consequence = format!("node {node} stays a member of groups that no other node has");
     output.warn_of_silent(&nodes.silent_besides(node), &consequence);
+    if nodes.silent.contains(&node) {
+        output.warn_of_silent(
+            &[node],
+            "a group that has no other member is not moved, and is not listed any more",
+        );
+    }
     let mut layout = Layout::of(nodes).await;
     layout.targets.retain(|it| *it != node);
     let (mut planner, mut planned) = (layout.planner(), Vec::new());
@@ -139,11 +146,24 @@ async fn carry_out(
     output: Output,
 ) -> Result<usize, Failure> {
     let batch = Batch::new(output, "moving members", moves.into());
+    // Each move to a node that has gone since would wait for it, and leave a change under way.
+    let gone = RefCell::new(BTreeSet::new());
     let work = async |&(seen, group): &(&Seen, &Group)| {
         let change = request(nodes, seen, group)?;
-        if !dry_run {
-            let moved = nodes.change(seen, &change, &|line| batch.note(line)).await;
-            moved.map_err(|failure| naming(group.id, failure))?;
+        let joiners = || change.voters.iter().filter(|it| !seen.status.members.contains(it));
+        if let Some(node) = joiners().find(|it| gone.borrow().contains(*it)) {
+            let error = format!("group {}: node {node} has stopped answering", group.id);
+            return Err(Failure::unavailable(error, "the group keeps its members"));
+        }
+        if !dry_run
+            && let Err(failure) = nodes.change(seen, &change, &|line| batch.note(line)).await
+        {
+            for (node, address) in joiners().filter_map(|it| nodes.addresses.get_key_value(it)) {
+                if nodes.admin.get::<NodeStatus>(address, "/v1/status").await.is_err() {
+                    gone.borrow_mut().insert(*node);
+                }
+            }
+            return Err(naming(group.id, failure));
         }
         Ok(Moved { id: group.id, from: seen.status.members.clone(), to: change.voters })
     };
@@ -163,8 +183,18 @@ fn request(nodes: &Nodes, seen: &Seen, planned: &Group) -> Result<MembersChange,
     let (mut voters, learners) = (planned.voters.clone(), planned.learners.clone());
     voters.sort_unstable();
     let change = MembersChange { on: now.index, voters, learners };
-    if now.changing && change.goal() != now.goal() {
+    // A change that waits for the very node that is to go would never end.
+    let is_given_up = |it: &u32| !seen.status.members.contains(it) && !change.voters.contains(it);
+    if now.changing && change.goal() != now.goal() && !now.voters.iter().any(is_given_up) {
         return Err(super::another_change(seen));
+    }
+    let has_other = |node: &&u32| {
+        let copy = nodes.copy(**node, id).filter(|it| it.state == GroupState::Running);
+        copy.is_some_and(|it| it.incarnation != seen.status.incarnation)
+    };
+    if let Some(node) = change.voters.iter().find(has_other) {
+        let error = format!("group {id}: node {node} has another group with this id");
+        return Err(Failure::unavailable(error, "`roadstead status` says how to delete one"));
     }
     if !nodes.has_quorum(seen, &seen.status.members) || !nodes.has_quorum(seen, &change.voters) {
         return Err(Failure::unavailable(
