@@ -34,18 +34,18 @@ Examples:
   roadstead group add 10 --members 1,2,3,4 --service utxo --genesis coins.toml";
 
 #[derive(clap::Args, Debug)]
+#[command(group = clap::ArgGroup::new("placement").required(true).args(["members", "replicas"]))]
 pub(super) struct Args {
     /// The group's id, 0 to 2147483647; or a range with both ends, such as 1..1000
     #[arg(allow_negative_numbers = true)]
     id: Ids,
     /// Its members, by node id
-    #[arg(long, value_name = "NODE,…", required_unless_present = "replicas")]
+    #[arg(long, value_name = "NODE,…")]
     members: Vec<endpoints::List<u32>>,
     /// Choose so many members for each group
     #[arg(
         long,
         value_name = "COUNT",
-        conflicts_with = "members",
         value_parser = clap::value_parser!(u8).range(1..)
     )]
     replicas: Option<u8>,

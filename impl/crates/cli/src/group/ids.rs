@@ -26,7 +26,7 @@ impl FromStr for Ids {
         match last.checked_sub(first) {
             _ if last < first => Err(format!("write the lower id first: {last}..{first}")),
             Some(more) if more < COUNT_MAX => Ok(Self { first, last }),
-            _ => Err(format!("one command adds at most {COUNT_MAX} groups")),
+            _ => Err(format!("one command takes at most {COUNT_MAX} groups")),
         }
     }
 }

@@ -1,17 +1,21 @@
 //! `roadstead group remove`.
 
-use super::outcome::{Outcome, finish};
+use super::{
+    ids::Ids,
+    outcome::{Outcome, finish},
+};
 use crate::{
     admin::Admin,
     block_on,
     copies::{Answers, ask_each, newest},
     endpoints::Writer,
     failure::Failure,
+    members::{all_done, batch::Batch},
     nodes::{addresses, pick},
     output::{Output, list},
 };
 use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, GroupState, GroupStatus},
+    api_types::{ErrorCode, GroupChanged, GroupList, GroupState, GroupStatus},
     settings::HostPort,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,14 +26,18 @@ A new group under the same id needs a higher --generation.
 To repair a member whose data is damaged while others are healthy, run `roadstead repair DATA \
 --group N` on its node instead.
 
-Example:
-  roadstead group remove 9 --yes";
+Examples:
+  roadstead group remove 9 --yes
+  roadstead group remove 100..199 --yes";
+
+/// Groups that are removed at a time.
+const REMOVED_MAX: usize = 16;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
-    /// The group's id
-    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
-    id: i32,
+    /// The group's id; or a range with both ends, such as 100..199
+    #[arg(value_parser = ids)]
+    id: Ids,
     /// Yes, delete its data on every member
     #[arg(long)]
     yes: bool,
@@ -44,38 +52,85 @@ pub(super) struct Args {
     writer: Writer,
 }
 
+fn ids(text: &str) -> Result<Ids, String> {
+    let ids: Ids = text.parse()?;
+    let is_valid = ids.first >= 0 && ids.last <= i32::MAX.into();
+    is_valid.then_some(ids).ok_or_else(|| format!("ids are in 0..={}", i32::MAX))
+}
+
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let admin = Admin::writer(&args.writer)?;
-    let path = format!("/v1/groups/{}", args.id);
-    let outcomes = block_on(async {
+    block_on(async {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
-        let (group, members) = to_delete(&admin, args, &nodes, &path).await?;
-        if !args.yes {
-            return Err(Failure::Usage(format!(
-                "this deletes group {} with {} log entries and all its data on nodes {}; add --yes \
-                 if that is what you want",
-                args.id,
-                group.last.saturating_sub(group.first.saturating_sub(1)),
-                list(&members),
-            )));
+        if args.id.last > args.id.first {
+            return remove_range(&admin, args, &nodes, output).await;
         }
-        let members = pick(&nodes, &members)?;
-        if !args.even_healthy {
-            spare_healthy(&admin, &path, args.id, &members).await?;
-        }
-        let mut outcomes = Vec::new();
-        for (node, endpoint) in members {
-            outcomes.push(match admin.delete::<GroupChanged>(&endpoint, &path).await {
-                Ok(_) => Outcome::done(node, "removed"),
-                Err(error) if error.code() == Some(ErrorCode::NoSuchGroup) => {
-                    Outcome::done(node, "was not there")
-                }
-                Err(error) => Outcome::failed(node, &error),
-            });
-        }
-        Ok(outcomes)
-    })?;
-    finish(output, &format!("group {}", args.id), outcomes)
+        finish(output, &args.id.to_string(), remove(&admin, args, &nodes, args.id.first).await?)
+    })
+}
+
+/// Removes those groups of a range that some node has.
+async fn remove_range(
+    admin: &Admin,
+    args: &Args,
+    nodes: &BTreeMap<u32, HostPort>,
+    output: Output,
+) -> Result<(), Failure> {
+    let Answers { mut said, silent } = ask_each::<GroupList>(admin, nodes, "/v1/groups").await;
+    output.warn_of_silent(&silent, "groups that no other node has stay");
+    said.retain(|node, _| args.only_on.is_none_or(|only| only == *node));
+    let all = said.values().flat_map(|list| &list.groups).map(|it| i64::from(it.id));
+    let ids = BTreeSet::from_iter(all.filter(|id| (args.id.first..=args.id.last).contains(id)));
+    let count = ids.len();
+    if !args.yes {
+        return Err(Failure::Usage(format!(
+            "this deletes {count} groups and all their data; add --yes if that is what you want"
+        )));
+    }
+    let work = async |id| {
+        let outcomes = remove(admin, args, nodes, id).await?;
+        Outcome::all_done(id, &outcomes)?;
+        Ok(serde_json::json!({ "id": id, "outcomes": outcomes }))
+    };
+    let show =
+        |removed| if output.json { output.value(&removed, |_| String::new()) } else { Ok(()) };
+    let batch = Batch::new(output, "removing groups", REMOVED_MAX);
+    let failed = batch.run(ids.into_iter(), work, show).await?;
+    all_done(failed, || format!("{failed} of {count} groups are not removed from all members"))?;
+    if output.json { Ok(()) } else { output.line(&format!("{}: {count} removed", args.id)) }
+}
+
+async fn remove(
+    admin: &Admin,
+    args: &Args,
+    nodes: &BTreeMap<u32, HostPort>,
+    id: i64,
+) -> Result<Vec<Outcome>, Failure> {
+    let path = format!("/v1/groups/{id}");
+    let (group, members) = to_delete(admin, args, nodes, id, &path).await?;
+    if !args.yes {
+        return Err(Failure::Usage(format!(
+            "this deletes group {id} with {} log entries and all its data on nodes {}; add --yes \
+             if that is what you want",
+            group.last.saturating_sub(group.first.saturating_sub(1)),
+            list(&members),
+        )));
+    }
+    let members = pick(nodes, &members)?;
+    if !args.even_healthy {
+        spare_healthy(admin, &path, id, &members).await?;
+    }
+    let mut outcomes = Vec::new();
+    for (node, endpoint) in members {
+        outcomes.push(match admin.delete::<GroupChanged>(&endpoint, &path).await {
+            Ok(_) => Outcome::done(node, "removed"),
+            Err(error) if error.code() == Some(ErrorCode::NoSuchGroup) => {
+                Outcome::done(node, "was not there")
+            }
+            Err(error) => Outcome::failed(node, &error),
+        });
+    }
+    Ok(outcomes)
 }
 
 /// The group, and the nodes that are to delete it.
@@ -83,6 +138,7 @@ async fn to_delete(
     admin: &Admin,
     args: &Args,
     nodes: &BTreeMap<u32, HostPort>,
+    id: i64,
     path: &str,
 ) -> Result<(GroupStatus, Vec<u32>), Failure> {
     let Some(node) = args.only_on else {
@@ -95,11 +151,7 @@ async fn to_delete(
             None if silent.is_empty() => admin.get_any(&args.writer.endpoints, path).await?.1,
             None => {
                 return Err(Failure::unavailable(
-                    format!(
-                        "no node that answers has group {}; node {} may",
-                        args.id,
-                        list(&silent)
-                    ),
+                    format!("no node that answers has group {id}; node {} may", list(&silent)),
                     "repeat the command when they run",
                 ));
             }
@@ -111,9 +163,8 @@ async fn to_delete(
     let group: GroupStatus = admin.get(&endpoint, path).await?;
     if group.leader.is_some() && !args.even_healthy {
         return Err(Failure::Usage(format!(
-            "node {node} takes part in the group; `roadstead group members {} remove {node}` takes \
-             it out",
-            args.id
+            "node {node} takes part in the group; `roadstead group members {id} remove {node}` takes \
+             it out"
         )));
     }
     Ok((group, vec![node]))
@@ -123,7 +174,7 @@ async fn to_delete(
 async fn spare_healthy(
     admin: &Admin,
     path: &str,
-    id: i32,
+    id: i64,
     members: &[(u32, HostPort)],
 ) -> Result<(), Failure> {
     let members = BTreeMap::from_iter(members.iter().cloned());
