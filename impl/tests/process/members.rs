@@ -324,7 +324,7 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     cluster.wait_for_equal_digests();
 }
 
-fn raft_group_beside_pbft(nodes: u32) -> Cluster {
+fn raft_group_beside_pbft(nodes: usize) -> Cluster {
     let mut cluster = Cluster::pbft_of(nodes, &[2], "");
     for node in &cluster.nodes[..3] {
         let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
