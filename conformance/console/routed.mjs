@@ -36,7 +36,7 @@ export async function hostileTextStaysText() {
 }
 
 /** Notes when the frame with the first groups has been painted, counted from the start of the navigation. */
-function timeFirstView() {
+export function timeFirstView() {
   window.firstView = new Promise((resolve) => {
     const painted = () => requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
     const observer = new MutationObserver(() => document.querySelector("#groups a") && painted());
