@@ -1,5 +1,6 @@
 // Opens the console in Chromium, and checks what must hold for every page.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { chromium } from "playwright-core";
 import { origin } from "./cluster.mjs";
@@ -10,7 +11,11 @@ async function serveFrom(folder, page) {
   const policy = (await fetch(`${origin}/ui/`)).headers.get("content-security-policy");
   await page.route(`${origin}/ui/**`, (route) => {
     const name = new URL(route.request().url()).pathname.slice("/ui/".length) || "index.html";
-    return route.fulfill({ path: join(folder, name), headers: { "content-security-policy": policy } });
+    const headers = { "content-security-policy": policy };
+    if (name !== "console.js") return route.fulfill({ path: join(folder, name), headers });
+    const read = (file) => readFileSync(join(folder, file), "utf8");
+    const scripts = read("../mod.rs").match(/(?<=^ {4}")[\w.]+\.js/gm);
+    return route.fulfill({ body: scripts.map(read).join("\n"), contentType: "text/javascript", headers });
   });
 }
 

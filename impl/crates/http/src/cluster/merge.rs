@@ -16,7 +16,7 @@ use std::{
 const EVENTS_MAX: usize = 100;
 /// Groups for which a console waits a second between two surveys. That keeps its cost below 2 % of
 /// a core on the node that it asks.
-const GROUPS_PER_SECOND: f64 = 2_500.0;
+const GROUPS_PER_SECOND: f64 = 2_000.0;
 const INTERVAL_SECONDS_MIN: f64 = 2.0;
 
 /// One node in a survey.

@@ -10,31 +10,36 @@ use axum::{
     routing::get,
 };
 
-macro_rules! files {
-    ($($name:literal),+ $(,)?) => { [$(($name, include_str!(concat!("files/", $name)))),+] };
+macro_rules! joined {
+    ($($name:literal),+ $(,)?) => { concat!($(include_str!(concat!("files/", $name)), "\n"),+) };
 }
 
-const FILES: &[(&str, &str)] = &files![
-    "console.css",
-    "dom.js",
-    "events.js",
+/// In the order in which they run. Each request of its own would delay the first view.
+const SCRIPTS: &str = joined![
     "format.js",
-    "group.js",
-    "groups.js",
-    "heatmap.js",
-    "index.html",
-    "main.js",
-    "nodes.js",
-    "plots.js",
+    "uPlot.iife.min.js",
+    "dom.js",
     "poll.js",
     "samples.js",
-    "scales.js",
     "search.js",
+    "scales.js",
+    "heatmap.js",
+    "plots.js",
     "summary.js",
-    "theme.css",
-    "theme.js",
-    "uPlot.iife.min.js",
-    "uPlot.min.css",
+    "nodes.js",
+    "events.js",
+    "groups.js",
+    "group.js",
+    "main.js",
+];
+
+const FILES: &[(&str, &str)] = &[
+    ("index.html", joined!["index.html"]),
+    ("console.css", joined!["console.css"]),
+    ("theme.css", joined!["theme.css"]),
+    ("uPlot.min.css", joined!["uPlot.min.css"]),
+    ("theme.js", joined!["theme.js"]),
+    ("console.js", SCRIPTS),
 ];
 
 /// Whatever a name or an error text holds, the page runs and loads only these files.
