@@ -41,6 +41,7 @@ const MODELS: &[Register] = &[
     crate::checkpoint::register,
     crate::sessions::register,
     crate::clients::register,
+    crate::database::register,
     crate::histories::register,
     crate::quiet::register,
 ];

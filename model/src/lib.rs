@@ -12,6 +12,7 @@ pub mod checkpoint;
 pub mod cli;
 pub mod clients;
 pub mod composed;
+pub mod database;
 pub mod dispatcher;
 pub mod engine;
 pub mod histories;

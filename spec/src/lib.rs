@@ -26,6 +26,7 @@ extern crate alloc;
 
 pub mod balance;
 pub mod corruption;
+pub mod database;
 pub mod dispatch;
 pub mod fence;
 pub mod history;

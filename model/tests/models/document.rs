@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 12] = [
+const MODELS: [(&str, &str); 13] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -21,6 +21,7 @@ const MODELS: [(&str, &str); 12] = [
     ("checkpoint", "## Checkpoints"),
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
+    ("database", "## A state machine's own database"),
     ("histories", "## Two histories"),
     ("quiet", "## Quiet groups"),
 ];
