@@ -125,6 +125,18 @@ fn new_client_to_old_server_falls_back() {
     });
 }
 
+/// The write is committed, and a state machine of NuRaft's answers it.
+#[test]
+fn a_put_through_a_nuraft_leader_is_not_called_refused() {
+    run(async {
+        let (address, _) = old_server(|_| Some(captured(10))).await;
+        let kv = roadstead::client::KvClient::new(client(&[address]).group(GroupId::DEFAULT));
+        let put = roadstead::service::kv::PutRequest::new("key", "value");
+        let why = kv.put(put).await.unwrap_err().to_string();
+        assert!(why.contains("NuRaft server leads it") && why.contains("committed"), "{why}");
+    });
+}
+
 /// Requests are pipelined; each gets the answer in its place, also when the one before it was given
 /// up.
 #[test]

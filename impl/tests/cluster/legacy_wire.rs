@@ -14,10 +14,10 @@ use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     raft::{Message, Round, Run, Slice},
     wire::{
-        Header, LegacyResponse, Limits, MessageType, Version,
+        Header, LegacyRequest, LegacyResponse, Limits, MessageType, Version,
         body::{EntryKind, SnapshotChunk},
         legacy::{
-            ResponseBody, ResultCode, Server,
+            LegacyError, ResponseBody, ResultCode, Server,
             translate::{Answer, Asked, Ends, Heard, Standing, WriteOutcome},
         },
         next_frame,
@@ -49,7 +49,7 @@ impl Hand {
     }
 
     /// The next answer, as bytes; `None` once the connection is closed.
-    async fn answer(&mut self) -> Option<Vec<u8>> {
+    pub(crate) async fn answer(&mut self) -> Option<Vec<u8>> {
         let patience = Duration::from_secs(30);
         loop {
             if let Some(span) =
@@ -230,18 +230,22 @@ async fn a_captured_heartbeat_while_a_snapshot_is_received_is_answered_byte_for_
     cluster.shutdown().await;
 }
 
-/// What a NuRaft member would send and this node cannot take part in closes the connection, and
-/// changes nothing.
+/// What a NuRaft follower may send and this node cannot serve closes the connection, and changes
+/// nothing.
 #[tokio::test]
 async fn what_cannot_be_served_closes_the_connection() {
     let (cluster, address) = alone(2).await;
-    for (number, what) in [(1, "an invitation"), (3, "a configuration"), (42, "a log pack")] {
+    for what in [MessageType::PriorityChange, MessageType::Reconnect] {
+        let (heartbeat, mut frame) = (captured(5), Vec::new());
+        let header = LegacyRequest::decode(&heartbeat).unwrap().0;
+        let header = LegacyRequest { message_type: what, ..header };
+        header.encode::<LegacyError>(&mut frame, |_| Ok(())).unwrap();
         let mut hand = Hand::to(address).await;
-        hand.send(&captured(number)).await;
+        hand.send(&frame).await;
         assert_eq!(hand.answer().await, None, "{what}");
     }
     let status = cluster.group(NodeId(2), 0).await.status().await.unwrap();
-    assert_eq!((status.epoch, status.last), (0, 0));
+    assert_eq!((status.state, status.epoch, status.last), (GroupState::Running, 0, 0));
     cluster.shutdown().await;
 }
 
@@ -470,13 +474,9 @@ async fn old_client_to_new_server_is_served_from_group_0() {
     assert_eq!(header.src, follower.0 as i32);
 
     // Two commands in one request are refused as a bad request, and the connection lives on.
-    use roadstead_spec::wire::legacy::{Entry, LegacyError, ValueType};
-    let (mut two, header) = (
-        Vec::new(),
-        roadstead_spec::wire::LegacyRequest::decode(&captured(9))
-            .map(|(header, _)| header)
-            .unwrap(),
-    );
+    use roadstead_spec::wire::legacy::{Entry, ValueType};
+    let (mut two, header) =
+        (Vec::new(), LegacyRequest::decode(&captured(9)).map(|(header, _)| header).unwrap());
     header
         .encode::<LegacyError>(&mut two, |body| {
             Entry::plain(0, ValueType::App, b"add 1").encode(0, body)?;

@@ -3,6 +3,7 @@
 mod alarms;
 mod dumps;
 mod legacy;
+mod legacy_nuraft;
 mod legacy_wire;
 mod memory;
 #[path = "../../../spec/tests/wire/nuraft_frames/mod.rs"]

@@ -5,6 +5,7 @@ mod golden;
 mod header;
 mod legacy_exchange;
 mod legacy_frames;
+mod legacy_nuraft;
 mod negotiation;
 mod nuraft_frames;
 mod properties;

@@ -120,7 +120,8 @@ pub enum CloseReason {
     /// here.
     #[error(
         "a peer speaks the legacy header, which means group 0, and group 0 does not run on this \
-         node; add it, or switch the peer to `auto`"
+         node; if it has stopped, `roadstead status` says why; else add it, or switch the peer to \
+         `auto`"
     )]
     NoGroupZero,
     /// A request with the legacy header that got no answer.

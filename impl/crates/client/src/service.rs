@@ -27,10 +27,12 @@ pub enum CallFailure<E> {
     /// The service refused the request; nothing has changed.
     #[error(transparent)]
     Refused(E),
-    /// The answer is none of this service's, or one to another request.
+    /// The answer is none of this service's, or one to another request. A write may be committed
+    /// all the same.
     #[error(
-        "group {0} has another service, which `roadstead group list` shows; or client and node are \
-         not of one release"
+        "the answer of group {0} cannot be read: the group has another service (see `roadstead \
+         group list`), a NuRaft server leads it, or client and node are not of one release; a write \
+         may be committed all the same"
     )]
     OtherService(GroupId),
 }

@@ -46,16 +46,17 @@ impl Conditions {
     /// Why clients should go to another node, if they should. etcd's clients ask any node for any
     /// key, so each routed group counts. Other groups count only if none of them serves: one that is
     /// flooded on all its members must not take all nodes out. A sick disk always counts, since a
-    /// group that is idle would meet it with its next write. A group that has moved away is served
-    /// through a peer.
+    /// group that is idle would meet it with its next write. So does a NuRaft leader, since a rollout
+    /// must not go on. A group that has moved away is served through a peer.
     pub fn unready(&self) -> Option<String> {
         let routed = self.routed.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
         let mut members = routed.filter(|(_, trouble)| *trouble != Some(Trouble::Removed));
         let serves = |it: &Condition| it.trouble.is_none() && it.leader.is_some();
         let is_none_served = !self.groups.values().any(serves);
-        let is_of_disk = |trouble| matches!(trouble, Trouble::DiskStalled | Trouble::DiskFull);
+        let always_counts =
+            |trouble| matches!(trouble, Trouble::DiskStalled | Trouble::DiskFull | Trouble::NuRaft);
         (members.find_map(|(group, trouble)| Some((group, trouble?))))
-            .or_else(|| self.troubles().find(|(_, it)| is_none_served || is_of_disk(*it)))
+            .or_else(|| self.troubles().find(|(_, it)| is_none_served || always_counts(*it)))
             .map(|(group, trouble)| explain(group, trouble))
             .or_else(|| {
                 let group = self.routed.first().filter(|_| self.groups.is_empty())?;
@@ -229,6 +230,7 @@ mod tests {
             (&[(3, lag), (LEADERLESS, None)], false),
             (&[(1, None), (3, Some(Trouble::DiskStalled))], false),
             (&[(3, None), (4, Some(Trouble::DiskFull))], false),
+            (&[(0, Some(Trouble::NuRaft)), (1, None)], false),
             (&[], false),
         ] {
             assert_eq!(node(members).unready().is_none(), is_ready, "{members:?}");

@@ -26,7 +26,7 @@ use roadstead_shard::{
     trace::{Dumps, TraceFile},
 };
 use roadstead_spec::{
-    Incarnation, NodeId,
+    Incarnation, Index, NodeId,
     raft::HardState,
     wire::{
         self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
@@ -183,7 +183,8 @@ pub async fn open(
         dumps,
     });
     node.use_addresses();
-    for group in store.groups {
+    for mut group in store.groups {
+        forget_nuraft(&mut node, &mut group);
         node.open_recovered(group);
     }
     for (record, change) in planned {
@@ -192,6 +193,20 @@ pub async fn open(
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     Ok((node, handle))
+}
+
+/// A group that has stopped for a NuRaft leader goes on, with its data, once the node refuses the
+/// legacy header: it can then neither vote for a NuRaft server nor overwrite its log.
+fn forget_nuraft(node: &mut EventLoop, OpenedGroup { record, log, .. }: &mut OpenedGroup) {
+    if let Ok(log) = log
+        && log.has_met_nuraft(record.protocol)
+        && node.parts.options.header == HeaderPolicy::Extended
+    {
+        tracing::warn!(group = %record.group, "the group goes on without its NuRaft members");
+        log.kept.record = None;
+        let write = store::Write::Keep { record: bytes::Bytes::new(), since: Index(0) };
+        node.submit(record.local, record.incarnation, write);
+    }
 }
 
 fn port_channels() -> (Outlets, PortInboxes) {

@@ -50,11 +50,14 @@ pub enum Trouble {
     /// It has stopped permanently.
     #[error("it has stopped; `roadstead status` says why")]
     Failed,
+    /// It has stopped because a NuRaft server leads its group.
+    #[error("{}", crate::legacy::MET_NURAFT)]
+    NuRaft,
 }
 
 impl Trouble {
     /// All of them.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::DiskStalled,
         Self::DiskFull,
         Self::StateMachine,
@@ -63,6 +66,7 @@ impl Trouble {
         Self::Restoring,
         Self::Removed,
         Self::Failed,
+        Self::NuRaft,
     ];
 
     /// Its label in metrics.
@@ -76,12 +80,16 @@ impl Trouble {
             Self::Restoring => "restoring",
             Self::Removed => "removed",
             Self::Failed => "failed",
+            Self::NuRaft => "nuraft",
         }
     }
 
     /// Whether the member takes part in its group, and is only behind.
     pub const fn is_lag(self) -> bool {
-        !matches!(self, Self::Recovering | Self::Restoring | Self::Removed | Self::Failed)
+        !matches!(
+            self,
+            Self::Recovering | Self::Restoring | Self::Removed | Self::Failed | Self::NuRaft
+        )
     }
 }
 

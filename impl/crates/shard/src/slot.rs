@@ -5,6 +5,7 @@ use super::{
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
     context::Context,
     io::Lifecycle,
+    legacy::MET_NURAFT,
     member::Member,
     pbft,
     quiet::Sleep,
@@ -128,6 +129,9 @@ impl Slot {
         let key = GroupKey { local: record.local, incarnation: record.incarnation };
         let gauge = machine.as_ref().ok().and_then(|machine| machine.size());
         let phase = match (recovered, machine) {
+            (Ok(recovered), _) if recovered.has_met_nuraft(record.protocol) => {
+                fail(ctx, &record, MET_NURAFT.to_owned())
+            }
             (Ok(recovered), Ok(machine)) => {
                 let classifier = Classifier::of(&*machine);
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });
@@ -167,6 +171,7 @@ impl Slot {
                 Some(Condition { trouble, ..condition })
             }
             Phase::Opening(_) => out(Trouble::Recovering),
+            Phase::Failed(why) if why == MET_NURAFT => out(Trouble::NuRaft),
             Phase::Failed(_) => out(Trouble::Failed),
             Phase::Removing => None,
         };

@@ -19,7 +19,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::engine::{Engine, EngineError, Read, Space};
 use roadstead_spec::{
-    EntryId, Index,
+    EntryId, GroupId, Index,
     history::History,
     raft::{Configs, HardState, Run},
 };
@@ -69,6 +69,14 @@ pub struct Recovered {
     pub kept: Kept,
 }
 
+impl Recovered {
+    /// Whether a group of this protocol has stopped because a NuRaft server led it. That is all that
+    /// Raft keeps; an empty record takes it back.
+    pub fn has_met_nuraft(&self, protocol: Protocol) -> bool {
+        protocol == Protocol::Raft && self.kept.record.as_ref().is_some_and(|it| !it.is_empty())
+    }
+}
+
 /// What a group's protocol finds of its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
@@ -81,16 +89,20 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// Raft keeps nothing: only of other groups is there something to read.
+    /// Raft wants no entries, and has a record only in group 0: [`Recovered::has_met_nuraft`].
     pub(crate) fn read(
         engine: &Arc<dyn Engine>,
         record: &GroupRecord,
         base: Index,
     ) -> Result<Self, String> {
-        if record.protocol == Protocol::Raft {
+        let is_raft = record.protocol == Protocol::Raft;
+        if is_raft && record.group != GroupId::DEFAULT {
             return Ok(Self::default());
         }
         let kept = meta::get_kept(&**engine, record).map_err(|error| error.to_string())?;
+        if is_raft {
+            return Ok(Self { record: kept.map(|kept| kept.record), ..Self::default() });
+        }
         // A snapshot that was installed since begins the log anew.
         let since = kept.as_ref().map_or(base, |kept| kept.since.max(base));
         let entries = LogReader::new(Arc::clone(engine))
@@ -105,7 +117,7 @@ impl Kept {
 #[error("group {group}: {why}; the other groups are not affected. To repair it, {RESET}")]
 pub struct GroupDamage {
     /// The group.
-    pub group: roadstead_spec::GroupId,
+    pub group: GroupId,
     /// What was found.
     pub why: String,
 }

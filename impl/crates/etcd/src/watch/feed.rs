@@ -213,7 +213,8 @@ async fn run(
     let refused = etcd.0.revision(asked, feed.group, true).await.err();
     let trouble = etcd.0.handle.condition(feed.group).and_then(|condition| condition.trouble);
     let goes_on_elsewhere = |why: &Status| {
-        matches!(trouble, Some(Trouble::Removed | Trouble::Failed)) || error::has_stopped(why)
+        matches!(trouble, Some(Trouble::Removed | Trouble::Failed | Trouble::NuRaft))
+            || error::has_stopped(why)
     };
     feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(|| another_history(feed.group)));
 }

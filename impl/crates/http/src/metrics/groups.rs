@@ -50,7 +50,7 @@ fn take_best<'a>(
 /// 0 for a member that is well.
 fn unwell(member: &Summary) -> f64 {
     match member.trouble {
-        Some(Trouble::Failed) => 4.0,
+        Some(Trouble::Failed | Trouble::NuRaft) => 4.0,
         _ if member.has_liar => 4.0,
         _ if member.leader.is_none() => 3.0,
         Some(_) => 2.0,
@@ -61,7 +61,7 @@ fn unwell(member: &Summary) -> f64 {
 /// What holds for all groups, however many are exported.
 pub(super) fn totals(registry: &mut Registry, node: u32, all: &[Summary], exported: usize) {
     let count = |is: &dyn Fn(&Summary) -> bool| all.iter().filter(|it| is(it)).count();
-    let has_failed = |it: &Summary| it.trouble == Some(Trouble::Failed);
+    let has_failed = |it: &Summary| matches!(it.trouble, Some(Trouble::Failed | Trouble::NuRaft));
     let counts = [
         ("groups", "Groups of this node", all.len()),
         ("groups_leading", "Groups that it leads", count(&|it| it.leader == Some(node))),

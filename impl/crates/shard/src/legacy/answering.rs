@@ -20,7 +20,7 @@ use roadstead_spec::{
         body::{PayloadSpan, SnapshotChunk},
         legacy::{
             ResultCode,
-            translate::{Answer, Question, Standing, Untranslatable},
+            translate::{Answer, Question, Standing, Untranslatable, is_of_nuraft_leader},
         },
     },
 };
@@ -59,7 +59,13 @@ impl Shard {
             &asked.frame.body,
             round_of(asked.seat.number),
             &Limits::default(),
-        )?;
+        );
+        if let (Err(_) | Ok(Question::Notice), Some(peer)) = (&question, asked.peer)
+            && is_of_nuraft_leader(asked.header, &asked.frame.body)
+        {
+            self.met_nuraft(peer);
+        }
+        let question = question?;
         let local = self.legacy_group();
         if let Some(local) = local {
             self.with(local, |_, _| {}); // the view is of this moment

@@ -15,7 +15,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     NodeId,
-    raft::Event,
+    raft::{Event, Message},
     wire::{
         Correlator, Header,
         legacy::{
@@ -36,6 +36,8 @@ pub(super) struct Asking {
     pub(super) conn: ConnId,
     waiting: Correlator<Sent>,
     frames: Vec<u8>,
+    /// So many of the oldest requests were sent before a snapshot ended.
+    outdated: usize,
 }
 
 /// A request that was sent.
@@ -47,7 +49,13 @@ struct Sent {
 
 impl Asking {
     pub(super) const fn new(conn: ConnId) -> Self {
-        Self { conn, waiting: Correlator::new(WAITING_MAX), frames: Vec::new() }
+        Self { conn, waiting: Correlator::new(WAITING_MAX), frames: Vec::new(), outdated: 0 }
+    }
+
+    /// A snapshot has ended. NuRaft refuses the heartbeats that are still under way, and each such
+    /// refusal would start the next snapshot.
+    pub(super) fn outdate(&mut self) {
+        self.outdated = self.waiting.len();
     }
 
     /// Puts a request on its way: `encode` appends its frame. False: it was dropped, and its answer
@@ -91,18 +99,20 @@ impl Asking {
 }
 
 impl Links {
-    /// The request that an answer on this connection belongs to; `None` if the connection is not
-    /// ours any more.
+    /// The request that an answer on this connection belongs to, and whether it is outdated; `None`
+    /// if the connection is not ours any more.
     fn asked(
         &mut self,
         peer: NodeId,
         conn: ConnId,
         header: &Header,
-    ) -> Option<Result<Asked, CloseReason>> {
+    ) -> Option<Result<(Asked, bool), CloseReason>> {
         let asking = self.asking.get_mut(&peer).filter(|asking| asking.conn == conn)?;
         let Header::LegacyResponse(header) = header else { return None };
         let sent = asking.waiting.answered(header.message_type);
-        Some(sent.map(|sent| sent.asked).map_err(CloseReason::from))
+        let is_outdated = asking.outdated > 0;
+        asking.outdated = asking.outdated.saturating_sub(1);
+        Some(sent.map(|sent| (sent.asked, is_outdated)).map_err(CloseReason::from))
     }
 }
 
@@ -111,14 +121,14 @@ impl Shard {
     pub(crate) fn legacy_answers(&mut self, peer: NodeId, conn: ConnId, frames: &[Frame]) {
         let local = self.legacy_group();
         for frame in frames {
-            let asked = match self.ctx.legacy.asked(peer, conn, &frame.header) {
+            let (asked, is_outdated) = match self.ctx.legacy.asked(peer, conn, &frame.header) {
                 None => return,
                 Some(Err(reason)) => return self.legacy_give_up(peer, reason),
                 Some(Ok(asked)) => asked,
             };
             self.ctx.counters.frames_received += 1;
             let Some(local) = local else { continue }; // it was removed since it asked
-            if let Err(error) = self.legacy_answer(local, peer, &asked, frame) {
+            if let Err(error) = self.legacy_answer(local, peer, &asked, is_outdated, frame) {
                 self.ctx.counters.malformed += 1;
                 return self.legacy_give_up(peer, error.into());
             }
@@ -130,10 +140,13 @@ impl Shard {
         local: Local,
         peer: NodeId,
         asked: &Asked,
+        is_outdated: bool,
         frame: &Frame,
     ) -> Result<(), Untranslatable> {
         let Header::LegacyResponse(header) = &frame.header else { return Ok(()) };
         match asked.read(header, &frame.body)? {
+            Heard::Message(Message::AppendEntriesResponse { result: Err(_), .. })
+                if is_outdated => {}
             Heard::Message(message) => self.with_raft(local, |replica, ctx| {
                 replica.core.note_whole(ctx, || received(peer, &message, &[], &[], true));
                 if replica.outbox.is_congested() {

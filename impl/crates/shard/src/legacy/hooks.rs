@@ -4,14 +4,14 @@ use super::answer_order::is_legacy_round;
 use crate::{context::Context, raft::core::Core};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
-    GroupId, Index, NodeId,
+    EntryId, GroupId, Index, NodeId,
     raft::Message,
     wire::{
         Lane,
         body::{EntryKind, SnapshotAnswer, SnapshotChunk},
         legacy::{
             NulFree, Server,
-            translate::{Asked, Ends, Standing},
+            translate::{Asked, Ends, Standing, snapshot_probe},
         },
     },
 };
@@ -83,6 +83,18 @@ pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &Sna
     let members = core.config().voters().map(server).collect();
     let ends = Ends::nodes(ctx.options.node, to);
     asking.ask(ctx.now, |out| Asked::encode_chunk(ends, chunk, core.state.commit, members, out));
+}
+
+/// `to` has finished the snapshot `at`, or needs none: over version 0 it is asked whether its log
+/// matches there.
+pub(crate) fn probe_snapshot(ctx: &mut Context, core: &Core, to: NodeId, at: EntryId) {
+    if ctx.legacy.carries(core.group, to)
+        && let Some(probe) = snapshot_probe(&core.state, at)
+        && let Some(asking) = ctx.legacy.asking.get_mut(&to)
+    {
+        asking.outdate();
+        send(ctx, to, &probe, core.state.commit, []);
+    }
 }
 
 /// Chunks in flight to `to`. NuRaft sends one at a time, so a heartbeat waits behind one at most.

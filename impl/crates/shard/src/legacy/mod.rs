@@ -11,11 +11,13 @@ mod answer_order;
 mod answering;
 mod asking;
 mod hooks;
+mod nuraft;
 
 pub(crate) use hooks::{
-    answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, send, send_chunk,
-    snapshot_window,
+    answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, probe_snapshot,
+    send, send_chunk, snapshot_window,
 };
+pub(crate) use nuraft::MET_NURAFT;
 
 use super::{io::Outputs, raft::core::Core, timers::Millis};
 use answer_order::Answering;

@@ -198,7 +198,12 @@ impl SnapshotSender {
                     (outgoing.repeated_at, outgoing.next) = (ctx.now, outgoing.acknowledged);
                 }
             }
-            SnapshotResult::Complete | SnapshotResult::NotNeeded => self.end(ctx, core, from),
+            SnapshotResult::Complete | SnapshotResult::NotNeeded => {
+                if let Some(at) = outgoing.at {
+                    legacy::probe_snapshot(ctx, core, from, at);
+                }
+                self.end(ctx, core, from);
+            }
             SnapshotResult::Busy | SnapshotResult::Failed => {
                 return Some(self.fail(ctx, core, from));
             }

@@ -1,6 +1,7 @@
 //! The answering end: requests read, answers written in their places.
 
 use super::asking::SNAPSHOT_OF_OBJECTS;
+use super::nuraft::is_nuraft_snapshot;
 use super::{READ_INDEX_CONTEXT, READ_INDEX_KIND, Untranslatable, check_range};
 use crate::raft::{INDEX_MAX, Message, ReadId, Round, Run, Slice};
 use crate::wire::body::{EntryKind, PayloadSpan, SnapshotChunk, SnapshotResult};
@@ -157,11 +158,15 @@ fn chunk<'a>(header: &LegacyRequest, body: &'a [u8]) -> Result<Question<'a>, Unt
     let [entry] = body.entries[..] else {
         return Err(Untranslatable::Contradiction("a snapshot request without exactly one object"));
     };
-    let Value::SnapshotSync(SnapshotSync { snapshot, object_id: sequence, done, data }) =
+    let Value::SnapshotSync(sync) =
         Value::decode(header.message_type, entry.value_type, entry.value)?
     else {
         return Err(Untranslatable::Entry(entry.value_type));
     };
+    if is_nuraft_snapshot(&sync) {
+        return Err(Untranslatable::NotServed(header.message_type));
+    }
+    let SnapshotSync { snapshot, object_id: sequence, done, data } = sync;
     let at = EntryId { term: Term(snapshot.last_log_term), index: Index(snapshot.last_log_index) };
     check_range(&[at.term.0, at.index.0, sequence])?;
     if snapshot.snapshot_type != SNAPSHOT_OF_OBJECTS || at.term > Term(header.term) {

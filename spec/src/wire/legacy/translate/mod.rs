@@ -21,9 +21,11 @@
 
 mod answering;
 mod asking;
+mod nuraft;
 
 pub use answering::{Answer, Question, Standing};
 pub use asking::{Asked, Heard, WriteOutcome};
+pub use nuraft::{is_of_nuraft_leader, snapshot_probe};
 
 use super::LegacyError;
 use crate::NodeId;
@@ -84,7 +86,7 @@ pub enum Untranslatable {
     },
     /// A request that this node cannot answer.
     #[error(
-        "a {0} came, which this node does not take part in; do not make it a member of a NuRaft \
+        "NuRaft's {0} came, which this node cannot serve; do not make it a member of a NuRaft \
          cluster"
     )]
     NotServed(MessageType),

@@ -1,0 +1,36 @@
+//! Stops group 0, durably, when a NuRaft server leads it. A member that cannot follow must not look
+//! healthy: an operator who replaces one server after the other would lose the cluster's log.
+
+use crate::{Shard, slot::Phase};
+use bytes::Bytes;
+use roadstead_spec::{GroupId, Index, NodeId, outbox::Ticket};
+use roadstead_store::{Protocol, Submission, Write};
+
+/// Why the group has stopped.
+pub(crate) const MET_NURAFT: &str = "a NuRaft server has tried to lead this member, which cannot \
+    follow it and has stopped; replace no further server. If the cluster is NuRaft's, stop this node \
+    and put its NuRaft server back. To go on without NuRaft, and without the writes that only its \
+    servers hold, restart all Roadstead members with `header = \"extended\"`";
+
+impl Shard {
+    /// A request came in the name of `peer` that only a NuRaft leader sends.
+    pub(super) fn met_nuraft(&mut self, peer: NodeId) {
+        // Such a peer has proved to be a Roadstead node: the request is another's, or a lie.
+        if self.ctx.links.contains(&peer) || self.ctx.may_lie.contains(&peer) {
+            return;
+        }
+        let Some(local) = self.legacy_group() else { return };
+        let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
+        let is_alive = matches!(slot.phase, Phase::Opening(_) | Phase::Running(_));
+        if !is_alive || slot.record.protocol != Protocol::Raft {
+            return;
+        }
+        tracing::warn!(%peer, "the peer is a NuRaft server, and leads group 0");
+        slot.fail(&mut self.ctx, MET_NURAFT.to_owned());
+        self.ctx.legacy.follow(GroupId::DEFAULT, None);
+        // See `Recovered::has_met_nuraft`.
+        let write = Write::Keep { record: Bytes::from_static(b"nuraft"), since: Index(0) };
+        let (incarnation, ticket) = (slot.key.incarnation, Ticket::NONE.0);
+        self.ctx.out.submissions.push(Submission { local, incarnation, ticket, write });
+    }
+}
