@@ -11,6 +11,7 @@
 //! - [`outbox`]: the one interpreter of durability gates.
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
 //! - [`balance`]: who should lead which group.
+//! - [`priority`]: which voters should lead, and which should not.
 //! - [`corruption`]: who is outvoted when the states of members differ.
 //! - [`quiet`]: when an idle group stops its timers, and when it wakes.
 //! - [`dispatch`]: which group a frame belongs to.
@@ -35,6 +36,7 @@ pub mod invariants;
 pub mod lease;
 pub mod outbox;
 pub mod pbft;
+pub mod priority;
 pub mod quiet;
 pub mod raft;
 pub mod sessions;

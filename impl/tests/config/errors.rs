@@ -81,13 +81,27 @@ fn a_rate_takes_a_unit_and_has_a_floor() {
 }
 
 #[test]
+fn a_priority_is_at_most_255() {
+    check(
+        "data = \"data\"\n",
+        "data = \"data\"\npriority = 256\n",
+        "folder/n1.toml:4: priority: 256 is not allowed; allowed: a whole number, 0 to 255",
+    );
+    append(
+        "priority = 256\n",
+        "folder/n1.toml:20: group 5: priority: 256 is not allowed; allowed: a whole number, 0 to \
+         255",
+    );
+}
+
+#[test]
 fn keys_must_be_known() {
     check(
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         zone, threads, memory_bytes, copy_bytes_per_second, listen, peer, group, etcd, route, \
-         jwt, timers, limits, storage, tls, admin, log, backup",
+         zone, priority, threads, memory_bytes, copy_bytes_per_second, listen, peer, group, etcd, \
+         route, jwt, timers, limits, storage, tls, admin, log, backup",
     );
     append(
         "[timers]\nheartbeat = 3\n",
@@ -99,7 +113,7 @@ fn keys_must_be_known() {
     append(
         "[group.more]\n",
         "folder/n1.toml:20: [[group]] 1: more: unknown key; allowed here: id, generation, service, \
-         genesis, genesis_sha256, members, consensus_protocol",
+         genesis, genesis_sha256, members, consensus_protocol, priority",
     );
 }
 

@@ -33,6 +33,7 @@ mod partition;
 mod pause;
 mod pbft;
 mod placement;
+mod priorities;
 mod rolling;
 mod slow;
 mod small_disk;

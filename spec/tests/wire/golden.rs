@@ -4,7 +4,6 @@
 
 use roadstead_spec::history::{History, Opening, Rank, Summary};
 use roadstead_spec::pbft::{Certificate, ChainDigest, Change, Message as Pbft, Position};
-use roadstead_spec::quiet;
 use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
@@ -22,7 +21,7 @@ use roadstead_spec::wire::{
     ClusterId, ExtendedHeader, FEATURE_LANES, Header, Lane, LegacyRequest, LegacyResponse, Limits,
     MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
 };
-use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term};
+use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term, priority, quiet};
 use std::collections::BTreeSet;
 
 fn invitation() -> Invitation {
@@ -372,6 +371,8 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
     Members::Stores(invitation().stores).encode(&route, &mut stores).unwrap();
     let mut leader = Vec::new();
     Members::Leader(NodeId(4)).encode(&route, &mut leader).unwrap();
+    let (said, mut preferred) = (priority::Offer { priority: 200, is_ready: true }, Vec::new());
+    Members::Priority(said).encode(&route, &mut preferred).unwrap();
 
     let local = |node| Local {
         node,
@@ -397,6 +398,7 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("diverged", diverged),
         ("members, stores", stores),
         ("members, leader", leader),
+        ("members, priority", preferred),
         ("offer with a recollection", offer),
     ]
 }

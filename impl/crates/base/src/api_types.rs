@@ -12,10 +12,10 @@ mod alarms;
 mod members;
 
 pub use alarms::NamedAlarm;
-pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress};
+pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
 
 use serde::{Deserialize, Serialize};
-use std::{fmt, ops::Deref};
+use std::{collections::BTreeMap, fmt, ops::Deref};
 
 /// Answer of `GET /v1/status`: the fields of [`NodeStatus`], and further ones beside them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -33,12 +33,25 @@ pub struct StatusAnswer {
     /// The `zone` of the node's configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The node's priority in its Raft groups, unless that is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u8>,
+    /// By group, the priorities that count before that one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub group_priorities: BTreeMap<i32, u8>,
 }
 
 impl StatusAnswer {
     #[doc(hidden)]
     pub fn new(status: NodeStatus, data_format: u32, named_alarms: Vec<NamedAlarm>) -> Self {
-        Self { status, data_format: Some(data_format), named_alarms, zone: None }
+        Self {
+            status,
+            data_format: Some(data_format),
+            named_alarms,
+            zone: None,
+            priority: None,
+            group_priorities: BTreeMap::new(),
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use clap::Args as ClapArgs;
 use serde::Serialize;
 
 use roadstead_base::api_types::{NamedAlarm, PeerState, PeerStatus, StatusAnswer};
+use roadstead_spec::priority::DEFAULT;
 
 use super::{
     admin::Admin,
@@ -29,6 +30,8 @@ Exit code 0 does not say that all nodes run.";
 
 /// Groups up to which the table shows all, and members that are missing in more.
 const GROUPS_SHOWN: usize = 32;
+/// Groups whose priorities are shown for one node.
+const PRIORITIES_SHOWN: usize = 5;
 
 /// Show the cluster: leaders, quorums, who is behind, what waits
 #[derive(ClapArgs, Debug)]
@@ -105,6 +108,7 @@ fn text(report: &Report, all: bool) -> String {
     let mut text = groups_text(&report.groups, all);
     text.push('\n');
     text.push_str(&nodes_text(&report.nodes));
+    text.extend(report.nodes.iter().filter_map(|node| priorities(node.status.as_ref()?)));
     for problem in problems(report) {
         let _ = writeln!(text, "! {problem}");
     }
@@ -230,6 +234,19 @@ fn nodes_text(nodes: &[NodeReport]) -> String {
         ]);
     }
     lines(&table)
+}
+
+/// A line for a node that has any priority but the default.
+fn priorities(status: &StatusAnswer) -> Option<String> {
+    let own = status.priority.unwrap_or(DEFAULT);
+    let mut others = status.group_priorities.iter().filter(|(_, priority)| **priority != own);
+    let shown = others.by_ref().take(PRIORITIES_SHOWN);
+    let mut parts = Vec::from_iter(shown.map(|(id, priority)| format!("{priority} in group {id}")));
+    if others.next().is_some() {
+        parts.push("--json shows more".to_owned());
+    }
+    parts.insert(0, format!("node {} has priority {own}", status.node));
+    (own != DEFAULT || parts.len() > 1).then(|| parts.join("; ") + "\n")
 }
 
 /// How many peers speak the legacy header, if any do: only group 0 reaches those.

@@ -12,6 +12,7 @@ mod genesis;
 mod group;
 mod jwt;
 mod keys;
+mod priorities;
 mod resources;
 mod service;
 mod tls;
@@ -23,7 +24,7 @@ use std::{
     sync::Arc,
 };
 
-use roadstead_spec::NodeId;
+use roadstead_spec::{NodeId, priority::Priorities};
 use toml::de::DeTable;
 
 use roadstead_base::{
@@ -99,6 +100,8 @@ pub struct Extras {
     pub backup: Option<BackupSchedule>,
     /// The failure domain that the node is in.
     pub zone: Option<String>,
+    /// Its priorities in Raft groups.
+    pub priorities: Priorities,
     /// How many threads the pools have, if not the machine's cores decide.
     pub threads: Option<usize>,
     /// What replication and databases may hold, if not the limits decide.
@@ -212,6 +215,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "key",
             "header",
             "zone",
+            "priority",
             "threads",
             "memory_bytes",
             "copy_bytes_per_second",
@@ -242,6 +246,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "genesis_sha256",
             "members",
             "consensus_protocol",
+            "priority",
         ],
     ),
     ("etcd", &["default_group", "history_minutes", "progress_seconds"]),
@@ -332,6 +337,7 @@ impl NodeConfig {
         let advertised = peers.remove(&node);
         let keys = keys::read(&top, (cluster, node), keys)?;
         let groups = read_groups(&top, node, &peers, keys.as_deref())?;
+        let priorities = priorities::read(&top, &groups)?;
         let etcd = EtcdConfig::read(&top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
@@ -373,7 +379,7 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        Ok((config, Extras { browsers, advertised, backup, ..resources }))
+        Ok((config, Extras { browsers, advertised, backup, priorities, ..resources }))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Admin API handlers for membership changes, recovery from quorum loss, and node addresses.
+//! Admin API handlers for membership changes, recovery from quorum loss, addresses and priorities.
 
 use super::{
     error::ApiError,
@@ -9,7 +9,7 @@ use axum::{
     extract::{Path, State, rejection::JsonRejection},
 };
 use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, MembersChange, NodeAddress},
+    api_types::{ErrorCode, GroupChanged, MembersChange, NodeAddress, NodePriority},
     settings::HostPort,
 };
 use roadstead_spec::{Index, NodeId};
@@ -35,6 +35,16 @@ pub(super) async fn recover(
 ) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
     Ok(Json(changed(id, admin.handle.recover(id).await?)))
+}
+
+pub(super) async fn priority(
+    State(admin): State<Admin>,
+    asked: Result<Json<NodePriority>, JsonRejection>,
+) -> Answer<NodePriority> {
+    let asked = asked.map_err(|rejection| bad(rejection.body_text()))?;
+    let group = asked.group.map(|id| group_id(&id.to_string())).transpose()?;
+    admin.handle.set_priority(group, asked.priority).await?;
+    Ok(asked)
 }
 
 pub(super) async fn address(

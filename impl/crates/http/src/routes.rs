@@ -17,7 +17,7 @@ use roadstead_base::api_types::{
 };
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, priority};
 use roadstead_store::format::FORMAT;
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
@@ -66,6 +66,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/members", post(members::change))
         .route("/v1/groups/{id}/recover", post(members::recover))
         .route("/v1/nodes", post(members::address))
+        .route("/v1/priority", post(members::priority))
         .route("/metrics", get(metrics::exposition))
         .route("/v1/cluster", get(cluster::overview))
         .route("/v1/cluster/groups/{id}", get(cluster::group))
@@ -104,6 +105,9 @@ async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
     let status = admin.handle.status().await.ok_or_else(ApiError::ending)?;
     let named_alarms = admin.handle.named_alarms().await;
     let mut answer = StatusAnswer::new(status, FORMAT, named_alarms);
+    let priorities = admin.handle.priorities().await.ok_or_else(ApiError::ending)?;
+    answer.priority = Some(priorities.node).filter(|it| *it != priority::DEFAULT);
+    answer.group_priorities = priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect();
     answer.zone = admin.zone;
     Ok(Json(answer))
 }

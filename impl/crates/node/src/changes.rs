@@ -1,4 +1,4 @@
-//! The calls by which a program changes a group's members or a node's address.
+//! The calls by which a program changes a group's members, a node's address or its priority.
 
 use super::{
     handle::{Command, Handle},
@@ -9,6 +9,7 @@ use roadstead_base::settings::HostPort;
 use roadstead_shard::NotChanged;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
+    priority::Priorities,
     raft::{Goal, Unchanged},
 };
 use std::time::Duration;
@@ -81,6 +82,27 @@ impl Handle {
     pub async fn recover(&self, group: GroupId) -> Result<Incarnation, GroupError> {
         let answer = self.ask(|reply| Command::Recover { group, reply }).await;
         answer.unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// Sets this node's priority in one Raft group, or in all that have none of their own, until
+    /// the node restarts. The default is 1. A group soon goes to its voter of the highest priority,
+    /// and one of priority 0 leads only while no other can.
+    ///
+    /// # Errors
+    /// When the group is not here, or is a PBFT group.
+    pub async fn set_priority(
+        &self,
+        group: Option<GroupId>,
+        priority: u8,
+    ) -> Result<(), GroupError> {
+        let answer = self.ask(|reply| Command::SetPriority { group, priority, reply }).await;
+        answer.unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// This node's priorities; `None` once it has ended.
+    #[doc(hidden)]
+    pub async fn priorities(&self) -> Option<Priorities> {
+        self.ask(|reply| Command::Priorities { reply }).await
     }
 
     /// The highest id of a node that this one remembers. A new node should get a higher one.

@@ -113,6 +113,12 @@ impl EventLoop {
             }
             Command::Recover { group, reply } => self.recover(group, reply),
             Command::Address { node, address, reply } => self.set_address(node, address, reply),
+            Command::SetPriority { group, priority, reply } => {
+                drop(reply.send(self.set_priority(group, priority)));
+            }
+            Command::Priorities { reply } => {
+                drop(reply.send(self.parts.shard.priorities().clone()));
+            }
             Command::Remembered { reply } => drop(reply.send(self.remembered())),
             Command::Follow { group, reply } => self.follow(group, reply),
             Command::Relay(command) => self.relay(command),

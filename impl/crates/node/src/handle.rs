@@ -121,6 +121,14 @@ pub(crate) enum Command {
         address: Option<String>,
         reply: oneshot::Sender<bool>,
     },
+    SetPriority {
+        group: Option<GroupId>,
+        priority: u8,
+        reply: oneshot::Sender<Result<(), GroupError>>,
+    },
+    Priorities {
+        reply: oneshot::Sender<roadstead_spec::priority::Priorities>,
+    },
     Remembered {
         reply: oneshot::Sender<super::members::Remembered>,
     },

@@ -8,6 +8,7 @@ use super::{
     options::GroupError,
 };
 use roadstead_applier::GroupKey;
+use roadstead_shard::NotPassedOn;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     raft::HardState,
@@ -43,6 +44,23 @@ impl EventLoop {
             taken: met.chain(founders).copied().collect(),
             own_address: own.and_then(|address| address.host_port.clone()),
         }
+    }
+
+    /// See [`crate::Handle::set_priority`].
+    pub(super) fn set_priority(
+        &mut self,
+        group: Option<GroupId>,
+        priority: u8,
+    ) -> Result<(), GroupError> {
+        if let Some(group) = group {
+            let record = self.parts.registry.group(group).ok_or(GroupError::NoSuchGroup(group))?;
+            if record.protocol != Protocol::Raft {
+                return Err(GroupError::NotPassedOn { group, why: NotPassedOn::TakeTurns });
+            }
+        }
+        tracing::info!(group = group.map(GroupId::get), priority, "the priority is set");
+        self.parts.shard.set_priority(group, priority);
+        Ok(())
     }
 
     /// A leader says that this node is a member. It says so again until the group is here.

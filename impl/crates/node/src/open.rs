@@ -60,6 +60,8 @@ pub struct Resources {
     pub copy_bytes_per_second: NonZero<u64>,
     /// Its failure domain.
     pub zone: Option<String>,
+    /// Its priorities in Raft groups.
+    pub priorities: roadstead_spec::priority::Priorities,
 }
 
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop. `serve`
@@ -150,6 +152,10 @@ pub async fn open(
         port.serve_logins(logins);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
+    shard.set_priority(None, resources.priorities.node);
+    for (group, priority) in resources.priorities.groups {
+        shard.set_priority(Some(group), priority);
+    }
     shard.set_copy_bandwidth(resources.copy_bytes_per_second);
     if signature_threads > 0 {
         shard.lend_checks();

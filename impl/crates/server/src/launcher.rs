@@ -222,6 +222,14 @@ impl LauncherBuilder {
         self
     }
 
+    /// Sets the node's priority in its Raft groups; the default is 1. A group goes to its voter of
+    /// the highest priority, and one of priority 0 leads only while no other can.
+    /// [`Handle::set_priority`] changes it later, also for one group.
+    pub fn priority(mut self, priority: u8) -> Self {
+        self.extras.priorities.node = priority;
+        self
+    }
+
     /// Serves HTTP and gRPC connections on at most so many threads; with 0, on the node's own. State
     /// machines and PBFT's signatures each get as many, up to four. The default is the number of
     /// cores less two, and at most 16.
@@ -330,7 +338,8 @@ async fn open(
         cores.saturating_sub(OWN_CORES).min(THREADS_DEFAULT_MAX)
     });
     let copy_bytes_per_second = extras.copy_bytes_per_second.unwrap_or(COPY_BYTES_PER_SECOND);
-    let resources = node::Resources { threads, copy_bytes_per_second, zone: extras.zone.clone() };
+    let (zone, priorities) = (extras.zone.clone(), std::mem::take(&mut extras.priorities));
+    let resources = node::Resources { threads, copy_bytes_per_second, zone, priorities };
     #[cfg(feature = "http")]
     let serve =
         |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));

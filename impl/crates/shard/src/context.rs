@@ -15,7 +15,10 @@ use super::{
     pbft::check::Lent,
     queries::Queries,
     quiet::Sleepers,
-    raft::{copies::Bandwidth, election::Campaigns, leadership::TransferTargets},
+    raft::{
+        copies::Bandwidth, election::Campaigns, leadership::TransferTargets,
+        priorities::NodePriorities,
+    },
     space::Space,
     timers::{Millis, Timers},
 };
@@ -124,6 +127,7 @@ pub(crate) struct Context {
     pub(crate) sleepers: Sleepers,
     pub(crate) features: Features,
     pub(crate) targets: TransferTargets,
+    pub(crate) priorities: NodePriorities,
     /// This node is shutting down, and takes over no group.
     pub(crate) is_stopping: bool,
     pub(crate) large: LargeWrites,
@@ -193,6 +197,7 @@ impl Context {
             pace: Pace::default(),
             features: Features::default(),
             targets: TransferTargets::default(),
+            priorities: NodePriorities::default(),
             is_stopping: false,
             large: LargeWrites::default(),
             tells_applied: false,

@@ -154,7 +154,10 @@ impl Shard {
             Ok((incarnation, message)) => {
                 match self.registry.route(group, incarnation, self.ctx.now.0) {
                     Ok(&local) => {
-                        self.disturb(local, quiet::Event::Activity);
+                        // An offer wakes the leader only if it ends its rest.
+                        if !matches!(message, Members::Priority(_)) {
+                            self.disturb(local, quiet::Event::Activity);
+                        }
                         self.with_raft(local, |it, ctx| it.on_members(ctx, from, message))
                     }
                     Err(_) if message == Members::Ask => {

@@ -14,6 +14,7 @@ mod lies;
 mod lifecycle;
 mod logs;
 mod machine;
+mod priorities;
 mod quiet;
 mod requests;
 mod sent;

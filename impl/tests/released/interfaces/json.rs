@@ -76,6 +76,7 @@ fn groups() -> Lines {
     // Node 1 stays to the end. As the leader it has a vote, and the progress of the others.
     session.run("group lead", "1 --to 1");
     session.run("group members", "1");
+    session.run("node priority", "1 1 --group 1");
 
     let new = cluster.add_node("");
     cluster.node(new).start();

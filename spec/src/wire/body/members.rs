@@ -3,6 +3,7 @@
 use super::{Route, decode_group, encode_group, get, put};
 use crate::{
     EntryId, Incarnation, Index, NodeId,
+    priority::Offer,
     raft::{Config, Goal},
     wire::{error::WireError, header::ExtendedHeader, hello::StoreId, message_type::MessageType},
 };
@@ -38,6 +39,8 @@ pub enum Members {
     /// The sender follows this node, which the receiver may not know as a member yet. Only for nodes
     /// with [`super::FEATURE_DISCOVERY`].
     Leader(NodeId),
+    /// A member tells its leader its priority. Only for nodes with [`super::FEATURE_DISCOVERY`].
+    Priority(Offer),
 }
 
 /// All that a node needs to create a group that runs elsewhere.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub const FEATURE_USERS: u64 = 512;
 
 /// Feature bit of a hello: this node knows [`MessageType::Proxy`], [`MessageType::Survey`],
-/// [`MessageType::Discover`] and [`super::Members::Leader`].
+/// [`MessageType::Discover`], [`super::Members::Leader`] and [`super::Members::Priority`].
 pub const FEATURE_DISCOVERY: u64 = 8192;
 
 /// The frames that carry a [`Relay`].

@@ -46,6 +46,25 @@ pub struct NodeAddress {
     pub addr: Option<String>,
 }
 
+/// Body and answer of `POST /v1/priority`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NodePriority {
+    /// The priority of the node that is asked.
+    pub priority: u8,
+    /// In this group; absent: in all that have none of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<i32>,
+}
+
+impl NodePriority {
+    /// A request with these fields.
+    pub const fn new(group: Option<i32>, priority: u8) -> Self {
+        Self { priority, group }
+    }
+}
+
 impl Configuration {
     #[doc(hidden)]
     pub fn new(index: Index, config: &Config) -> Self {

@@ -57,7 +57,8 @@ pub(super) async fn run(
 
     let is_added = |id: i32| added.binary_search(&id).is_ok();
     let nodes = Nodes::find_led(writer, is_added).await?;
-    leaders::transfer(&nodes, &leaders::plan(&nodes, is_added), output, |_| Ok(())).await?;
+    let transfers = leaders::plan(&nodes, is_added).await;
+    leaders::transfer(&nodes, &transfers, output, |_| Ok(())).await?;
     if output.json {
         return Ok(());
     }

@@ -2,25 +2,47 @@
 
 use super::{Nodes, Seen, batch::Batch, moves::naming};
 use crate::{
+    copies::ask_each,
     failure::Failure,
     output::Output,
     placement::{Move, leaders},
 };
-use roadstead_base::api_types::{Led, NextLeader, Role};
-use roadstead_spec::{GroupId, balance::preference};
+use roadstead_base::api_types::{Led, NextLeader, Role, StatusAnswer};
+use roadstead_spec::{GroupId, balance::preference, priority::DEFAULT};
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// Transfers at a time. Each stops the writes of its group for some milliseconds.
 const TRANSFERS_MAX: usize = 16;
 
+/// The statuses of the nodes, for their priorities.
+struct Priorities(BTreeMap<u32, StatusAnswer>);
+
+impl Priorities {
+    async fn ask(nodes: &Nodes) -> Self {
+        Self(ask_each(&nodes.admin, &nodes.addresses, "/v1/status").await.said)
+    }
+
+    fn of(&self, node: u32, group: i32) -> u8 {
+        let status = self.0.get(&node);
+        let set = status.and_then(|it| it.group_priorities.get(&group).copied().or(it.priority));
+        set.unwrap_or(DEFAULT)
+    }
+}
+
 pub(super) async fn balance(nodes: &Nodes, dry_run: bool, output: Output) -> Result<(), Failure> {
     led(nodes, |_| true)?;
-    carry_out(nodes, &plan(nodes, |_| true), dry_run, output).await
+    carry_out(nodes, &plan(nodes, |_| true).await, dry_run, output).await
 }
 
 /// Transfers of `these` groups that even out the leaders of all.
-pub(crate) fn plan(nodes: &Nodes, these: impl Fn(i32) -> bool) -> Vec<Move> {
+pub(crate) async fn plan(nodes: &Nodes, these: impl Fn(i32) -> bool) -> Vec<Move> {
+    let priorities = Priorities::ask(nodes).await;
     let led = nodes.all().filter(|it| it.status.role == Role::Leader).map(|seen| {
-        let candidates = if these(seen.status.id) { candidates(nodes, &seen) } else { Vec::new() };
+        let priority = |node: u32| priorities.of(node, seen.status.id);
+        let (mut candidates, own) = (candidates(nodes, &priorities, &seen), priority(seen.node));
+        // A leader that is outranked transfers by itself, and knows better when.
+        let may_move = these(seen.status.id) && candidates.iter().all(|it| priority(*it) <= own);
+        candidates.retain(|it| may_move && priority(*it) == own);
         leaders::Led { id: seen.status.id, leader: seen.node, candidates }
     });
     leaders::balance(&Vec::from_iter(led))
@@ -30,13 +52,16 @@ pub(super) async fn drain(nodes: &Nodes, node: u32, output: Output) -> Result<()
     if !nodes.addresses.contains_key(&node) {
         return Err(Failure::refused(format!("node {node} does not answer")));
     }
-    let away = |seen: Seen| match candidates(nodes, &seen).into_iter().find(|it| *it != node) {
-        Some(to) => Ok(Move { group: seen.status.id, from: node, to }),
-        None => Err(Failure::refused(format!(
-            "group {} has no other voter that answers",
-            seen.status.id
-        ))),
-    };
+    let priorities = Priorities::ask(nodes).await;
+    let away =
+        |seen: Seen| match candidates(nodes, &priorities, &seen).into_iter().find(|it| *it != node)
+        {
+            Some(to) => Ok(Move { group: seen.status.id, from: node, to }),
+            None => Err(Failure::refused(format!(
+                "group {} has no other voter that answers and may lead",
+                seen.status.id
+            ))),
+        };
     let moves: Result<Vec<_>, _> = led(nodes, |it| it == node)?.into_iter().map(away).collect();
     carry_out(nodes, &moves?, false, output).await
 }
@@ -49,14 +74,17 @@ fn led(nodes: &Nodes, these: impl Fn(u32) -> bool) -> Result<Vec<Seen>, Failure>
     Ok(led)
 }
 
-/// The voters that can take over, the preferred one first. A PBFT group has none.
-fn candidates(nodes: &Nodes, seen: &Seen) -> Vec<u32> {
+/// The voters that can take over, by priority and then by preference. A PBFT group has none.
+fn candidates(nodes: &Nodes, priorities: &Priorities, seen: &Seen) -> Vec<u32> {
     let status = &seen.status;
     let Some((group, it)) = GroupId::new(status.id).zip(status.configuration.as_ref()) else {
         return Vec::new();
     };
     let order = preference(group, &it.goal().voters).into_iter().map(|id| id.0);
-    order.filter(|id| status.members.contains(id) && nodes.runs(*id, seen)).collect()
+    let running = order.filter(|id| status.members.contains(id) && nodes.runs(*id, seen));
+    let mut all = Vec::from_iter(running.filter(|id| priorities.of(*id, status.id) > 0));
+    all.sort_by_key(|id| Reverse(priorities.of(*id, status.id)));
+    all
 }
 
 async fn carry_out(

@@ -1,5 +1,5 @@
-//! `roadstead node replace`, `remove`, `address`, `forget` and `drain`: operations on one node across all its
-//! groups.
+//! `roadstead node replace`, `remove`, `address`, `forget`, `drain` and `priority`: operations on
+//! one node across all its groups.
 
 use super::{
     COPIES_MAX, LOOK_AGAIN, Nodes, Seen, all_done,
@@ -17,7 +17,7 @@ use crate::{
 };
 use clap::Subcommand;
 use roadstead_base::{
-    api_types::{GroupList, NodeAddress},
+    api_types::{GroupList, NodeAddress, NodePriority},
     settings::HostPort,
 };
 use roadstead_config::Protocol;
@@ -52,6 +52,15 @@ address` takes it back.
 
 Example:
   roadstead node forget 3";
+
+const PRIORITY_HELP: &str = "\
+A raft group goes to its voter of the highest priority. One of priority 0 leads only while no \
+other can. To keep a priority,
+write `priority` into the node's configuration.
+
+Examples:
+  roadstead node priority 2 5
+  roadstead node priority 3 0 --group 7";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -105,6 +114,19 @@ pub(crate) enum Command {
         #[command(flatten)]
         writer: Writer,
     },
+    /// Set a node's priority as a leader, until it restarts
+    #[command(after_help = PRIORITY_HELP)]
+    Priority {
+        /// The node
+        node: u32,
+        /// 0 to 255; nodes have 1 by default
+        priority: u8,
+        /// Only in this group [default: in all that have no priority of their own]
+        #[arg(long, value_name = "ID")]
+        group: Option<i32>,
+        #[command(flatten)]
+        writer: Writer,
+    },
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
@@ -120,6 +142,9 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             Command::Drain { node, writer } => {
                 leaders::drain(&Nodes::find(writer).await?, *node, output).await
             }
+            Command::Priority { node, priority, group, writer } => {
+                set_priority(writer, *node, NodePriority::new(*group, *priority), output).await
+            }
             Command::Replace { old, new, addr, writer } => {
                 if addr.is_some() {
                     set_address(writer, *new, addr.as_ref(), output).await?;
@@ -127,6 +152,23 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
                 replace(&Nodes::find(writer).await?, [*old, *new], output).await
             }
         }
+    })
+}
+
+async fn set_priority(
+    writer: &Writer,
+    node: u32,
+    body: NodePriority,
+    output: Output,
+) -> Result<(), Failure> {
+    let nodes = Nodes::find(writer).await?;
+    let Some(address) = nodes.addresses.get(&node) else {
+        return Err(Failure::refused(format!("node {node} does not answer")));
+    };
+    nodes.admin.post::<NodePriority>(address, "/v1/priority", &body).await?;
+    let scope = body.group.map_or(String::new(), |id| format!(" in group {id}"));
+    output.value(&body, |body| {
+        format!("node {node} has priority {}{scope}, until it restarts", body.priority)
     })
 }
 

@@ -47,6 +47,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/v1/groups/{id}/members", Rule::Operator),
     ("POST", "/v1/groups/{id}/recover", Rule::Operator),
     ("POST", "/v1/nodes", Rule::Operator),
+    ("POST", "/v1/priority", Rule::Operator),
     ("GET", "/version", Rule::Client),
     ("GET", "/v1/route", Rule::Client),
     ("GET", "/v1/routes", Rule::Client),

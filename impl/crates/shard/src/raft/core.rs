@@ -1,5 +1,6 @@
 //! The protocol's state of one group, as all parts of its replica read it.
 
+use super::priorities::Offers;
 use crate::context::Context;
 use roadstead_applier::GroupKey;
 use roadstead_spec::{
@@ -15,6 +16,8 @@ pub(crate) struct Core {
     pub(crate) key: GroupKey,
     pub(crate) params: Params,
     pub(crate) state: State,
+    /// The priorities of a leader's followers. The protocol does not see them.
+    pub(super) offers: Offers,
     /// When the ring of last records got the whole state.
     state_kept: u64,
 }
@@ -28,12 +31,12 @@ impl Core {
         state: State,
     ) -> Self {
         ctx.records.record_whole(group, key.incarnation, || whole(&params, &state));
-        Self { group, key, params, state, state_kept: 0 }
+        Self { group, key, params, state, offers: Offers::default(), state_kept: 0 }
     }
 
     /// Takes one step and records it. Returns the effects in the buffer of `ctx.effects`.
     pub(super) fn step(&mut self, ctx: &mut Context, event: Event) -> Vec<Effect> {
-        let Self { group, key, params, state, state_kept } = self;
+        let Self { group, key, params, state, state_kept, .. } = self;
         let mut effects = std::mem::take(&mut ctx.effects);
         ctx.records
             .keep_event((*group, key.incarnation), &event, state_kept, || whole(params, state));

@@ -19,7 +19,7 @@ use crate::{
     timers::{Millis, Timers},
 };
 use roadstead_spec::{
-    Term,
+    Term, priority,
     raft::{Event, Role},
 };
 use std::collections::BTreeMap;
@@ -75,11 +75,19 @@ pub(super) struct ElectionTimer {
     /// The timeout has ended, and the member still follows: one that may not campaign, such as a
     /// learner, keeps its leader in the core.
     is_overdue: bool,
+    /// Timeouts in a row that it has let pass because its priority is 0.
+    skipped: u8,
 }
 
 impl ElectionTimer {
     pub(super) const fn new(term: Term) -> Self {
-        Self { minimum: Millis::NEVER, deadline: Millis::NEVER, led_in: term, is_overdue: false }
+        Self {
+            minimum: Millis::NEVER,
+            deadline: Millis::NEVER,
+            led_in: term,
+            is_overdue: false,
+            skipped: 0,
+        }
     }
 
     /// Whether the leader that the core names has been silent for a whole timeout.
@@ -88,6 +96,7 @@ impl ElectionTimer {
     }
 
     pub(super) fn reset(&mut self, ctx: &mut Context, core: &Core) {
+        self.skipped = 0;
         self.minimum = ctx.now.plus(ctx.shortest_wait());
         self.draw(ctx, core);
         self.arm(ctx, core);
@@ -152,9 +161,22 @@ impl ElectionTimer {
         if core.leads() || is_out || !core.config().is_quorum(is_reached) {
             return true;
         }
+        if self.defers(ctx, core) {
+            self.skipped += 1;
+            self.draw(ctx, core);
+            return false;
+        }
         ctx.campaigns.due.arm(core.key.local.0, self.deadline);
         self.deadline = Millis::NEVER;
         false
+    }
+
+    /// Whether a voter of priority 0 leaves this election to the others. It still votes, since its
+    /// minimum timeout has ended. One that recovers needs its timeouts to ask again.
+    fn defers(&self, ctx: &Context, core: &Core) -> bool {
+        !priority::may_campaign(ctx.priorities.own.of(core.group), self.skipped)
+            && !matches!(core.state.role, Role::Recovering(_))
+            && core.config().voters().any(|voter| voter != core.state.id)
     }
 
     /// Takes the permit that is free, unless a leader or a candidate was heard meanwhile.

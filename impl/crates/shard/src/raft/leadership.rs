@@ -1,6 +1,6 @@
 //! Leadership transfer (dissertation §3.10), so that nobody waits for an election timeout. A leader
-//! transfers when its node stops, when an operator asks, when the preferred leader is back, and
-//! when it is [slow](super::slow_leader).
+//! transfers when its node stops, when an operator asks, when the preferred leader is back, when
+//! it is [slow](super::slow_leader), and when it is [outranked](super::priorities).
 //!
 //! While a leader has a transfer target it rejects writes, as a group without a leader does:
 //! nothing has happened, and the client tries again.
@@ -16,11 +16,12 @@ use crate::{
 use roadstead_spec::{
     GroupId, NodeId,
     balance::preference,
+    priority::{Candidate, successor},
     raft::{Event, Flow},
     wire::{ExtendedHeader, FEATURE_TRANSFER, Lane, body::NotTaken},
 };
 use roadstead_store::prefix::Local;
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// Entries that a transfer target may lack: the group accepts no writes until it has them.
 const LAG_MAX: u64 = 1_000;
@@ -38,6 +39,8 @@ pub(crate) struct TransferTargets {
     stopping: BTreeMap<NodeId, Millis>,
     /// Those that have come back and have not got their groups yet.
     back: BTreeMap<NodeId, Back>,
+    /// When each has connected last.
+    connected: BTreeMap<NodeId, Millis>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +58,11 @@ impl TransferTargets {
             self.back.insert(peer, Back { connected: now, next_place: 0 });
         }
         self.stopping.remove(&peer);
+        self.connected.insert(peer, now);
+    }
+
+    pub(super) fn connected_at(&self, peer: NodeId) -> Millis {
+        self.connected.get(&peer).copied().unwrap_or_default()
     }
 
     pub(crate) fn down(&mut self, peer: NodeId) {
@@ -92,8 +100,8 @@ pub enum NotPassedOn {
     /// The protocol says who leads.
     #[error("members of a pbft group take turns; nobody chooses who leads")]
     TakeTurns,
-    /// The node has no vote in the group.
-    #[error("node {0} is no member of the group, or has no vote")]
+    /// The node has no vote in the group, or has priority 0.
+    #[error("node {0} is no member of the group, or has no vote, or has priority 0")]
     NoMember(NodeId),
     /// The node is not connected.
     #[error("node {0} is not connected to the leader; start it, or name another member")]
@@ -121,6 +129,7 @@ impl Shard {
     /// Gives peers that have come back the groups that they should lead. This happens once per
     /// return, so it does not undo an operator's transfer before the next one.
     pub(crate) fn rebalance_leaders(&mut self) {
+        self.tick_priorities();
         if self.ctx.is_stopping {
             return;
         }
@@ -166,6 +175,7 @@ fn transfer_to(ctx: &Context, core: &Core, to: NodeId) -> Result<Option<Event>, 
         _ if !core.leads() => Err(NotPassedOn::NotLeader { leader: core.state.leader() }),
         _ if !core.config().is_voter(to) => Err(NotPassedOn::NoMember(to)),
         _ if to == ctx.options.node => Ok(None),
+        _ if core.offers.of(ctx, to).priority == 0 => Err(NotPassedOn::NoMember(to)),
         _ if !ctx.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
         _ if !ctx.features.has(to, FEATURE_TRANSFER) => Err(NotPassedOn::TooOld(to)),
         _ if ctx.targets.stops(ctx.now, to) => Err(NotPassedOn::Stops(to)),
@@ -179,29 +189,40 @@ pub(crate) fn transfer(core: &Core, to: NodeId) -> Event {
     Event::Transfer { to }
 }
 
-/// Who can take over soonest: the first in the order of preference that keeps up, or else the first
-/// that is being replicated to.
+/// The voters that are being replicated to and could take over, in the order of preference.
+pub(super) fn candidates(ctx: &Context, core: &Core) -> impl Iterator<Item = Candidate> {
+    let order = preference(core.group, &core.config().voters().collect());
+    order.into_iter().filter(move |peer| may_lead(ctx, *peer)).filter_map(move |node| {
+        Some(Candidate { node, offer: core.offers.of(ctx, node), lags: lag(core, node)? > LAG_MAX })
+    })
+}
+
+/// Who takes over from a node that stops.
 pub(crate) fn best_target(ctx: &Context, core: &Core) -> Option<NodeId> {
-    let targets = preference(core.group, &core.config().voters().collect())
-        .into_iter()
-        .filter(|peer| may_lead(ctx, *peer))
-        .filter_map(|peer| Some((peer, lag(core, peer)?)));
-    targets.min_by_key(|(_, lag)| *lag > LAG_MAX).map(|(peer, _)| peer)
+    successor(candidates(ctx, core))
 }
 
 /// The voter that has most of the log, and so a quick disk.
 pub(super) fn furthest_target(ctx: &Context, core: &Core) -> Option<NodeId> {
-    let targets = core.config().voters().filter(|peer| may_lead(ctx, *peer));
-    targets.filter_map(|peer| Some((lag(core, peer)?, peer))).min().map(|(_, peer)| peer)
+    let targets = candidates(ctx, core).filter(|it| it.offer.priority > 0);
+    targets.filter_map(|it| Some((lag(core, it.node)?, it.node))).min().map(|(_, peer)| peer)
 }
 
-/// The preferred leader among the connected voters, if it is a peer that can take over now.
+/// The preferred leader among the connected voters of the highest priority, if it is a peer that
+/// can take over now.
 fn preferred(ctx: &Context, core: &Core) -> Option<NodeId> {
     core.state.as_leader().filter(|leader| leader.heir.is_none())?;
     let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.links.contains(voter);
-    let first =
-        preference(core.group, &core.config().voters().collect()).into_iter().find(is_there)?;
-    (lag(core, first)? <= LAG_MAX && may_lead(ctx, first)).then_some(first)
+    let priority = |voter: NodeId| {
+        if voter == ctx.options.node {
+            ctx.priorities.own.of(core.group)
+        } else {
+            core.offers.of(ctx, voter).priority
+        }
+    };
+    let order = preference(core.group, &core.config().voters().collect());
+    let first = order.into_iter().filter(is_there).min_by_key(|voter| Reverse(priority(*voter)))?;
+    successor(candidates(ctx, core).filter(|it| it.node == first && it.offer.is_ready && !it.lags))
 }
 
 /// How many entries a follower lacks; `None` while it is probed or needs a snapshot.
@@ -218,7 +239,12 @@ fn may_lead(ctx: &Context, peer: NodeId) -> bool {
         && !ctx.space.is_short_at(peer, ctx.now)
 }
 
-/// Answers a TimeoutNow on a node that is stopping. To the core the message is lost.
+/// Whether this member refuses to take over.
+pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
+    ctx.is_stopping || ctx.priorities.own.of(core.group) == 0
+}
+
+/// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.
 pub(super) fn decline(ctx: &mut Context, core: &Core, leader: NodeId, header: &ExtendedHeader) {
     let answer = NotTaken { refused: header.message_type, index: header.index };
     encoded(answer.encode_busy(&core.route(leader), ctx.out.peer(leader, Lane::Control)));

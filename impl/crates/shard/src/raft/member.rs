@@ -157,6 +157,7 @@ impl Member for Replica {
         let transfer = self.slow_leader.tick(ctx, &self.core, &self.apply);
         self.step(ctx, transfer);
         self.measure_lag(ctx);
+        self.follow_priorities(ctx);
 
         let expired = self.proposals.take_expired(ctx.now);
         abandon(ctx, &mut self.intake, expired, EXPIRED);

@@ -15,6 +15,7 @@ pub(crate) mod leadership;
 mod log;
 mod member;
 pub(crate) mod membership;
+pub(crate) mod priorities;
 mod proposals;
 mod quiet;
 mod receive;
@@ -40,6 +41,7 @@ use election::ElectionTimer;
 use histories::Histories;
 use log::{Log, TRANSFER_KEEPS_TIMES};
 use membership::{Membership, NotChanged};
+use priorities::Preference;
 use proposals::Proposals;
 use replication::{Replication, Sender};
 use roadstead_applier::GroupKey;
@@ -71,6 +73,7 @@ pub(crate) struct Replica {
     election: ElectionTimer,
     commit_notice: CommitNotice,
     slow_leader: SlowLeader,
+    preference: Preference,
     /// The commit index in the leader's last append, however far this member's log reaches.
     leader_commit: Index,
     pub(crate) lag: Lag,
@@ -113,6 +116,7 @@ impl Replica {
             election: ElectionTimer::new(state.hard.term),
             commit_notice: CommitNotice::default(),
             slow_leader: SlowLeader::default(),
+            preference: Preference::default(),
             leader_commit: Index(0),
             lag: Lag::default(),
             reader: None,

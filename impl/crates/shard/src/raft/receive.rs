@@ -90,7 +90,7 @@ impl Replica {
         }
         if space::drops(ctx, &message, &spans) {
             ctx.counters.dropped += 1;
-        } else if ctx.is_stopping && matches!(message, Message::TimeoutNow { .. }) {
+        } else if matches!(message, Message::TimeoutNow { .. }) && leadership::declines(ctx, core) {
             leadership::decline(ctx, core, from, header);
         } else {
             self.deliver(ctx, from, message, &spans, body);
@@ -163,6 +163,7 @@ impl Replica {
             Members::Ask => super::membership::answer_leaderless(ctx, core, from),
             _ if !membership.talks_to(ctx, core, from) => {}
             Members::Leader(leader) => membership.on_leader(ctx, core, from, leader),
+            Members::Priority(offer) => self.on_offer(ctx, from, offer),
             Members::Removed(at) => membership.on_removed(ctx, core, intake, from, at),
             // Whoever has asked sees in its own log what became of it.
             Members::Change { on, goal } if core.leads() => {
@@ -176,8 +177,8 @@ impl Replica {
         }
     }
 
-    /// A member has refused a frame. If it was to take over, its node is stopping; otherwise its
-    /// replica has stopped.
+    /// A member has refused a frame. If it was to take over, its node is stopping or it has
+    /// priority 0; otherwise its replica has stopped.
     pub(crate) fn on_refused(&mut self, ctx: &mut Context, peer: NodeId, refused: MessageType) {
         if refused == MessageType::TimeoutNow {
             ctx.targets.declined(ctx.now, peer);

@@ -75,6 +75,9 @@ impl Replica {
     }
 
     fn follow_role(&mut self, ctx: &mut Context, term_before: Term, led_before: bool) {
+        if led_before != self.core.leads() {
+            self.leadership_changed(ctx);
+        }
         let Self { core, replication, sending, .. } = self;
         match (led_before, core.leads()) {
             (false, true) => {

@@ -1,0 +1,210 @@
+//! Brings a group to its voter of the highest [priority](roadstead_spec::priority).
+//!
+//! A follower whose priority is not the default tells its leader, and says whether it is ready to
+//! lead. The leader transfers to one that outranks it. A member that loses the leadership in any
+//! other way is not ready for a while: the cause, such as a slow disk, may show only when it leads.
+//!
+//! A group sleeps through all pauses. Its rest ends when there is something to say or to transfer.
+
+use super::{Replica, leadership};
+use crate::{Shard, condition::Level, context::Context, member::Member, timers::Millis};
+use roadstead_spec::{
+    GroupId, NodeId, Term,
+    priority::{self, Backoff, DEFAULT, Offer, Priorities},
+    wire::body::{FEATURE_DISCOVERY, FEATURE_QUIET, Members},
+};
+use std::collections::BTreeMap;
+
+/// Nobody acknowledges an offer, so it is repeated: twice before an idle group falls asleep.
+const REPEAT_TICKS: u64 = 4;
+/// Election timeouts for which a node must have been connected: it may be restarted once more.
+const SETTLED_TIMEOUTS: u64 = 5;
+/// Election timeouts between two transfers, at first. One that fails stops writes for one of them.
+const RETRY_TIMEOUTS: u64 = 4;
+/// Election timeouts for which a former leader is not ready, at first.
+const DEPOSED_TIMEOUTS: u64 = 60;
+/// Transfers that a node begins with one tick. Their campaigns need no permits.
+const TRANSFERS_MAX: usize = 50;
+
+/// What a node's groups share.
+#[derive(Debug, Default)]
+pub(crate) struct NodePriorities {
+    pub(super) own: Priorities,
+    /// Whether this node has met any priority but the default. Until then groups skip all this.
+    are_used: bool,
+    /// The last tick, and the transfers that have begun since.
+    ticked: Millis,
+    transfers: usize,
+}
+
+/// What a leader was told in its term, and when.
+#[derive(Debug, Default)]
+pub(super) struct Offers(BTreeMap<NodeId, (Millis, Offer)>);
+
+impl Offers {
+    /// An offer ends with its connection: the peer may have been restarted with the default.
+    pub(super) fn of(&self, ctx: &Context, peer: NodeId) -> Offer {
+        let current = self.0.get(&peer).filter(|(at, _)| *at >= ctx.targets.connected_at(peer));
+        current.map_or(Offer::SILENT, |(_, offer)| *offer)
+    }
+}
+
+/// What one member remembers.
+#[derive(Debug, Default)]
+pub(super) struct Preference {
+    /// Its priority at the last tick.
+    priority: Option<u8>,
+    /// Its last offer, and when it was sent.
+    told: Option<(Term, Offer)>,
+    told_at: Millis,
+    deposed: Backoff,
+    elected: Millis,
+    /// The target of its transfer by priority, until the outcome is known.
+    target: Option<NodeId>,
+    retry: Backoff,
+}
+
+impl Shard {
+    /// This node's priorities.
+    pub const fn priorities(&self) -> &Priorities {
+        &self.ctx.priorities.own
+    }
+
+    /// Sets this node's priority in one Raft group, or in all that have none of their own.
+    pub fn set_priority(&mut self, group: Option<GroupId>, priority: u8) {
+        self.ctx.priorities.own.set(group, priority);
+        self.ctx.priorities.are_used |= priority != DEFAULT;
+        self.check_all_sleepers();
+    }
+
+    /// Once per tick. Groups that sleep may have waited for a peer to settle.
+    pub(super) fn tick_priorities(&mut self) {
+        let ctx = &mut self.ctx;
+        let before = std::mem::replace(&mut ctx.priorities.ticked, ctx.now);
+        ctx.priorities.transfers = 0;
+        let has_just_settled = |peer: &NodeId| {
+            let at = settled_at(ctx, *peer);
+            before < at && at <= ctx.now
+        };
+        if ctx.priorities.are_used && ctx.links.iter().any(has_just_settled) {
+            self.check_all_sleepers();
+        }
+    }
+}
+
+fn settled_at(ctx: &Context, peer: NodeId) -> Millis {
+    ctx.targets.connected_at(peer).plus(SETTLED_TIMEOUTS * ctx.election_ms())
+}
+
+impl Replica {
+    /// Once per tick: a follower makes its offer, and a leader that is outranked transfers.
+    pub(super) fn follow_priorities(&mut self, ctx: &mut Context) {
+        if !ctx.priorities.are_used {
+            return;
+        }
+        self.end_pauses(ctx);
+        let is_due = ctx.now.since(self.preference.told_at) >= REPEAT_TICKS * ctx.heartbeat_ms();
+        if let Some((leader, offer)) = self.offer(ctx)
+            && (is_due || self.is_new(offer))
+        {
+            self.preference.told = Some((self.core.state.hard.term, offer));
+            self.preference.told_at = ctx.now;
+            ctx.send_members(&self.core.route(leader), &Members::Priority(offer));
+        }
+        if ctx.priorities.transfers < TRANSFERS_MAX
+            && let Some(to) = self.outranked_by(ctx)
+        {
+            ctx.priorities.transfers += 1;
+            self.preference.target = Some(to);
+            self.preference.retry.begin(ctx.now.0, RETRY_TIMEOUTS * ctx.election_ms());
+            self.step(ctx, leadership::transfer(&self.core, to));
+        }
+    }
+
+    /// Whether [`Self::follow_priorities`] has more to do than to repeat an offer.
+    pub(super) fn has_priority_work(&self, ctx: &Context) -> bool {
+        ctx.priorities.are_used
+            && (self.offer(ctx).is_some_and(|(_, offer)| self.is_new(offer))
+                || self.outranked_by(ctx).is_some())
+    }
+
+    pub(super) fn on_offer(&mut self, ctx: &mut Context, from: NodeId, offer: Offer) {
+        if self.core.leads() && self.core.config().part(from).is_some() {
+            ctx.priorities.are_used = true;
+            self.core.offers.0.insert(from, (ctx.now, offer));
+        }
+    }
+
+    /// This member has begun to lead, or has ceased to.
+    pub(super) fn leadership_changed(&mut self, ctx: &Context) {
+        self.core.offers.0.clear();
+        if self.core.leads() {
+            self.preference.elected = ctx.now;
+        } else if self.preference.target.is_none() {
+            self.preference.deposed.begin(ctx.now.0, DEPOSED_TIMEOUTS * ctx.election_ms());
+        }
+    }
+
+    /// A new priority counts at once, and a transfer that has succeeded delays no further one.
+    fn end_pauses(&mut self, ctx: &Context) {
+        let (it, state) = (&mut self.preference, &self.core.state);
+        let priority = Some(ctx.priorities.own.of(self.core.group));
+        if std::mem::replace(&mut it.priority, priority) != priority {
+            (it.deposed, it.retry) = (Backoff::default(), Backoff::default());
+        }
+        let is_open = state.as_leader().is_some_and(|leader| leader.heir.is_some());
+        if let Some(leader) = state.leader().filter(|_| !is_open)
+            && it.target.take() == Some(leader)
+        {
+            it.retry = Backoff::default();
+        }
+    }
+
+    /// What this member has to say to which leader. The default is said only to take back an offer.
+    fn offer(&self, ctx: &Context) -> Option<(NodeId, Offer)> {
+        let (state, priority) = (&self.core.state, ctx.priorities.own.of(self.core.group));
+        let leader = state.leader().filter(|leader| *leader != state.id)?;
+        if !ctx.features.has(leader, FEATURE_DISCOVERY) {
+            return None;
+        }
+        if priority == DEFAULT {
+            let has_told = self.preference.told.is_some_and(|(term, _)| term == state.hard.term);
+            return has_told.then_some((leader, Offer::SILENT));
+        }
+        let is_ready = self.preference.deposed.is_over(ctx.now.0)
+            && self.lag.level() == Level::KeepsUp
+            && self.condition().trouble.is_none()
+            && !ctx.space.is_short()
+            && !ctx.is_stopping;
+        Some((leader, Offer { priority, is_ready }))
+    }
+
+    fn is_new(&self, offer: Offer) -> bool {
+        self.preference.told != Some((self.core.state.hard.term, offer))
+    }
+
+    /// The voter that this leader should transfer to now.
+    fn outranked_by(&self, ctx: &Context) -> Option<NodeId> {
+        let (core, own) = (&self.core, ctx.priorities.own.of(self.core.group));
+        let leader = core.state.as_leader()?;
+        // Only then does silence mean the default.
+        let has_listened = |since| ctx.now.since(since) >= 2 * REPEAT_TICKS * ctx.heartbeat_ms();
+        let is_free = leader.heir.is_none()
+            && core.state.commit >= leader.opened_at
+            && !core.state.is_changing()
+            && !ctx.is_stopping
+            && has_listened(self.preference.elected)
+            && self.preference.retry.is_over(ctx.now.0);
+        if !is_free {
+            return None;
+        }
+        let is_steady = |peer: NodeId| {
+            // A process that hangs stays connected for a while.
+            (ctx.nodes.liveness.is_up(peer) || ctx.features.lacks(peer, FEATURE_QUIET))
+                && self.membership.runs_at(ctx, core, peer)
+                && has_listened(ctx.targets.connected_at(peer))
+                && (own == 0 || settled_at(ctx, peer) <= ctx.now)
+        };
+        priority::outranking(own, leadership::candidates(ctx, core).filter(|it| is_steady(it.node)))
+    }
+}
