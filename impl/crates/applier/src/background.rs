@@ -9,9 +9,11 @@ mod tests;
 
 use super::{
     SLOW_THREADS, TURN_COST_MAX,
-    group::{Buffers, Group},
+    database::{self, Called, Pulse, Watchdog},
+    failure::Failure,
+    group::{Buffers, Group, Machine},
     host::Applier,
-    job::{Done, GroupKey, Outcome, StateEpoch, TransferId, Work},
+    job::{Done, GroupKey, JobName, Outcome, StateEpoch, TransferId, Work},
     queries::{self, Query},
 };
 use roadstead_base::{
@@ -43,6 +45,8 @@ pub(super) enum Pool {
     SlowMachines,
     /// For a group that is not slow, and has much to apply.
     Machines,
+    /// For a group with a database of its own.
+    Databases,
 }
 
 #[derive(Default)]
@@ -55,7 +59,11 @@ pub(super) struct Background {
     /// Jobs that wait until their group comes back the next time.
     held: BTreeMap<Local, Held>,
     /// Slow groups that have something to do.
-    pub(super) waiting: FairQueue<Local>,
+    waiting: FairQueue<Local>,
+    /// The same for groups with databases.
+    databases: FairQueue<Local>,
+    /// Jobs of databases that were given up. Each has kept its thread.
+    hanging: usize,
     /// Other groups that have much to apply.
     pub(super) loaded: FairQueue<Local>,
     /// To be picked up.
@@ -74,13 +82,45 @@ struct Held {
 pub(super) struct Away {
     pub(super) key: GroupKey,
     pub(super) applied: EntryId,
+    pub(super) durable: EntryId,
     pub(super) reported: EntryId,
     /// Snapshots that became durable meanwhile.
     pub(super) staged: Vec<(GroupKey, TransferId, StateEpoch)>,
     pool: Pool,
+    /// For a group with a database.
+    watchdog: Option<Watchdog>,
 }
 
 impl Background {
+    /// A slow group has something to do.
+    pub(super) fn wake(&mut self, group: &Group) {
+        let pool = if group.pulse.is_some() { Pool::Databases } else { Pool::SlowMachines };
+        self.queue(pool).wake(group.key.local);
+    }
+
+    fn queue(&mut self, pool: Pool) -> &mut FairQueue<Local> {
+        if pool == Pool::Databases { &mut self.databases } else { &mut self.waiting }
+    }
+
+    /// Whether some slow group waits for a thread.
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty() || !self.databases.is_empty()
+    }
+
+    pub(super) fn watchdog_due(&self) -> Option<Duration> {
+        self.away.values().filter_map(|away| away.watchdog.as_ref()).map(Watchdog::due).min()
+    }
+
+    /// The threads that databases need just now, and have lost.
+    pub(super) fn database_threads(&self) -> usize {
+        self.lent_to(Pool::Databases) + self.hanging
+    }
+
+    /// The watchdogs of the databases that are on other threads.
+    pub(super) fn take_watchdogs(&mut self) -> Vec<Watchdog> {
+        self.away.values_mut().filter_map(|away| away.watchdog.take()).collect()
+    }
+
     /// Whether a group works on other threads.
     pub(super) fn takes(&self, group: &Group) -> bool {
         self.has_threads && group.is_slow
@@ -111,14 +151,21 @@ pub(super) struct BackgroundJob {
 /// A [`BackgroundJob`] that is done.
 pub(super) struct Returned {
     group: Box<Group>,
+    called: Option<Called>,
     batch: Batch,
     done: Vec<Done>,
 }
 
 impl BackgroundJob {
+    pub(super) fn pulse(&self) -> Option<Arc<Pulse>> {
+        self.group.pulse.as_ref().map(|(pulse, _)| Arc::clone(pulse))
+    }
+
     /// Queries come first: they read only what is committed.
     pub(super) fn run(self, slice: Duration) -> Returned {
-        let Self { mut group, long, room, engine, traced, .. } = self;
+        let Self { mut group, long, room, engine, traced, pool } = self;
+        let mut batch = Batch::default();
+        let called = group.call.take().map(|call| group.call(*call, &*engine, &mut batch));
         let mut done = Vec::from_iter(long.map(|it| queries::answer(&mut group, &it, &*engine)));
         let until = Instant::now() + slice;
         while done.len() < room
@@ -129,15 +176,14 @@ impl BackgroundJob {
                 break;
             }
         }
-        let mut batch = Batch::default();
-        if group.is_busy() && group.is_slow {
+        if group.is_busy() && group.is_slow && pool != Pool::Databases {
             group.apply_until(Instant::now() + slice, traced, &*engine, &mut batch, &mut done);
         } else if group.is_busy() {
             let mut buffers = Buffers::default();
             buffers.traced = traced;
             group.apply(TURN_COST_MAX, &*engine, &mut buffers, &mut batch, &mut done);
         }
-        Returned { group, batch, done }
+        Returned { group, called, batch, done }
     }
 }
 
@@ -156,7 +202,7 @@ impl Applier {
 
     /// The group is back: its jobs go on, and their answers come with the next turn.
     pub(super) fn returned(&mut self, returned: Returned) -> Result<(), EngineError> {
-        let Returned { mut group, batch, done } = returned;
+        let Returned { mut group, called, batch, done } = returned;
         let local = group.key.local;
         let away = self.background.away.remove(&local);
         group.reported = away.as_ref().map_or(group.reported, |away| away.reported);
@@ -170,9 +216,10 @@ impl Applier {
             self.busy.push(local);
         }
         if !group.queries.is_empty() {
-            self.background.waiting.wake(local);
+            self.background.wake(&group);
         }
         self.groups.insert(local, group);
+        called.into_iter().for_each(|called| self.called(local, called));
         self.after_call(local);
         for (key, transfer, epoch) in away.into_iter().flat_map(|away| away.staged) {
             let outcome = self.staged(key, transfer, epoch);
@@ -180,6 +227,29 @@ impl Applier {
         }
         let held = self.background.held.remove(&local).unwrap_or_default();
         held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
+    }
+
+    /// Stops the groups whose databases hang.
+    pub(super) fn give_up_hanging(&mut self) -> Result<(), EngineError> {
+        let mut hanging = Vec::new();
+        for Away { key, applied, watchdog, .. } in self.background.away.values_mut() {
+            if let Some(watchdog) = watchdog
+                && watchdog.gives_up(self.now)
+            {
+                let text = format!("a call of its database hangs for {:?}", watchdog.timeout);
+                hanging.push((*key, Failure::Machine { doing: "work", applied: *applied, text }));
+            }
+        }
+        hanging.into_iter().try_for_each(|(key, reason)| {
+            self.background.hanging += 1;
+            let mut group = Group::new(key, StateEpoch::default(), Machine::Failed(reason.clone()));
+            // Checkpoints are to report nothing new of it.
+            group.applied =
+                self.background.away.get(&key.local).map_or(group.applied, |it| it.reported);
+            let done = vec![Done::Group(key, Outcome::Failed { reason, of: JobName::Apply })];
+            let (group, batch) = (Box::new(group), Batch::default());
+            self.returned(Returned { group, called: None, batch, done })
+        })
     }
 
     /// Whether a query has waited for too long.
@@ -201,7 +271,9 @@ impl Applier {
                 )
             }
             _ if held.is_some() || self.background.away.contains_key(&local) => true,
+            _ if slow().is_some_and(|group| group.call.is_some()) => true,
             Work::SnapshotOpen { .. }
+            | Work::Export(_)
             | Work::Install { .. }
             | Work::Digest(_)
             | Work::MarkCorrupt { .. } => slow().is_some_and(|group| group.is_busy()),
@@ -215,7 +287,8 @@ impl Applier {
     /// Keeps a job until its group comes back the next time.
     pub(super) fn hold(&mut self, key: GroupKey, work: Work, since: Duration) {
         let away = self.background.away.get(&key.local);
-        let away = away.map(|it| (it.pool == Pool::SlowMachines, it.applied));
+        let away =
+            away.map(|it| (matches!(it.pool, Pool::SlowMachines | Pool::Databases), it.applied));
         let group = away.or_else(|| self.groups.get(&key.local).map(|it| (it.is_slow, it.applied)));
         let is_expired = self.is_expired(since);
         let held = self.background.held.entry(key.local).or_default();
@@ -243,23 +316,29 @@ impl Applier {
             }
             Some(group) => {
                 group.queries.push_back(query);
-                self.background.waiting.wake(key.local);
+                self.background.wake(group);
             }
         }
     }
 
     /// Starts background jobs for slow groups, round robin, while threads are free.
     pub(super) fn lend_slow(&mut self) {
-        for _ in 0..self.background.waiting.order().len() {
-            if self.background.lent_to(Pool::SlowMachines) >= SLOW_THREADS {
+        self.lend_to(Pool::SlowMachines, SLOW_THREADS);
+        self.lend_to(Pool::Databases, database::THREADS);
+    }
+
+    fn lend_to(&mut self, pool: Pool, threads: usize) {
+        for _ in 0..self.background.queue(pool).order().len() {
+            if self.background.lent_to(pool) >= threads {
                 return;
             }
-            let Some(local) = self.background.waiting.pop() else { return };
+            let Some(local) = self.background.queue(pool).pop() else { return };
             let Some(group) = self.groups.get(&local) else { continue };
-            if group.is_busy() || (!group.queries.is_empty() && self.queries.answer_room > 0) {
-                self.lend(local, Pool::SlowMachines, None);
+            let may_ask = !group.queries.is_empty() && self.queries.answer_room > 0;
+            if group.is_busy() || group.call.is_some() || may_ask {
+                self.lend(local, pool, None);
             } else if !group.queries.is_empty() {
-                self.background.waiting.wake(local);
+                self.background.wake(group);
             }
         }
     }
@@ -278,13 +357,14 @@ impl Applier {
     /// Moves a group into a background job. All that it has applied must be committed.
     pub(super) fn lend(&mut self, local: Local, pool: Pool, long: Option<Query>) {
         // If it is not here any more, that is the answer.
-        let Some(group) = self.groups.remove(&local) else {
+        let Some(mut group) = self.groups.remove(&local) else {
             return long.iter().for_each(|query| self.ask(query));
         };
         let Group { key, applied, reported, .. } = *group;
-        self.background
-            .away
-            .insert(local, Away { key, applied, reported, staged: Vec::new(), pool });
+        let (durable, staged) = (group.durable(), Vec::new());
+        let watchdog = group.pulse.clone().map(|pulse| Watchdog::new(pulse, self.now));
+        let away = Away { key, applied, durable, reported, staged, pool, watchdog };
+        self.background.away.insert(local, away);
         let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
         let (engine, traced) = (self.engine.clone(), self.buffers.traced);
         self.background.ready.push(BackgroundJob { pool, group, long, room, engine, traced });

@@ -50,6 +50,13 @@ pub fn digest(
     Ok((data::applied(view, local, epoch)?.index, all.hash))
 }
 
+pub(super) fn hash_item(hash: &mut Sha256, key: &[u8], value: &[u8]) {
+    for part in [key, value] {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
+}
+
 fn slice(
     view: &dyn Read,
     local: Local,
@@ -61,10 +68,7 @@ fn slice(
     let (mut hash, mut next, mut cost) = (Sha256::new(), Vec::new(), 0);
     view.scan(Space::State, &prefix.key(from)..&prefix.end(), &mut |key, value| {
         let key = prefix.strip(key).unwrap_or(key);
-        for part in [key, &value] {
-            hash.update((part.len() as u64).to_be_bytes());
-            hash.update(part);
-        }
+        hash_item(&mut hash, key, &value);
         cost += (key.len() + value.len()) as u64 + ITEM_COST;
         if cost < cost_max {
             return ControlFlow::Continue(());

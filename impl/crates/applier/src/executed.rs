@@ -101,9 +101,15 @@ impl Executed {
         let restore =
             if rest.is_empty() { Restore::default() } else { postcard::from_bytes(rest).ok()? };
         let clients = Table::new(horizon, sessions);
-        let sessions = clients.sessions().keys().copied().map(Record::Session);
-        let changed = sessions.chain([Record::Bundles, Record::Horizon, Record::Restore]).collect();
-        Some(Self { bundles, clients, restore, changed, large: VecDeque::new() })
+        let mut executed = Self { bundles, clients, restore, ..Self::default() };
+        executed.change_all();
+        Some(executed)
+    }
+
+    /// The next [`Executed::put`] writes every record: they go to a store that lacks them.
+    pub(super) fn change_all(&mut self) {
+        let sessions = self.clients.sessions().keys().copied().map(Record::Session);
+        self.changed.extend(sessions.chain([Record::Bundles, Record::Horizon, Record::Restore]));
     }
 
     /// The record of restores, to be changed.

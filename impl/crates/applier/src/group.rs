@@ -4,10 +4,11 @@ mod slices;
 
 use bytes::Bytes;
 use roadstead_spec::{EntryId, Index, trace::Content};
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use super::{
     data,
+    database::{Call, Pulse},
     executed::Executed,
     failure::Failure,
     job::{Done, GroupKey, JobName, Outcome, StateEpoch},
@@ -47,6 +48,10 @@ pub(super) struct Group {
     pub(super) is_slow: bool,
     /// Of a slow machine: they go with it to another thread.
     pub(super) queries: VecDeque<Query>,
+    /// Of a machine with a database of its own: how its calls are watched, and their time limit.
+    pub(super) pulse: Option<(Arc<Pulse>, Duration)>,
+    /// What that database is to do next, on another thread.
+    pub(super) call: Option<Box<Call>>,
     keys: Keys,
     queued: VecDeque<Queued>,
     /// Of all that is queued, see [`cost`].
@@ -95,8 +100,18 @@ impl Group {
         log_base: Index,
         read: &dyn Read,
     ) -> Self {
-        let machine = Fenced::new(machine);
-        let mut group = Self {
+        let mut machine = Fenced::new(machine);
+        let pulse = machine.as_database().map(|it| (Arc::clone(&it.pulse), it.timeout));
+        let is_slow = machine.is_slow();
+        let mut group = Self { pulse, is_slow, ..Self::new(key, epoch, Machine::Running(machine)) };
+        if let Err(failure) = group.try_open(log_base, read) {
+            group.fail(failure);
+        }
+        group
+    }
+
+    pub(super) fn new(key: GroupKey, epoch: StateEpoch, machine: Machine) -> Self {
+        Self {
             key,
             epoch,
             epoch_max: epoch,
@@ -104,9 +119,11 @@ impl Group {
             applied: EntryId::default(),
             reported: EntryId::default(),
             is_reported_closed: false,
-            is_slow: machine.is_slow(),
+            is_slow: false,
+            pulse: None,
+            call: None,
             queries: VecDeque::new(),
-            machine: Machine::Running(machine),
+            machine,
             corrupt_at: None,
             staging: None,
             executed: Executed::default(),
@@ -114,11 +131,27 @@ impl Group {
             queued: VecDeque::new(),
             queued_cost: 0,
             begun: None,
-        };
-        if let Err(failure) = group.try_open(log_base, read) {
-            group.fail(failure);
         }
-        group
+    }
+
+    /// Whether a machine with a database of its own runs.
+    pub(super) fn has_database(&self) -> bool {
+        self.pulse.is_some() && self.failure().is_none()
+    }
+
+    /// Whether its data is in that database. During a restore it is not.
+    pub(super) fn is_in_database(&self) -> bool {
+        self.has_database() && !self.executed.restore.is_closed()
+    }
+
+    /// The last entry that is durable once the state database is synced.
+    pub(super) fn durable(&mut self) -> EntryId {
+        if self.pulse.is_none() {
+            return self.applied;
+        }
+        let Machine::Running(machine) = &mut self.machine else { return self.reported };
+        let synced = machine.as_database().map_or(self.reported, |it| it.synced);
+        roadstead_spec::database::durable(self.executed.restore.is_closed(), self.applied, synced)
     }
 
     fn try_open(&mut self, log_base: Index, read: &dyn Read) -> Result<(), Failure> {
@@ -131,6 +164,9 @@ impl Group {
         self.applied = data::applied(read, local, self.epoch)?;
         if let Some(at) = data::marked_corrupt(read, local, self.epoch).map_err(unreadable)? {
             return Err(self.corrupt(at));
+        }
+        if self.has_database() {
+            return Ok(()); // a call does the rest
         }
         if self.applied.index < log_base {
             return Err(Failure::StateLost { applied: self.applied, log_base });
@@ -156,7 +192,9 @@ impl Group {
         self.applied = at;
         self.staging = None;
         self.keys = Keys::new(prefix::state_data(self.key.local, epoch.0));
-        if let Err(failure) = self.open_data(read) {
+        if !self.has_database()
+            && let Err(failure) = self.open_data(read)
+        {
             self.fail(failure);
         }
     }
@@ -251,29 +289,47 @@ impl Group {
         let mut queued = self.take_queued(cost_max);
         let contents = contents(&queued, buffers.traced);
         let ends = self.try_apply(&mut queued, read, buffers);
-        self.finish((queued, contents), ends, buffers, batch, done);
+        let ends = ends.and_then(|ends| self.commit(&ends, read, buffers, batch).map(|()| ends));
+        self.finish((queued, contents), ends, buffers, done);
     }
 
-    /// Answers jobs that the machine is done with, and puts what they wrote into the batch.
+    /// Puts what these jobs wrote into the batch, or commits it in the group's database.
+    fn commit(
+        &mut self,
+        ends: &[EntryId],
+        read: &dyn Read,
+        buffers: &mut Buffers,
+        batch: &mut Batch,
+    ) -> Result<(), Failure> {
+        let through = ends.last().copied().unwrap_or(self.applied);
+        if self.is_in_database() {
+            buffers.overlay.clear();
+            self.commit_database(through, read, batch)?;
+        } else {
+            if self.has_database() {
+                self.executed.change_all();
+            }
+            buffers.overlay.drain_into(&mut batch.changes);
+            self.executed.put(batch, self.key.local, self.epoch);
+            if through != self.applied {
+                data::put_applied(batch, self.key.local, self.epoch, through);
+            }
+        }
+        self.applied = through;
+        Ok(())
+    }
+
+    /// Answers jobs that the machine is done with.
     fn finish(
         &mut self,
         (mut queued, contents): (Vec<Queued>, Vec<Content>),
         ends: Result<Vec<EntryId>, Failure>,
         buffers: &mut Buffers,
-        batch: &mut Batch,
         done: &mut Vec<Done>,
     ) {
         let mut contents = contents.into_iter();
         match ends {
             Ok(ends) => {
-                buffers.overlay.drain_into(&mut batch.changes);
-                self.executed.put(batch, self.key.local, self.epoch);
-                if let Some(through) =
-                    ends.last().copied().filter(|through| *through != self.applied)
-                {
-                    self.applied = through;
-                    data::put_applied(batch, self.key.local, self.epoch, through);
-                }
                 let mut answers = buffers.scratch.awaited.drain(..).peekable();
                 for through in ends {
                     let of_job = std::iter::from_fn(|| {

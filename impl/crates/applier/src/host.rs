@@ -12,10 +12,11 @@ use super::{
     background::Background,
     clock::Clock,
     data,
+    database::Call,
     digest::Reading,
     failure::Failure,
     group::{Buffers, Group},
-    job::{Done, GroupKey, Job, JobName, Outcome, StateEpoch, Work},
+    job::{Done, GroupKey, Job, JobName, OnExport, Outcome, StateEpoch, Work},
     queries::{Queries, Query},
     sending::Views,
     sweep::Sweeper,
@@ -108,7 +109,9 @@ impl Applier {
                 Job::Group(key, work) => self.start(key, work, now)?,
             }
         }
+        self.give_up_hanging()?;
         self.apply_in_turn();
+        self.read_streams();
         self.tell_time();
         self.commit()?;
         self.ask_in_turn();
@@ -137,10 +140,8 @@ impl Applier {
     pub fn background_due(&self) -> Option<Duration> {
         let applies = (!self.busy.is_empty()).then_some(self.now);
         let (queries, clock) = (self.queries_due(), self.clock.due());
-        [self.sweeper.due(), self.views.next_expiry(), queries, applies, clock]
-            .into_iter()
-            .flatten()
-            .min()
+        let (views, calls) = (self.views.due(self.now), self.background.watchdog_due());
+        [self.sweeper.due(), views, calls, queries, applies, clock].into_iter().flatten().min()
     }
 
     /// Queries are asked until their answers take this many bytes, and one more; by default all
@@ -159,6 +160,13 @@ impl Applier {
         if self.must_wait(key.local, &work) {
             self.hold(key, work, since);
             return Ok(());
+        }
+        if matches!(work, Work::Open { .. } | Work::Close | Work::Destroy)
+            && let Some(group) = self.groups.get(&key.local).filter(|it| it.has_database())
+        {
+            let destroys = matches!(work, Work::Destroy) && group.key == key;
+            self.call(key.local, Call::Close { destroys })?;
+            return self.start(key, work, since);
         }
         match work {
             Work::Open { machine, epoch, log_base } => self.open(key, machine, epoch, log_base)?,
@@ -192,6 +200,7 @@ impl Applier {
                 self.clock.note_outage(key.local);
                 self.answer(key, Outcome::OutageNoted);
             }
+            Work::Export(reply) => self.export(key, reply)?,
             Work::Close => {
                 self.close(key)?;
                 self.answer(key, Outcome::Closed);
@@ -208,7 +217,7 @@ impl Applier {
         for local in std::mem::take(&mut self.busy) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
             if self.background.takes(group) {
-                self.background.waiting.wake(local);
+                self.background.wake(group);
                 continue;
             }
             let before = group.queued_cost();
@@ -271,31 +280,39 @@ impl Applier {
     ) -> Result<(), EngineError> {
         self.close(key)?;
         let group = Group::open(key, epoch, machine, log_base, &*self.engine);
+        let has_database = group.has_database();
+        self.groups.insert(key.local, Box::new(group));
+        if has_database {
+            return self.call(key.local, Call::Open { log_base });
+        }
+        self.opened(key);
+        Ok(())
+    }
+
+    pub(super) fn opened(&mut self, key: GroupKey) {
+        let Some(group) = self.groups.get(&key.local) else { return };
         let outcome = match (group.corrupt_at, group.failure()) {
             (Some(at), _) => Outcome::Corrupt { at },
             (None, None) => {
-                self.sweep_other_epochs(&group);
+                sweep_other_epochs(&mut self.sweeper, group);
                 Outcome::Opened { applied: group.applied }
             }
             (None, Some(reason)) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
         };
-        self.groups.insert(key.local, Box::new(group));
         self.after_call(key.local);
         self.answer(key, outcome);
-        Ok(())
     }
 
-    /// The log database is the authority: what lies under another epoch than the one it names was
-    /// never installed, or was replaced.
-    fn sweep_other_epochs(&mut self, group: &Group) {
-        let local = group.key.local;
-        let (used, max) = (group.epoch.0, group.epoch_max.0);
-        if used > 0 && group.has_older_epochs {
-            self.sweeper.add(local, data::epochs(local, 0, used - 1), None);
+    fn export(&mut self, key: GroupKey, reply: OnExport) -> Result<(), EngineError> {
+        self.settle(key.local)?;
+        match self.groups.get(&key.local).filter(|group| group.key == key) {
+            Some(group) if group.is_in_database() => {
+                return self.call(key.local, Call::Export(reply));
+            }
+            Some(group) => reply(group.failure().cloned().map_or(Ok(None), Err)),
+            None => reply(Err(Failure::NotOpen)),
         }
-        if max > used {
-            self.sweeper.add(local, data::epochs(local, used + 1, max), None);
-        }
+        Ok(())
     }
 
     /// Forgets a group, if it is open, after everything asked of it was answered.
@@ -326,9 +343,9 @@ impl Applier {
         if asked == 0 {
             return;
         }
-        let here = self.groups.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+        let here = self.groups.values_mut().map(|it| (it.key, it.durable(), &mut it.reported));
         let away =
-            self.background.away.values_mut().map(|it| (it.key, it.applied, &mut it.reported));
+            self.background.away.values_mut().map(|it| (it.key, it.durable, &mut it.reported));
         let durable: Vec<_> = here
             .chain(away)
             .filter_map(|(key, applied, reported)| {
@@ -370,5 +387,18 @@ impl Applier {
             None => Ok(group),
             Some(failure) => Err(failed(failure.clone())),
         }
+    }
+}
+
+/// The log database is the authority: what lies under another epoch than the one it names was never
+/// installed, or was replaced.
+fn sweep_other_epochs(sweeper: &mut Sweeper, group: &Group) {
+    let local = group.key.local;
+    let (used, max) = (group.epoch.0, group.epoch_max.0);
+    if used > 0 && group.has_older_epochs {
+        sweeper.add(local, data::epochs(local, 0, used - 1), None);
+    }
+    if max > used {
+        sweeper.add(local, data::epochs(local, used + 1, max), None);
     }
 }

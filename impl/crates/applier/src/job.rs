@@ -1,5 +1,5 @@
-//! The applier's requests (jobs) and their results. Every job gets exactly one [`Done`], so that a
-//! caller may count what is in flight.
+//! The applier's requests (jobs) and their results. Every job gets one [`Done`], but for an
+//! export, the reads of a snapshot that is closed first, and the jobs of a database that hangs.
 
 use bytes::Bytes;
 use roadstead_spec::{
@@ -7,7 +7,7 @@ use roadstead_spec::{
 };
 use std::{fmt, time::Duration};
 
-use super::{chunk::Chunk, digest::SliceDigest, failure::Failure};
+use super::{chunk::Chunk, database::Export, digest::SliceDigest, failure::Failure};
 use roadstead_base::state_machine::StateMachine;
 use roadstead_store::{entry::Entry, prefix::Local};
 
@@ -62,6 +62,9 @@ pub enum Job {
     /// Answer: [`Done::Checkpoint`].
     Checkpoint,
 }
+
+/// Gets a database's state; `None` if the state database has the group's data.
+pub(crate) type OnExport = Box<dyn FnOnce(Result<Option<Export>, Failure>) + Send>;
 
 /// Something to do for one group.
 pub enum Work {
@@ -164,6 +167,9 @@ pub enum Work {
     /// Clients could not write for some time: tell the machine so before it is next told the time.
     /// Answer: [`Outcome::OutageNoted`].
     Outage,
+    /// Sync the group's database behind all applies that came before, and take a snapshot of it.
+    #[doc(hidden)]
+    Export(OnExport),
     /// Drop machine, views and receptions; the data stays. Answer: [`Outcome::Closed`].
     Close,
     /// Close, then delete all the group's data in small pieces. Answer, when the last is gone:
@@ -420,6 +426,7 @@ impl fmt::Debug for Work {
             Self::Digest(request) => write!(f, "Digest(at {})", request.at),
             Self::MarkCorrupt { at } => write!(f, "MarkCorrupt(at {at})"),
             Self::Outage => f.write_str("Outage"),
+            Self::Export(_) => f.write_str("Export"),
             Self::Close => f.write_str("Close"),
             Self::Destroy => f.write_str("Destroy"),
         }

@@ -23,6 +23,7 @@ mod background;
 mod chunk;
 mod clock;
 mod data;
+pub mod database;
 mod digest;
 mod executed;
 mod failure;

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use super::{failure::Failure, transaction::Transaction};
+use super::{database::DatabaseMachine, failure::Failure, transaction::Transaction};
 use roadstead_base::{
     restore::Origin,
     state_machine::{Command, Genesis, StateMachine, StateMachineError, StateRead},
@@ -22,6 +22,21 @@ pub(super) struct Fenced(Box<dyn StateMachine>);
 impl Fenced {
     pub(super) fn new(machine: Box<dyn StateMachine>) -> Self {
         Self(machine)
+    }
+
+    /// The machine, if it runs a database of its own.
+    pub(super) fn as_database(&mut self) -> Option<&mut DatabaseMachine> {
+        DatabaseMachine::of(&mut *self.0)
+    }
+
+    pub(super) fn database<T>(
+        &mut self,
+        doing: &'static str,
+        applied: EntryId,
+        call: impl FnOnce(&mut DatabaseMachine) -> Result<T, StateMachineError>,
+    ) -> Result<T, Failure> {
+        let database = self.as_database().ok_or(Failure::NotOpen)?;
+        fence(doing, applied, || call(database))
     }
 
     /// `origin`: of the backup that the data comes from.

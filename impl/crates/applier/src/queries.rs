@@ -62,8 +62,7 @@ impl Applier {
     pub(super) fn queries_due(&self) -> Option<Duration> {
         let Queries { waiting, long, .. } = &self.queries;
         let may_lend = !long.is_empty() && self.background.is_reader_free();
-        (!waiting.is_empty() || may_lend || !self.background.waiting.is_empty())
-            .then(|| self.now + WAIT)
+        (!waiting.is_empty() || may_lend || self.background.has_waiting()).then(|| self.now + WAIT)
     }
 
     /// Asks the queries whose entries are applied, as far as there is room for answers.

@@ -2,7 +2,7 @@
 //! their number, age and idle time are bounded.
 
 use bytes::Bytes;
-use roadstead_spec::NodeId;
+use roadstead_spec::{EntryId, NodeId};
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::ControlFlow,
@@ -12,13 +12,11 @@ use std::{
 use super::{
     RESUME_CHUNKS_MAX, VIEW_AGE_MAX, VIEW_IDLE_MAX, VIEWS_MAX,
     chunk::{Chunk, ITEM_HEADER_BYTES, encode_item},
-    job::{Gone, TransferId},
+    database::{Image, Stream},
+    job::{Gone, GroupKey, TransferId},
     transaction::Keys,
 };
-use roadstead_base::{
-    engine::{Engine, EngineError, Read, Space},
-    settings::CHUNK_BYTES_MAX,
-};
+use roadstead_base::engine::{EngineError, Read, Space};
 use roadstead_store::prefix::Local;
 
 /// All views, over all groups.
@@ -30,8 +28,31 @@ pub(super) struct Views {
 /// A group and a transfer of it.
 pub(super) type Name = (Local, TransferId);
 
+/// Time between two looks for a chunk that a database is writing.
+const LOOK_AGAIN: Duration = Duration::from_millis(1);
+
 struct View {
     to: NodeId,
+    source: Source,
+    opened: Duration,
+    used: Duration,
+}
+
+/// Where a view's chunks come from.
+pub(super) struct Source(Chunks);
+
+enum Chunks {
+    Stored(Stored),
+    /// Of a group's own database at an entry, with the chunks that were asked for, in order.
+    Written {
+        key: GroupKey,
+        at: EntryId,
+        stream: Stream,
+        wanted: VecDeque<u64>,
+    },
+}
+
+struct Stored {
     read: Box<dyn Read + Send + Sync>,
     keys: Keys,
     /// What the first chunk begins with.
@@ -42,26 +63,57 @@ struct View {
     starts: VecDeque<Bytes>,
     front: u64,
     ended: bool,
-    opened: Duration,
-    used: Duration,
 }
 
 /// Why a chunk could not be read.
 pub(super) enum ReadError {
     Gone(Gone),
-    Engine(EngineError),
+    Engine(String),
+    Database(String),
+}
+
+impl Source {
+    /// A group's data in a view of the state database, where it must all be committed.
+    pub(super) fn of_store(
+        read: Box<dyn Read + Send + Sync>,
+        head: Vec<u8>,
+        keys: Keys,
+        chunk_bytes: usize,
+    ) -> Self {
+        let starts = VecDeque::from([Bytes::copy_from_slice(keys.prefix())]);
+        Self(Chunks::Stored(Stored {
+            read,
+            keys,
+            head,
+            chunk_bytes,
+            starts,
+            front: 0,
+            ended: false,
+        }))
+    }
+
+    pub(super) fn of_database(
+        key: GroupKey,
+        at: EntryId,
+        transfer: TransferId,
+        head: Vec<u8>,
+        image: Image,
+        chunk_bytes: usize,
+    ) -> Result<Self, Gone> {
+        let stream =
+            Stream::begin(transfer, head, image, chunk_bytes).map_err(|_| Gone::TooMany)?;
+        Ok(Self(Chunks::Written { key, at, stream, wanted: VecDeque::new() }))
+    }
 }
 
 impl Views {
-    /// Takes a view of a group's data, which must all be committed. A view of the same name is
-    /// replaced.
+    /// A view of the same name is replaced.
     pub(super) fn open(
         &mut self,
         now: Duration,
-        (name, to): (Name, NodeId),
-        (head, keys): (Vec<u8>, Keys),
-        chunk_bytes: usize,
-        engine: &dyn Engine,
+        name: Name,
+        to: NodeId,
+        source: impl FnOnce() -> Result<Source, Gone>,
     ) -> Result<(), Gone> {
         // Checkpoints have slots of their own.
         let is_own = |to| to == name.1.sender;
@@ -70,35 +122,50 @@ impl Views {
         if has_one && alike >= VIEWS_MAX && !self.views.contains_key(&name) {
             return Err(Gone::TooMany);
         }
-        let view = View {
-            to,
-            read: engine.snapshot(),
-            chunk_bytes: chunk_bytes.clamp(1, CHUNK_BYTES_MAX),
-            starts: VecDeque::from([Bytes::copy_from_slice(keys.prefix())]),
-            front: 0,
-            ended: false,
-            opened: now,
-            used: now,
-            keys,
-            head,
-        };
-        self.views.insert(name, view);
+        self.views.insert(name, View { to, source: source()?, opened: now, used: now });
         Ok(())
     }
 
+    /// `None`: the chunk comes from [`Views::read_streams`].
     pub(super) fn read(
         &mut self,
         now: Duration,
         name: Name,
         sequence: u64,
-    ) -> Result<Chunk, ReadError> {
-        let view = self.views.get_mut(&name).ok_or(ReadError::Gone(Gone::Unknown))?;
+    ) -> Option<Result<Chunk, ReadError>> {
+        let Some(view) = self.views.get_mut(&name) else {
+            return Some(Err(ReadError::Gone(Gone::Unknown)));
+        };
         if let Some(gone) = view.expired(now) {
             self.close(name);
-            return Err(ReadError::Gone(gone));
+            return Some(Err(ReadError::Gone(gone)));
         }
         view.used = now;
-        view.read_chunk(name.1, sequence)
+        match &mut view.source.0 {
+            Chunks::Stored(stored) => return Some(stored.read_chunk(name.1, sequence)),
+            Chunks::Written { wanted, .. } if wanted.contains(&sequence) => {}
+            Chunks::Written { wanted, .. } if wanted.len() <= RESUME_CHUNKS_MAX => {
+                wanted.push_back(sequence)
+            }
+            Chunks::Written { .. } => return Some(Err(ReadError::Gone(Gone::TooMany))),
+        }
+        None
+    }
+
+    /// The chunks that were asked for and are written, each with its group and its view's entry.
+    pub(super) fn read_streams(
+        &mut self,
+        wait: Duration,
+    ) -> Vec<(GroupKey, EntryId, TransferId, Result<Chunk, ReadError>)> {
+        let mut chunks = Vec::new();
+        for ((_, transfer), view) in &mut self.views {
+            let Chunks::Written { key, at, stream, wanted } = &mut view.source.0 else { continue };
+            while let Some(chunk) = wanted.front().and_then(|it| stream.read(*it, wait)) {
+                wanted.pop_front();
+                chunks.push((*key, *at, *transfer, chunk));
+            }
+        }
+        chunks
     }
 
     pub(super) fn close(&mut self, name: Name) {
@@ -114,9 +181,13 @@ impl Views {
         self.views.retain(|_, view| view.expired(now).is_none());
     }
 
-    /// When [`Views::expire`] has something to do.
-    pub(super) fn next_expiry(&self) -> Option<Duration> {
-        self.views.values().map(View::expires_at).min()
+    /// When [`Views::expire`] or [`Views::read_streams`] has something to do.
+    pub(super) fn due(&self, now: Duration) -> Option<Duration> {
+        let due = |view: &View| match &view.source.0 {
+            Chunks::Written { wanted, .. } if !wanted.is_empty() => now + LOOK_AGAIN,
+            _ => view.expires_at(),
+        };
+        self.views.values().map(due).min()
     }
 }
 
@@ -128,7 +199,9 @@ impl View {
     fn expired(&self, now: Duration) -> Option<Gone> {
         (now >= self.expires_at()).then(|| Gone::TooOld(now.saturating_sub(self.opened)))
     }
+}
 
+impl Stored {
     fn read_chunk(&mut self, transfer: TransferId, sequence: u64) -> Result<Chunk, ReadError> {
         let next = self.front + self.starts.len() as u64 - 1;
         let start = sequence
@@ -138,7 +211,8 @@ impl View {
             return Err(ReadError::Gone(Gone::OutOfReach { wanted: sequence, next }));
         };
         let head = if sequence == 0 { &self.head[..] } else { &[] };
-        let (items, behind) = self.items_from(head, start).map_err(ReadError::Engine)?;
+        let (items, behind) =
+            self.items_from(head, start).map_err(|error| ReadError::Engine(error.to_string()))?;
         let chunk = Chunk::new(transfer, sequence, items, behind.is_none());
         if sequence == next && !self.ended {
             match behind {

@@ -3,17 +3,22 @@
 use roadstead_spec::{EntryId, NodeId};
 
 use super::{
-    SWEEPS_PER_GROUP_MAX,
+    CHUNK_BYTES_MAX, SWEEPS_PER_GROUP_MAX,
     chunk::{Chunk, encode_executed},
     data,
+    database::{Call, Image},
     failure::Failure,
     host::Applier,
     job::{Gone, GroupKey, JobName, Outcome, Refusal, StateEpoch, TransferId},
-    sending::ReadError,
+    sending::{ReadError, Source},
     staging::{Stage, Staging, Step},
     sync::Waiter,
 };
 use roadstead_base::engine::EngineError;
+use std::time::Duration;
+
+/// How long an applier without threads waits for a database to write a chunk.
+const STREAM_WAIT: Duration = Duration::from_secs(10);
 
 impl Applier {
     pub(super) fn snapshot_open(
@@ -26,25 +31,37 @@ impl Applier {
         // A view shows what is committed: so everything that was asked to be applied before is
         // committed now.
         self.settle(key.local)?;
+        if self.groups.get(&key.local).is_some_and(|it| it.key == key && it.is_in_database()) {
+            return self.call(key.local, Call::Snapshot { transfer, to, chunk_bytes });
+        }
+        self.open_view(key, transfer, to, chunk_bytes, None);
+        Ok(())
+    }
+
+    /// Of this image of the group's database, or else of the state database.
+    pub(super) fn open_view(
+        &mut self,
+        key: GroupKey,
+        transfer: TransferId,
+        to: NodeId,
+        chunk_bytes: usize,
+        image: Option<Image>,
+    ) {
         let (keys, at, executed) = match self.running(key, JobName::Snapshot(transfer)) {
             Ok(group) => (group.keys().clone(), group.applied, group.executed.to_bytes()),
-            Err(failed) => {
-                self.done.push(failed);
-                return Ok(());
-            }
+            Err(failed) => return self.done.push(failed),
         };
-        let outcome = match self.views.open(
-            self.now,
-            ((key.local, transfer), to),
-            (executed.as_deref().map(encode_executed).unwrap_or_default(), keys),
-            chunk_bytes,
-            &*self.engine,
-        ) {
+        let head = executed.as_deref().map(encode_executed).unwrap_or_default();
+        let chunk_bytes = chunk_bytes.clamp(1, CHUNK_BYTES_MAX);
+        let source = || match image {
+            Some(image) => Source::of_database(key, at, transfer, head, image, chunk_bytes),
+            None => Ok(Source::of_store(self.engine.snapshot(), head, keys, chunk_bytes)),
+        };
+        let outcome = match self.views.open(self.now, (key.local, transfer), to, source) {
             Ok(()) => Outcome::SnapshotOpened { transfer, at },
             Err(why) => Outcome::SnapshotGone { transfer, why },
         };
         self.answer(key, outcome);
-        Ok(())
     }
 
     pub(super) fn snapshot_read(&mut self, key: GroupKey, transfer: TransferId, sequence: u64) {
@@ -53,10 +70,36 @@ impl Applier {
             self.done.push(failed);
             return;
         }
-        let outcome = match self.views.read(self.now, (key.local, transfer), sequence) {
+        if let Some(chunk) = self.views.read(self.now, (key.local, transfer), sequence) {
+            self.answer_read(key, transfer, chunk);
+        }
+    }
+
+    /// Answers the reads whose chunks the databases have written since.
+    pub(super) fn read_streams(&mut self) {
+        // Without threads nobody comes back for them.
+        let wait = if self.background.has_threads { Duration::ZERO } else { STREAM_WAIT };
+        for (key, at, transfer, chunk) in self.views.read_streams(wait) {
+            match chunk {
+                Err(ReadError::Database(text)) => {
+                    let reason = Failure::Machine { doing: "write a snapshot", applied: at, text };
+                    self.answer(key, Outcome::Failed { reason, of: JobName::Snapshot(transfer) });
+                }
+                chunk => self.answer_read(key, transfer, chunk),
+            }
+        }
+    }
+
+    fn answer_read(
+        &mut self,
+        key: GroupKey,
+        transfer: TransferId,
+        chunk: Result<Chunk, ReadError>,
+    ) {
+        let outcome = match chunk {
             Ok(chunk) => Outcome::SnapshotChunk { transfer, chunk },
             Err(ReadError::Gone(why)) => Outcome::SnapshotGone { transfer, why },
-            Err(ReadError::Engine(error)) => {
+            Err(ReadError::Engine(error) | ReadError::Database(error)) => {
                 tracing::warn!(
                     local = key.local.0,
                     %transfer,
@@ -186,8 +229,18 @@ impl Applier {
             Some(at) => group.install(epoch, at, &*read),
             None => group.fail(Failure::NotStaged(epoch)),
         }
+        if group.has_database() {
+            let at = group.applied.index;
+            return self.call(key.local, Call::Install { at, replaced });
+        }
+        self.installed(key, replaced);
+        Ok(())
+    }
+
+    pub(super) fn installed(&mut self, key: GroupKey, replaced: StateEpoch) {
+        let Some(group) = self.groups.get(&key.local) else { return };
         let (outcome, installed) = match group.failure() {
-            None => (Outcome::Installed { epoch, applied: group.applied }, true),
+            None => (Outcome::Installed { epoch: group.epoch, applied: group.applied }, true),
             Some(reason) => {
                 (Outcome::Failed { reason: reason.clone(), of: JobName::Install }, false)
             }
@@ -197,7 +250,6 @@ impl Applier {
             self.sweep_epoch(key, replaced);
         }
         self.answer(key, outcome);
-        Ok(())
     }
 
     fn throw_away(&mut self, key: GroupKey, transfer: TransferId) {

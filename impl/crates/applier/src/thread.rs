@@ -14,6 +14,7 @@ use std::{
 use super::{
     SLOW_THREADS,
     background::{BackgroundJob, Pool, Returned, SLICE},
+    database::{self, Watchdog},
     digest::Reading,
     host::Applier,
     job::{Done, Job},
@@ -102,7 +103,11 @@ impl ApplierThread {
         })?;
         let answers = AtomicQuota::new(APPLIER_ANSWERS_BYTES_MAX);
         let applier = applier.lending(machine_threads);
-        let main = Main {
+        let returned = inbox.clone();
+        let databases =
+            database::Threads::new(move |job| drop(returned.send(Input::Returned(Box::new(job)))));
+        let mut main = Main {
+            databases,
             applier,
             jobs,
             to_syncer,
@@ -117,6 +122,9 @@ impl ApplierThread {
             if let Err(error) = main.run(&on_done) {
                 on_fatal(error);
             }
+            let running = main.applier.background.take_watchdogs();
+            drop(main);
+            Watchdog::wait_for(&running);
         })?;
         let threads =
             [vec![host, syncer, digests], readers, slow, machines].into_iter().flatten().collect();
@@ -210,6 +218,7 @@ struct Main {
     to_reader: SyncSender<BackgroundJob>,
     to_slow: SyncSender<BackgroundJob>,
     to_machines: SyncSender<BackgroundJob>,
+    databases: database::Threads,
     to_digests: SyncSender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
@@ -217,7 +226,7 @@ struct Main {
 }
 
 impl Main {
-    fn run(mut self, on_done: &impl Fn(Vec<Done>)) -> Result<(), EngineError> {
+    fn run(&mut self, on_done: &impl Fn(Vec<Done>)) -> Result<(), EngineError> {
         let mut jobs = Vec::new();
         let mut stopping = false;
         while !stopping {
@@ -246,6 +255,10 @@ impl Main {
                     Pool::LongQueries => &self.to_reader,
                     Pool::SlowMachines => &self.to_slow,
                     Pool::Machines => &self.to_machines,
+                    Pool::Databases => {
+                        self.databases.run(job, self.applier.background.database_threads());
+                        continue;
+                    }
                 };
                 let _ = threads.send(job);
             }

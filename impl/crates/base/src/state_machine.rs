@@ -277,6 +277,12 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// For `DatabaseMachine` alone, which the applier runs in another way.
+    #[doc(hidden)]
+    fn as_database(&mut self) -> Option<&mut dyn std::any::Any> {
+        None
+    }
+
     /// Puts commands into words for `roadstead log show`, if the machine is one of the node's
     /// `Services`. By default their bytes are shown.
     fn describes(&self) -> Describes {

@@ -45,7 +45,8 @@ impl Group {
             self.begun = Some(begun);
         } else {
             let Begun { jobs, contents, ends, mut buffers, .. } = *begun;
-            self.finish((jobs, contents), result.map(|()| ends), &mut buffers, batch, done);
+            let result = result.and_then(|()| self.commit(&ends, read, &mut buffers, batch));
+            self.finish((jobs, contents), result.map(|()| ends), &mut buffers, done);
         }
     }
 

@@ -1,0 +1,77 @@
+//! A database's snapshot on its way to another member. A thread writes it, a few chunks ahead of
+//! their reader.
+
+use super::Image;
+use crate::{
+    chunk::{Chunk, encode_item},
+    job::{Gone, TransferId},
+    sending::ReadError,
+};
+use std::{
+    collections::VecDeque,
+    io,
+    sync::mpsc::{Receiver, RecvTimeoutError, sync_channel},
+    thread::Builder,
+    time::Duration,
+};
+
+/// Chunks that are written before they are asked for.
+const AHEAD_CHUNKS_MAX: usize = 4;
+/// Bytes of chunks that are kept to be sent again. Asking for an older one ends the transfer.
+const KEPT_BYTES_MAX: usize = 16 << 20;
+
+pub(crate) struct Stream {
+    written: Receiver<Result<Chunk, String>>,
+    /// The newest chunks.
+    kept: VecDeque<Chunk>,
+    kept_bytes: usize,
+}
+
+impl Stream {
+    /// `head`: what the first chunk begins with.
+    pub(crate) fn begin(
+        transfer: TransferId,
+        mut head: Vec<u8>,
+        image: Image,
+        chunk_bytes: usize,
+    ) -> io::Result<Self> {
+        let (chunks, written) = sync_channel(AHEAD_CHUNKS_MAX);
+        Builder::new().name("snapshot".to_owned()).spawn(move || {
+            let ended = image.write(chunk_bytes, &mut |key, value, is_last| {
+                encode_item(&key.to_be_bytes(), value, &mut head);
+                // PBFT takes only full chunks, so the small first item goes with the second.
+                let Some(sequence) = key.checked_sub(1) else { return Ok(()) };
+                let chunk =
+                    Chunk::new(transfer, sequence, std::mem::take(&mut head).into(), is_last);
+                chunks.send(Ok(chunk)).map_err(|_| io::ErrorKind::BrokenPipe.into())
+            });
+            if let Ok(Err(text)) = ended {
+                let _ = chunks.send(Err(text));
+            }
+        })?;
+        Ok(Self { written, kept: VecDeque::new(), kept_bytes: 0 })
+    }
+
+    /// `None` if the chunk is not written within `wait`.
+    pub(crate) fn read(&mut self, wanted: u64, wait: Duration) -> Option<Result<Chunk, ReadError>> {
+        let next = self.kept.back().map_or(0, |chunk| chunk.sequence + 1);
+        if wanted != next || self.kept.back().is_some_and(|chunk| chunk.done) {
+            let kept = self.kept.iter().find(|chunk| chunk.sequence == wanted).cloned();
+            return Some(kept.ok_or(ReadError::Gone(Gone::OutOfReach { wanted, next })));
+        }
+        let chunk = match self.written.recv_timeout(wait) {
+            Ok(Ok(chunk)) => chunk,
+            Ok(Err(text)) => return Some(Err(ReadError::Database(text))),
+            Err(RecvTimeoutError::Disconnected) => {
+                return Some(Err(ReadError::Gone(Gone::Unknown)));
+            }
+            Err(RecvTimeoutError::Timeout) => return None,
+        };
+        self.kept_bytes += chunk.items.len();
+        while let Some(old) = self.kept.pop_front_if(|_| self.kept_bytes > KEPT_BYTES_MAX) {
+            self.kept_bytes -= old.items.len();
+        }
+        self.kept.push_back(chunk.clone());
+        Some(Ok(chunk))
+    }
+}
