@@ -174,6 +174,26 @@ fn a_node_that_is_lost_while_it_joins_can_be_removed() {
 }
 
 #[test]
+fn a_client_of_one_endpoint_leaves_a_member_that_has_stopped() {
+    let mut cluster = nodes(&[""; 3]);
+    does(&cluster, "group add 1 --replicas 3");
+    does(&cluster, "kv put key value --group 1");
+    until("node 2 to have all", || {
+        let commit = cluster.nodes[0].group(1)?["commit"].as_u64();
+        (cluster.nodes[1].group(1)?["applied"].as_u64() >= commit).then_some(())
+    });
+    // The group goes on as node 2 alone, which stops the member on node 1.
+    [1, 3].into_iter().for_each(|node| cluster.node(node).kill());
+    let recover = "group recover 1 --lost 1,3 --yes";
+    until("the recovery", || cluster.command(recover).0.then_some(()));
+    cluster.node(1).start();
+    until("the old member to stop", || {
+        (cluster.node(1).group(1)?["state"] == "failed").then_some(())
+    });
+    assert!(does(&cluster, "kv get key --group 1").contains("value"));
+}
+
+#[test]
 fn a_range_of_groups_is_removed_as_it_was_added() {
     let cluster = nodes(&[""; 3]);
     does(&cluster, "group add 1..4 --replicas 2");

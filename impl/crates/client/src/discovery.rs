@@ -1,4 +1,4 @@
-//! Learns the addresses of all nodes from one that lacks a group, so that one endpoint is enough.
+//! Learns the addresses of all nodes from one that cannot serve a group, so that one endpoint is enough.
 
 use super::{
     link::{Link, Purpose, Reply},

@@ -238,7 +238,10 @@ impl<'a> Attempts<'a> {
         match reply {
             Ok(Reply::Answer(header, body)) => {
                 let verdict = self.check(at, &header, &body);
-                if matches!(verdict, Err(Verdict::NotHere)) {
+                if matches!(
+                    verdict,
+                    Err(Verdict::NotHere | Verdict::Elsewhere { named: false, .. })
+                ) {
                     let _ = timeout_at(self.request.deadline, self.nodes.discover(&link)).await;
                     self.nodes.rotate(self.target, at);
                 }
