@@ -51,6 +51,8 @@
 //! # Where to go on
 //!
 //! - [`state_machine`]: what a state machine must be, and [`applier::testing`] to test one
+//! - [`database`]: a state machine that keeps its data in a database of its own
+//! - [`Group`]: leadership, watches, a read barrier, members, exactly-once writes; [`Typed`]: serde
 //! - [`node`]: options, services by name, errors; [`config`]: timers and limits
 //! - [`tls`]: encryption, and certificates of nodes and clients
 //! - [`client`]: requests from other processes; [`service::kv`]: the key-value store that comes
@@ -84,7 +86,7 @@ pub mod api {
 
 #[doc(inline)]
 pub use {
-    roadstead_applier as applier,
+    roadstead_applier::{self as applier, database},
     roadstead_base::{keys, state_machine},
     roadstead_client as client, roadstead_config as config,
     roadstead_kv::jwt,
@@ -102,13 +104,17 @@ pub use {
 };
 
 pub use launcher::{Group, Launcher};
-pub use node::{GroupOptions, NodeOptions};
-pub use roadstead_base::response::Response;
-pub use roadstead_spec::{GroupId, NodeId};
+pub use node::{GroupOptions, NodeOptions, Typed, TypedMachine};
+pub use roadstead_base::response::{NoAnswer, Rejection, Response};
+pub use roadstead_spec::{
+    EntryId, GroupId, Index, NodeId, Term,
+    raft::{Goal, NodeSet},
+};
 pub use state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite};
 
 /// The programs in the documents compile.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 #[doc = include_str!("../../docs/use/embed.md")]
+#[doc = include_str!("../../docs/use/leaders.md")]
 mod documents {}

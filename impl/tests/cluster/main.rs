@@ -1,10 +1,12 @@
 //! Nodes in one process, on real sockets and real disks.
 
 mod alarms;
+mod databases;
 mod dumps;
 mod legacy;
 mod legacy_nuraft;
 mod legacy_wire;
+mod library;
 mod memory;
 #[path = "../../../spec/tests/wire/nuraft_frames/mod.rs"]
 mod nuraft_frames;

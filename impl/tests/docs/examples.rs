@@ -1,17 +1,24 @@
 //! The examples run, and their assertions hold. They are modules of one binary, so that each need
 //! not be linked a second time as a test.
 
-#![expect(clippy::duplicate_mod, reason = "two examples start three nodes with the same module")]
+#![expect(
+    clippy::duplicate_mod,
+    reason = "several examples start three nodes with the same module"
+)]
 
 #[path = "../../examples/counter.rs"]
 mod counter;
 #[path = "../../examples/embed.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line; its test does not call it")]
 mod embed;
+#[path = "../../examples/jobs.rs"]
+mod jobs;
 #[path = "../../examples/kv_in_memory.rs"]
 mod kv_in_memory;
 #[path = "../../examples/many_groups.rs"]
 mod many_groups;
+#[path = "../../examples/members.rs"]
+mod members;
 #[path = "../../examples/reads.rs"]
 mod reads;
 #[path = "../../examples/service.rs"]

@@ -83,10 +83,19 @@ fn check_link(document: &Path, target: &str, wrong: &mut Vec<String>) {
 fn paths(prose: &str) -> impl Iterator<Item = (&str, Option<&str>)> {
     let spans = prose.split('`').skip(1).step_by(2);
     let in_tree = |span: &&str| {
-        let begins =
-            ["spec/", "model/", "tla/", "impl/", "conformance/", "benches/", "docs/", ".ci/"]
-                .iter()
-                .any(|folder| span.starts_with(folder));
+        let begins = [
+            "spec/",
+            "model/",
+            "tla/",
+            "impl/",
+            "conformance/",
+            "benches/",
+            "docs/",
+            "examples/sqlite",
+            ".ci/",
+        ]
+        .iter()
+        .any(|folder| span.starts_with(folder));
         begins && !span.contains([' ', '*', '{', '\n'])
     };
     spans
@@ -141,8 +150,14 @@ fn links_and_paths_lead_somewhere() {
 /// Goal: what a reader copies from the guide is what was compiled and tested here.
 #[test]
 fn the_programs_of_the_guide_are_the_examples() {
-    let (_, blocks) = split_fences(&read("docs/use/embed.md"));
-    let examples = ["embed", "counter"].map(|name| read(format!("impl/examples/{name}.rs")));
+    let (_, blocks) = split_fences(&(read("docs/use/embed.md") + &read("docs/use/database.md")));
+    let examples = [
+        "impl/examples/embed",
+        "impl/examples/counter",
+        "examples/sqlite/src/lib",
+        "examples/sqlite/tests/sqlite",
+    ];
+    let examples = examples.map(|name| read(format!("{name}.rs")));
     let copied: Vec<&(String, String)> =
         blocks.iter().filter(|(language, _)| language == "rust,ignore").collect();
     assert!(!copied.is_empty(), "the guide shows the example");

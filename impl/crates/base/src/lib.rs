@@ -15,6 +15,7 @@ pub mod memory;
 pub mod overview;
 pub mod response;
 pub mod restore;
+pub mod sessions;
 pub mod settings;
 pub mod signing;
 pub mod state_machine;

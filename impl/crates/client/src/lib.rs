@@ -32,7 +32,7 @@ mod options;
 mod outcome;
 mod request;
 mod service;
-mod sessions;
+
 mod target;
 mod verifying;
 
@@ -46,6 +46,7 @@ pub use verifying::{BadMembers, Members, VerifyingClient};
 
 use nodes::{GROUP_REQUESTS_MAX, Nodes, OfGroup};
 use request::{Attempts, End};
+use roadstead_base::sessions;
 use roadstead_spec::{
     GroupId,
     wire::{Lane, body::Operation},

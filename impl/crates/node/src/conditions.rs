@@ -175,6 +175,7 @@ impl EventLoop {
         }
         let mut published = self.parts.conditions.lock();
         for (group, condition) in changed {
+            self.listeners.changed(&self.parts.shard, self.parts.options.node, group);
             let condition = condition
                 .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });
             if published.set(group, condition) == Some(self.parts.options.node) {
@@ -211,7 +212,10 @@ mod tests {
         let mut node = Conditions { routed: vec![id(1), id(2)], ..Conditions::default() };
         for &(group, trouble) in members {
             let leader = (group != LEADERLESS).then_some(NodeId(1));
-            node.set(id(group), Some(Condition { leader, trouble, forwards: true, lineage: 0 }));
+            node.set(
+                id(group),
+                Some(Condition { leader, trouble, forwards: true, ..Condition::default() }),
+            );
         }
         node
     }

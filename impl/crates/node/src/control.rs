@@ -8,7 +8,7 @@ use super::{
     options::{Data, GroupError, GroupOptions},
     plan,
 };
-use roadstead_applier::GroupKey;
+use roadstead_applier::{GroupKey, Job, Work};
 use roadstead_base::{
     api_types::{Alarm, AlarmKind, NodeStatus, PeerState, PeerStatus, StorageStatus},
     response::{Rejection, Response},
@@ -98,8 +98,11 @@ impl EventLoop {
             Command::Status { reply } => drop(reply.send(self.status())),
             Command::NamedAlarms { reply } => drop(reply.send(self.named_alarms())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),
-            Command::Digest { group, reply } => self.digest(group, reply),
-            Command::View { group, reply } => self.view(group, reply),
+            Command::Export { group, reply } => self.export(group, reply),
+            Command::Watch { group, reply } => drop(reply.send(self.watch(group))),
+            Command::Events { reply } => drop(reply.send(self.events())),
+            Command::Digest { group, export, reply } => self.digest(group, export, reply),
+            Command::View { group, export, reply } => self.view(group, export, reply),
             Command::Fits { group, service, origin, reply } => {
                 let _ = reply.send(self.fits(group, &service, origin.as_ref()));
             }
@@ -269,6 +272,8 @@ impl EventLoop {
             }
             Some(Change::Fenced { peer, boot }) => self.show(peer, boot),
             Some(Change::Reset { old, group }) => {
+                // Closed first, a group's own database stays: it is the data that is set aside.
+                self.jobs.push(Job::Group(old, Work::Close));
                 self.parts.shard.destroy(old);
                 self.waiting.opening.remove(&group.record.group);
                 self.open_recovered(*group);

@@ -12,6 +12,7 @@ use super::{
     options::{NodeOptions, StartError},
     survey::Surveyed,
     threads::{Background, LogReads, Signatures},
+    watch::Listeners,
     workers::{Applying, Durability},
 };
 use crate::Fatal;
@@ -135,6 +136,7 @@ pub struct EventLoop {
     pub(super) client_answers: AtomicQuota,
     /// Who wants to know what groups have applied.
     pub(super) followed: BTreeMap<GroupId, watch::Sender<Index>>,
+    pub(super) listeners: Listeners,
     pub(super) next_number: u64,
     pub(super) ending: Option<Ending>,
     pub(super) fatal: Option<String>,
@@ -168,6 +170,7 @@ impl EventLoop {
             local: BTreeMap::new(),
             client_answers: AtomicQuota::new(CLIENT_ANSWERS_BYTES_MAX),
             followed: BTreeMap::new(),
+            listeners: Listeners::default(),
             next_number: 0,
             ending: None,
             fatal: None,
@@ -364,6 +367,10 @@ impl EventLoop {
             let outputs = shard.turn(now, backlog, &mut self.inbox);
             port.set_busy(shard.busy_groups());
             self.publish_conditions(now);
+            outputs
+                .applied
+                .iter()
+                .for_each(|(group, index)| self.listeners.applied(*group, *index));
             self.carry_out(outputs);
             let has_answered = self.serve_surveys(now);
             if (self.at_once.is_empty() && !has_answered) || self.fatal.is_some() {

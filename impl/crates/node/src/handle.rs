@@ -6,6 +6,7 @@ use super::{
     conditions::Published,
     options::{GroupError, GroupOptions},
 };
+use roadstead_applier::database::Export;
 use roadstead_backup::Fault;
 use roadstead_base::{
     api_types::{GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
@@ -71,12 +72,26 @@ pub(crate) enum Command {
         to: Index,
         reply: oneshot::Sender<Result<LogPage, GroupError>>,
     },
+    Export {
+        group: GroupId,
+        reply: super::export::Exported,
+    },
+    Watch {
+        group: GroupId,
+        reply: oneshot::Sender<Result<super::Watch, GroupError>>,
+    },
+    Events {
+        reply: oneshot::Sender<super::Events>,
+    },
     Digest {
         group: GroupId,
+        /// Of a group with a database of its own.
+        export: Option<Box<Export>>,
         reply: oneshot::Sender<Result<StateDigest, GroupError>>,
     },
     View {
         group: GroupId,
+        export: Option<Box<Export>>,
         reply: oneshot::Sender<Result<View, Fault>>,
     },
     Fits {
@@ -281,7 +296,10 @@ impl Handle {
     /// # Errors
     /// When the group is not here, or its state cannot be read.
     pub async fn digest(&self, group: GroupId) -> Result<StateDigest, GroupError> {
-        self.ask(|reply| Command::Digest { group, reply }).await.unwrap_or(Err(GroupError::Busy))
+        let export = self.export(group).await?.map(Box::new);
+        self.ask(|reply| Command::Digest { group, export, reply })
+            .await
+            .unwrap_or(Err(GroupError::Busy))
     }
 
     /// Bytes of the data folder's files; 0 for a node in memory, `None` if too much else waits for
@@ -306,6 +324,8 @@ impl Handle {
     /// # Errors
     /// When the group is not here or has stopped.
     pub async fn snapshot(&self, group: GroupId) -> Result<Index, GroupError> {
+        // A group's own database is synced by that. Other errors are those of the snapshot, too.
+        let _ = self.export(group).await;
         self.ask(|reply| Command::Snapshot { group, reply })
             .await
             .unwrap_or(Err(GroupError::ShuttingDown))

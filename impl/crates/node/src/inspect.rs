@@ -3,7 +3,7 @@
 
 use super::{event_loop::EventLoop, options::GroupError};
 use roadstead_applier as applier;
-use roadstead_applier::StateEpoch;
+use roadstead_applier::{StateEpoch, database::Export};
 use roadstead_base::{
     api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
     engine::Read,
@@ -70,6 +70,7 @@ impl EventLoop {
     pub(super) fn digest(
         &self,
         group: GroupId,
+        export: Option<Box<Export>>,
         reply: oneshot::Sender<Result<StateDigest, GroupError>>,
     ) {
         let Some(record) = self.parts.registry.group(group) else {
@@ -77,10 +78,22 @@ impl EventLoop {
         };
         let (local, state) = (record.local, self.state_of(record));
         let digest = move || {
-            let (view, epoch) = state()?;
-            let digest = applier::digest(&*view, local, epoch);
-            let (applied, hash) =
-                digest.map_err(|error| GroupError::Failed { group, reason: error.to_string() })?;
+            let digest = match export {
+                Some(export) if !export.is_canonical => {
+                    let reason = "its members have databases of their own without canonical \
+                                  snapshots, so their digests would differ";
+                    return Err(GroupError::Members { group, reason: reason.to_owned() });
+                }
+                Some(export) => {
+                    let applied = export.applied;
+                    export.digest().map(|hash| (applied, hash))
+                }
+                None => {
+                    let (view, epoch) = state()?;
+                    applier::digest(&*view, local, epoch).map_err(|error| error.to_string())
+                }
+            };
+            let (applied, hash) = digest.map_err(|reason| GroupError::Failed { group, reason })?;
             Ok(StateDigest { applied: applied.0, sha256: hex::encode(&hash) })
         };
         let _ = self.parts.digests.run(move || drop(reply.send(digest())));

@@ -14,6 +14,7 @@ mod control;
 mod dumps;
 mod event_loop;
 mod events;
+mod export;
 mod fatal;
 mod fence;
 mod files;
@@ -32,6 +33,8 @@ mod set_aside;
 mod stored_users;
 mod survey;
 mod threads;
+mod typed;
+mod watch;
 mod workers;
 
 #[doc(hidden)]
@@ -41,7 +44,7 @@ pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};
 pub use fatal::Fatal;
 pub use files::TooFewFiles;
-pub use group::Group;
+pub use group::{Group, Leadership, Members, Ticket};
 pub use handle::{Handle, Observation};
 #[doc(hidden)]
 pub use members::Remembered;
@@ -52,3 +55,5 @@ pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services
 pub use roadstead_applier::lower_priority;
 #[doc(hidden)]
 pub use survey::{AlarmReport, MemberReport, NoReport, NodeReport};
+pub use typed::{Typed, TypedGroup, TypedMachine};
+pub use watch::{Events, MemberState, Role, Watch};

@@ -2,12 +2,12 @@
 //! clients act on it.
 
 use crate::{context::Context, progress::Progress};
-use roadstead_spec::{Index, NodeId};
+use roadstead_spec::{Index, NodeId, Term};
 use roadstead_store::space::Room;
 use serde::{Deserialize, Serialize};
 
 /// What a node knows of its member of one group. The shard reports each change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
     /// Who leads, as far as this member knows.
     pub leader: Option<NodeId>,
@@ -18,6 +18,10 @@ pub struct Condition {
     /// Differs between two foundings of a group, whose terms and revisions each begin anew. It is 0
     /// if the log does not tell.
     pub lineage: u64,
+    /// Raft's term, PBFT's view.
+    pub term: Term,
+    /// The entry that has the members.
+    pub configured_at: Index,
 }
 
 /// The lineage of a member that does not know its group's first entry yet.

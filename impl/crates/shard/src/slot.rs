@@ -11,7 +11,7 @@ use super::{
     quiet::Sleep,
     raft,
 };
-use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work};
+use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work, database};
 use roadstead_base::{
     response::Rejection,
     state_machine::{SizeGauge, StateMachine},
@@ -118,6 +118,8 @@ pub(crate) struct Slot {
     pub(crate) jobs_done: u64,
     /// Of its state machine, if that reports it.
     pub(crate) size: Option<SizeGauge>,
+    /// Whether its state machine has a database of its own.
+    pub(crate) has_database: bool,
     /// The condition that was reported last.
     pub(crate) reported: Option<Condition>,
 }
@@ -128,11 +130,13 @@ impl Slot {
         let OpenGroup { record, recovered, size, epoch, machine } = open;
         let key = GroupKey { local: record.local, incarnation: record.incarnation };
         let gauge = machine.as_ref().ok().and_then(|machine| machine.size());
+        let mut has_database = false;
         let phase = match (recovered, machine) {
             (Ok(recovered), _) if recovered.has_met_nuraft(record.protocol) => {
                 fail(ctx, &record, MET_NURAFT.to_owned())
             }
-            (Ok(recovered), Ok(machine)) => {
+            (Ok(recovered), Ok(mut machine)) => {
+                has_database = database::prepare(&mut *machine, &record, recovered.last);
                 let classifier = Classifier::of(&*machine);
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });
                 Phase::Opening(Box::new(Opening { recovered, size, epoch, classifier }))
@@ -148,6 +152,7 @@ impl Slot {
             is_restoring: false,
             jobs_done: 0,
             size: gauge,
+            has_database,
             reported: None,
         };
         slot.report(ctx);
@@ -158,10 +163,9 @@ impl Slot {
     pub(crate) fn report(&mut self, ctx: &mut Context) {
         let out = |trouble| {
             Some(Condition {
-                leader: None,
                 trouble: Some(trouble),
-                forwards: false,
                 lineage: UNKNOWN_LINEAGE,
+                ..Condition::default()
             })
         };
         let condition = match &self.phase {

@@ -62,6 +62,11 @@ impl Shard {
         Some((slot.key, running.member().extent()))
     }
 
+    /// The applier's name of a group, if its state machine has a database of its own.
+    pub fn with_database(&self, group: GroupId) -> Option<roadstead_applier::GroupKey> {
+        self.slot(group).filter(|slot| slot.has_database).map(|slot| slot.key)
+    }
+
     fn slot_status(&self, slot: &Slot) -> GroupStatus {
         let record = &slot.record;
         let idle_ms = self

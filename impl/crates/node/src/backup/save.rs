@@ -6,6 +6,7 @@ use crate::{
     handle::{Command, Handle},
     open,
 };
+use roadstead_applier::database::Export;
 use roadstead_backup::{
     Fault,
     file::{Header, Record, Writer},
@@ -38,11 +39,37 @@ const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// a small machine.
 const REST: u32 = 3;
 
-/// A group's data in a view of the state database.
+/// A group's data at one moment.
 pub(crate) struct View {
     header: Header,
-    database: Box<dyn Read + Send + Sync>,
-    prefix: Prefix,
+    items: Items,
+}
+
+enum Items {
+    /// In a view of the state database.
+    Stored(Box<dyn Read + Send + Sync>, Prefix),
+    /// In the group's own database.
+    Exported(Box<Export>),
+}
+
+impl Items {
+    /// The outer error is that of `visit`, the inner one that of reading.
+    fn scan(
+        self,
+        mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
+    ) -> io::Result<Result<(), String>> {
+        let (database, prefix) = match self {
+            Self::Stored(database, prefix) => (database, prefix),
+            Self::Exported(export) => return export.scan(visit),
+        };
+        let mut outcome = Ok(());
+        let read =
+            database.scan(Space::State, prefix.as_slice()..&prefix.end(), &mut |key, value| {
+                outcome = visit(prefix.strip(key).unwrap_or(key), &value);
+                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+        outcome.map(|()| read.map_err(|error| error.to_string()))
+    }
 }
 
 /// A group that is about to be saved.
@@ -73,8 +100,9 @@ impl Handle {
         let is_used = Progress::decode(&answer) != Some(Progress::NotBegun);
         // The leader answers for a member that lags.
         loop {
+            let export = self.export(group).await.map_err(|it| Fault::Transient(it.to_string()))?;
             let view = self
-                .ask(|reply| Command::View { group, reply })
+                .ask(|reply| Command::View { group, export: export.map(Box::new), reply })
                 .await
                 .unwrap_or_else(|| Err(busy()))?;
             if view.header.applied >= least.0 || consistency == Consistency::Stale {
@@ -88,7 +116,12 @@ impl Handle {
 }
 
 impl EventLoop {
-    pub(crate) fn view(&self, group: GroupId, reply: oneshot::Sender<Result<View, Fault>>) {
+    pub(crate) fn view(
+        &self,
+        group: GroupId,
+        export: Option<Box<Export>>,
+        reply: oneshot::Sender<Result<View, Fault>>,
+    ) {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
         let (Some(record), Some(status)) =
             (self.parts.registry.group(group), self.parts.shard.status(group))
@@ -112,17 +145,24 @@ impl EventLoop {
             applied: 0,
             saved_at: since_1970().as_secs(),
         };
+        if let Some(mut export) = export {
+            header.applied = export.applied.0;
+            header.origin = export.origin.take().unwrap_or(header.origin);
+            return drop(reply.send(Ok(View { header, items: Items::Exported(export) })));
+        }
+        let has_database = self.parts.shard.with_database(group).is_some();
         let (local, state) = (record.local, self.state_of(record));
         let view = move || {
             let (database, epoch) = state().map_err(|error| Fault::Transient(error.to_string()))?;
             let standing = roadstead_applier::standing(&*database, local, epoch)
                 .map_err(|error| failed(error.to_string()))?;
-            if standing.is_closed {
+            // Only a group that is being restored has no export of its database.
+            if standing.is_closed || has_database {
                 return Err(failed(restore::CLOSED.to_owned()));
             }
             header.applied = standing.applied.0;
             header.origin = standing.origin.unwrap_or(header.origin);
-            Ok(View { header, database, prefix: prefix::state_data(local, epoch.0) })
+            Ok(View { header, items: Items::Stored(database, prefix::state_data(local, epoch.0)) })
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
         let _ = self.parts.background.run(move || drop(reply.send(view())));
@@ -136,25 +176,19 @@ impl Saving {
     /// # Errors
     /// Those of `to`.
     pub fn write_to(self, to: &mut Writer<impl Write>) -> io::Result<bool> {
-        let View { header, database, prefix } = self.view;
-        let (group, mut outcome, mut rested) = (header.group, Ok(()), computed());
+        let View { header, items } = self.view;
+        let (group, mut rested) = (header.group, computed());
         to.record(&Record::Group(header))?;
-        let read =
-            database.scan(Space::State, prefix.as_slice()..&prefix.end(), &mut |key, value| {
-                match to.item(prefix.strip(key).unwrap_or(key), &value) {
-                    Ok(false) => {}
-                    Ok(true) if self.node.commands.is_closed() => {
-                        outcome = Err(io::Error::other("the node has stopped"))
-                    }
-                    Ok(true) => {
-                        std::thread::sleep(computed().saturating_sub(rested) * REST);
-                        rested = computed();
-                    }
-                    Err(error) => outcome = Err(error),
+        let read = items.scan(|key, value| {
+            if to.item(key, value)? {
+                if self.node.commands.is_closed() {
+                    return Err(io::Error::other("the node has stopped"));
                 }
-                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            });
-        outcome?;
+                std::thread::sleep(computed().saturating_sub(rested) * REST);
+                rested = computed();
+            }
+            Ok(())
+        })?;
         let Err(error) = read else { return to.end_group().map(|()| true) };
         to.record(&Record::Abandoned)?;
         to.record(&Record::Gap(format!("group {group}: {error}"))).map(|()| false)

@@ -104,6 +104,9 @@ impl Member for Replica {
             Outcome::Installed { applied, .. } => {
                 core.trace(ctx, || PbftFact::Installed(applied));
                 self.apply.done(ctx, applied);
+                if ctx.tells_applied {
+                    ctx.out.applied.push((core.group, applied.index));
+                }
             }
             Outcome::SnapshotOpened { transfer, .. } => {
                 if self.checkpoints.is_hashing(Snapshot(transfer.number)) {
@@ -279,8 +282,8 @@ impl Member for Replica {
         Condition {
             leader: self.leader(),
             trouble: self.lag.trouble(),
-            forwards: false,
-            lineage: 0,
+            term: self.core.view(),
+            ..Condition::default()
         }
     }
 

@@ -280,7 +280,8 @@ impl Member for Replica {
                 }
             });
         let lineage = self.histories.lineage(core);
-        Condition { leader: self.leader(), trouble, forwards: true, lineage }
+        let (term, configured_at) = (state.hard.term, state.log.configured_at());
+        Condition { leader: self.leader(), trouble, forwards: true, lineage, term, configured_at }
     }
 
     fn is_busy(&self) -> bool {

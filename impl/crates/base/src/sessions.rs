@@ -1,7 +1,7 @@
 //! Client sessions ([`roadstead_spec::sessions`]) for one group: free slots, and the floor index.
 
+use crate::{keys::SecretKey, signing};
 use rand::{RngExt, make_rng, rngs::StdRng};
-use roadstead_base::{keys::SecretKey, signing};
 use roadstead_spec::{
     Index,
     sessions::{Client, SLOTS, Stamp},
@@ -17,7 +17,7 @@ const FLOOR_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// Has as many slots as writes were ever under way at once.
 #[derive(Debug, Default)]
-pub(super) struct Sessions {
+pub struct Sessions {
     /// Whether each session has a key, and signs with it.
     signs: bool,
     state: Mutex<State>,
@@ -31,28 +31,29 @@ struct State {
 
 /// A slot with the stamp of its last command. One that is not given back is never used again.
 #[derive(Debug)]
-pub(super) struct Slot {
+pub struct Slot {
     stamp: Stamp,
     key: Option<Arc<SecretKey>>,
 }
 
 impl Sessions {
-    pub(super) fn signing() -> Self {
+    /// Each session has a key, and signs with it.
+    pub fn signing() -> Self {
         Self { signs: true, ..Self::default() }
     }
 
     /// A committed index that was heard of recently.
-    pub(super) fn floor(&self) -> Option<Index> {
+    pub fn floor(&self) -> Option<Index> {
         self.lock().floor.filter(|(_, at)| at.elapsed() < FLOOR_AGE_MAX).map(|(floor, _)| floor)
     }
 
     /// The last word counts, not the highest: a group may have been made anew.
-    pub(super) fn set_floor(&self, committed: Option<Index>) {
+    pub fn set_floor(&self, committed: Option<Index>) {
         self.lock().floor = committed.map(|index| (index, Instant::now()));
     }
 
     /// Gives a command the next number of a free slot.
-    pub(super) fn number(&self, floor: Index, command: &[u8]) -> (Slot, Vec<u8>) {
+    pub fn number(&self, floor: Index, command: &[u8]) -> (Slot, Vec<u8>) {
         let free = self.lock().free.pop();
         let mut slot = free.unwrap_or_else(|| self.open());
         slot.stamp = Stamp { number: slot.stamp.number + 1, floor, ..slot.stamp };
@@ -62,7 +63,7 @@ impl Sessions {
     }
 
     /// The slot's command was executed, and the log is committed through here.
-    pub(super) fn executed(&self, slot: Slot, committed: Index) {
+    pub fn executed(&self, slot: Slot, committed: Index) {
         let mut state = self.lock();
         state.free.push(slot);
         state.floor = Some((committed, Instant::now()));

@@ -1,14 +1,26 @@
 //! [`Group`]: the handle through which a program writes to one group and queries it.
 
+mod leadership;
+mod members;
+mod once;
+
+pub use leadership::Leadership;
+pub use members::Members;
+pub use once::Ticket;
+
 use super::{GroupError, Handle};
 use bytes::Bytes;
 use roadstead_base::{
     api_types::GroupStatus,
     response::{Rejection, Response},
+    sessions::Sessions,
 };
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// A group of this process's node. Cheap to clone; works from any thread.
 #[derive(Clone, Debug)]
@@ -16,13 +28,14 @@ pub struct Group {
     id: GroupId,
     handle: Handle,
     timeout: Duration,
+    sessions: Arc<Sessions>,
 }
 
 impl Group {
     /// A group of this node, whether it is here or not.
     #[doc(hidden)]
     pub fn of(handle: Handle, id: GroupId, timeout: Duration) -> Self {
-        Self { id, handle, timeout }
+        Self { id, handle, timeout, sessions: Arc::default() }
     }
 
     /// The group's number.

@@ -1,0 +1,117 @@
+//! What a program needs to work beside its group: a watch, a read barrier, and leadership.
+
+use super::{FIRST_PAUSE, Group};
+use crate::{GroupError, MemberState, Role, Watch, handle::Command};
+use roadstead_base::{
+    response::{NoAnswer, Rejection, Response},
+    restore::{self, Message},
+};
+use roadstead_shard::Trouble;
+use roadstead_spec::{Index, NodeId, Term};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// This member has led in one term, with a quorum's confirmation. It may lead no more.
+#[derive(Clone, Debug)]
+pub struct Leadership {
+    term: Term,
+    watch: Watch,
+}
+
+impl Leadership {
+    /// The fencing token: higher than that of every earlier leader of the group. Send it with each
+    /// request to another system, and have that refuse a token below the highest that it has seen.
+    /// `docs/use/leaders.md` says what it does not promise.
+    pub fn token(&self) -> u64 {
+        self.term.0
+    }
+
+    /// Returns when this member has noticed that it leads no more. Another one may lead before.
+    pub async fn lost(&mut self) {
+        let term = self.term;
+        self.watch.wait_for(|state| !leads_in(state, term)).await;
+    }
+}
+
+fn leads_in(state: &MemberState, term: Term) -> bool {
+    state.role == Role::Leader && state.term == term
+}
+
+impl Group {
+    /// Follows this node's member.
+    ///
+    /// # Errors
+    /// When the group is not here.
+    pub async fn watch(&self) -> Result<Watch, GroupError> {
+        let watch = self.handle.ask(|reply| Command::Watch { group: self.id, reply }).await;
+        watch.unwrap_or(Err(GroupError::ShuttingDown))
+    }
+
+    /// Waits until this member has applied every write that was acknowledged before the call. A read
+    /// of the program's own data after that is linearizable. Returns the index that was waited for.
+    ///
+    /// # Errors
+    /// As a query: the group has no quorum, or this member does not catch up within the timeout.
+    pub async fn barrier(&self) -> Result<Index, NoAnswer> {
+        let deadline = Instant::now().checked_add(self.timeout);
+        let index = self.read_index().await?;
+        // The leader answers for a member that lags.
+        let mut watch = self.watch().await.map_err(|_| Rejection::NoSuchGroup)?;
+        let applied = watch.wait_for(|it| it.applied >= index);
+        let applied = match deadline {
+            Some(at) => timeout_at(at, applied).await.map_err(|_| Rejection::DeadlineExceeded)?,
+            None => applied.await,
+        };
+        applied.ok_or(Rejection::NoSuchGroup)?;
+        match self.handle.condition(self.id).and_then(|it| it.trouble) {
+            Some(Trouble::Restoring) => Err(Rejection::GroupFailed(restore::CLOSED.into()).into()),
+            _ => Ok(index),
+        }
+    }
+
+    /// A committed index that covers every write which was acknowledged before.
+    pub(super) async fn read_index(&self) -> Result<Index, NoAnswer> {
+        // The applier answers this query itself.
+        match self.query(Message::Ask { id: [0; 32] }.encode()).await {
+            Response::Answered { applied, .. } => Ok(applied),
+            other => Err(other.answer().err().unwrap_or(Rejection::DeadlineExceeded.into())),
+        }
+    }
+
+    /// Waits, however long, until this member leads, a quorum has confirmed that, and it has applied
+    /// all that earlier leaders have acknowledged.
+    ///
+    /// # Errors
+    /// When the group is not here, or stops.
+    pub async fn leadership(&self) -> Result<Leadership, GroupError> {
+        let mut watch = self.watch().await?;
+        while let Some(MemberState { term, .. }) =
+            watch.wait_for(|it| it.role == Role::Leader).await
+        {
+            if self.barrier().await.is_ok() && leads_in(&watch.get(), term) {
+                return Ok(Leadership { term, watch });
+            }
+            sleep(FIRST_PAUSE).await;
+        }
+        Err(match self.status().await.and_then(|status| status.unavailable) {
+            Some(reason) => GroupError::Failed { group: self.id, reason },
+            None => GroupError::NoSuchGroup(self.id),
+        })
+    }
+
+    /// Sets this member's priority until the node restarts: a higher one is preferred as the leader,
+    /// and 0 leads only while nobody else can. The default is 1.
+    ///
+    /// # Errors
+    /// When the group is not here, or is one of PBFT.
+    pub async fn set_priority(&self, priority: u8) -> Result<(), GroupError> {
+        self.handle.set_priority(Some(self.id), priority).await
+    }
+
+    /// Has another voter lead, and returns when it does. Call it on the leader.
+    ///
+    /// # Errors
+    /// When this member does not lead, or the other one does not take over.
+    pub async fn transfer_leadership(&self, to: NodeId) -> Result<(), GroupError> {
+        self.handle.lead(self.id, to).await
+    }
+}

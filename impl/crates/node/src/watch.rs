@@ -1,0 +1,263 @@
+//! Lets a program follow its node's members: roles, leaders, terms, members and applied indices.
+//!
+//! A listener gets the newest state, and no history. So one that never reads holds one state per
+//! group, and holds up nothing.
+
+use super::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+    options::GroupError,
+};
+use roadstead_shard::{Shard, Trouble};
+use roadstead_spec::{GroupId, Index, NodeId, Term};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+};
+use tokio::sync::watch;
+
+/// This node's part in a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Role {
+    /// It leads, as far as it knows; see [`Group::leadership`](super::Group::leadership).
+    Leader,
+    /// It votes, and does not lead.
+    Follower,
+    /// It gets the log, and has no vote.
+    Learner,
+    /// The group has failed here, or was removed from this node. Its status says which.
+    Stopped,
+}
+
+/// A group as this node's member sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberState {
+    /// The group.
+    pub group: GroupId,
+    /// This node's part.
+    pub role: Role,
+    /// Who leads, if that is known.
+    pub leader: Option<NodeId>,
+    /// Raft's term, PBFT's view.
+    pub term: Term,
+    /// Who votes, ascending; during a change the old and the new voters.
+    pub voters: Vec<NodeId>,
+    /// Who only gets the log, ascending.
+    pub learners: Vec<NodeId>,
+    /// The last entry that the state machine has.
+    pub applied: Index,
+}
+
+impl MemberState {
+    fn of(shard: &Shard, node: NodeId, group: GroupId) -> Self {
+        let found = shard.summary(group);
+        let has_stopped = found
+            .as_ref()
+            .is_none_or(|it| matches!(it.trouble, Some(Trouble::Failed | Trouble::NuRaft)));
+        let summary = found.unwrap_or_default();
+        let role = match summary.leader {
+            _ if has_stopped => Role::Stopped,
+            Some(leader) if leader == node.0 => Role::Leader,
+            _ if summary.voters.contains(&node.0) => Role::Follower,
+            _ => Role::Learner,
+        };
+        Self {
+            group,
+            role,
+            leader: summary.leader.map(NodeId),
+            term: Term(summary.epoch),
+            voters: summary.voters.into_iter().map(NodeId).collect(),
+            learners: summary.learners.into_iter().map(NodeId).collect(),
+            applied: Index(summary.applied),
+        }
+    }
+}
+
+/// The state of one member. States that follow each other quickly may be skipped.
+#[derive(Clone, Debug)]
+pub struct Watch(watch::Receiver<MemberState>);
+
+impl Watch {
+    /// The newest state.
+    pub fn get(&self) -> MemberState {
+        self.0.borrow().clone()
+    }
+
+    /// The newest state once there is one that this has not returned; `None` behind
+    /// [`Role::Stopped`], which the end of the node brings, too.
+    pub async fn changed(&mut self) -> Option<MemberState> {
+        self.0.changed().await.ok()?;
+        Some(self.0.borrow_and_update().clone())
+    }
+
+    /// The first state from now on for which `holds`; `None` if the member stops without one.
+    pub async fn wait_for(&mut self, holds: impl Fn(&MemberState) -> bool) -> Option<MemberState> {
+        // `holds` is the program's code, so it runs without the lock that the event loop takes.
+        let mut state = self.0.borrow_and_update().clone();
+        while !holds(&state) {
+            state = self.changed().await?;
+        }
+        Some(state)
+    }
+}
+
+/// The changes of all members of a node, but for those of the applied index alone. It begins with
+/// the state of each.
+#[derive(Debug)]
+pub struct Events {
+    unread: Arc<Mutex<Unread>>,
+    /// Ends with the node.
+    news: watch::Receiver<()>,
+}
+
+#[derive(Debug, Default)]
+struct Unread {
+    states: BTreeMap<GroupId, MemberState>,
+    /// The groups that run, as far as the listener knows. Others may come and go without a trace.
+    known: BTreeSet<GroupId>,
+    /// Groups are read round robin.
+    last: Option<GroupId>,
+}
+
+impl Unread {
+    fn push(&mut self, state: MemberState) {
+        if state.role == Role::Stopped && !self.known.contains(&state.group) {
+            self.states.remove(&state.group);
+        } else {
+            self.states.insert(state.group, state);
+        }
+    }
+
+    fn pop(&mut self) -> Option<MemberState> {
+        let behind = self.last.and_then(|last| self.states.range(last..).find(|it| *it.0 != last));
+        let group = *behind.or_else(|| self.states.first_key_value())?.0;
+        let state = self.states.remove(&group)?;
+        self.last = Some(group);
+        if state.role == Role::Stopped {
+            self.known.remove(&group);
+        } else {
+            self.known.insert(group);
+        }
+        Some(state)
+    }
+}
+
+fn lock(unread: &Mutex<Unread>) -> MutexGuard<'_, Unread> {
+    unread.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Events {
+    /// The newest state of a member that has changed; `None` once the node has ended.
+    pub async fn next(&mut self) -> Option<MemberState> {
+        loop {
+            let state = lock(&self.unread).pop();
+            if state.is_some() || self.news.changed().await.is_err() {
+                return state;
+            }
+        }
+    }
+}
+
+/// Who listens.
+#[derive(Default)]
+pub(crate) struct Listeners {
+    watches: BTreeMap<GroupId, watch::Sender<MemberState>>,
+    events: Vec<Weak<Mutex<Unread>>>,
+    news: watch::Sender<()>,
+}
+
+impl Listeners {
+    /// A member's condition has changed.
+    pub(crate) fn changed(&mut self, shard: &Shard, node: NodeId, group: GroupId) {
+        if self.events.is_empty() && !self.watches.contains_key(&group) {
+            return;
+        }
+        let state = MemberState::of(shard, node, group);
+        self.events.retain(|it| it.upgrade().map(|it| lock(&it).push(state.clone())).is_some());
+        self.news.send_replace(());
+        if let Some(watch) = self.watches.get(&group) {
+            watch.send_if_modified(|old| std::mem::replace(old, state.clone()) != state);
+        }
+        if state.role == Role::Stopped {
+            self.watches.remove(&group);
+        }
+    }
+
+    pub(crate) fn applied(&self, group: GroupId, index: Index) {
+        if let Some(watch) = self.watches.get(&group) {
+            watch.send_if_modified(|it| {
+                let before = it.applied;
+                it.applied = before.max(index);
+                before < index
+            });
+        }
+    }
+}
+
+impl Drop for Listeners {
+    fn drop(&mut self) {
+        for watch in self.watches.values() {
+            watch.send_modify(|it| (it.role, it.leader) = (Role::Stopped, None));
+        }
+    }
+}
+
+impl EventLoop {
+    pub(super) fn watch(&mut self, group: GroupId) -> Result<Watch, GroupError> {
+        if let Some(watch) = self.listeners.watches.get(&group) {
+            return Ok(Watch(watch.subscribe()));
+        }
+        let shard = &mut self.parts.shard;
+        shard.summary(group).ok_or(GroupError::NoSuchGroup(group))?;
+        shard.tell_applied();
+        let (sender, watch) =
+            watch::channel(MemberState::of(shard, self.parts.options.node, group));
+        if watch.borrow().role != Role::Stopped {
+            self.listeners.watches.insert(group, sender);
+        }
+        Ok(Watch(watch))
+    }
+
+    pub(super) fn events(&mut self) -> Events {
+        let (shard, node) = (&self.parts.shard, self.parts.options.node);
+        let states = shard.groups().map(|group| (group, MemberState::of(shard, node, group)));
+        let unread = Arc::new(Mutex::new(Unread { states: states.collect(), ..Unread::default() }));
+        self.listeners.events.retain(|it| it.strong_count() > 0);
+        self.listeners.events.push(Arc::downgrade(&unread));
+        Events { unread, news: self.listeners.news.subscribe() }
+    }
+}
+
+impl Handle {
+    /// Follows all members of this node; `None` once it has ended.
+    pub async fn events(&self) -> Option<Events> {
+        self.ask(|reply| Command::Events { reply }).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state(group: i32, role: Role, term: u64) -> MemberState {
+        let (group, term, applied) = (GroupId::new(group).unwrap(), Term(term), Index(0));
+        MemberState { group, role, leader: None, term, voters: vec![], learners: vec![], applied }
+    }
+
+    #[test]
+    fn a_listener_that_never_reads_holds_one_state_per_group() {
+        let mut unread = Unread::default();
+        unread.push(state(1, Role::Leader, 0));
+        assert!(unread.pop().is_some());
+        for round in 3..10_000 {
+            unread.push(state(2, Role::Follower, round as u64));
+            unread.push(state(round, Role::Follower, 0));
+            unread.push(state(round, Role::Stopped, 0));
+        }
+        unread.push(state(1, Role::Stopped, 0));
+        let all = Vec::from_iter(std::iter::from_fn(|| unread.pop()));
+        assert_eq!(all, [state(2, Role::Follower, 9_999), state(1, Role::Stopped, 0)]);
+    }
+}
