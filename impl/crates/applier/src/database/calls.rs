@@ -2,7 +2,7 @@
 //! the group goes to another thread for it, and its other jobs wait.
 //!
 //! The database holds the group's records, and the state database nothing but an
-//! [image](super::image) for as long as that is newer ([`roadstead_spec::database`]).
+//! [image] for as long as that is newer ([`roadstead_spec::database`]).
 
 use super::{
     DatabaseError, DatabaseMachine, Export,

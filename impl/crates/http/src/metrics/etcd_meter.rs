@@ -39,7 +39,7 @@ pub(super) const CODES: [&str; 17] = [
     "Unauthenticated",
 ];
 
-/// See the [module](self).
+/// Counts what the series with etcd's names report.
 #[derive(Debug)]
 pub struct EtcdMeter {
     /// Of the server and of the cluster, as clients see it.

@@ -1,4 +1,4 @@
-//! Brings a group to its voter of the highest [priority](roadstead_spec::priority).
+//! Brings a group to its voter of the highest [priority].
 //!
 //! A follower whose priority is not the default tells its leader, and says whether it is ready to
 //! lead. The leader transfers to one that outranks it. A member that loses the leadership in any
