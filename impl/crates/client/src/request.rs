@@ -73,6 +73,8 @@ enum Verdict {
     Elsewhere { why: String, named: bool },
     /// This node does not have the group.
     NotHere,
+    /// The group has stopped on this node.
+    Stopped(String),
     /// This node, or its peers, speak version 0, which has no room for the request.
     Legacy(String),
     /// A numbered write may have happened: try another node.
@@ -172,7 +174,9 @@ impl<'a> Attempts<'a> {
                     (self.redirected > 1, why)
                 }
                 Err(Verdict::InDoubt(why)) => (true, self.doubt.insert(why).to_string()),
-                Err(Verdict::Again(why) | Verdict::Elsewhere { why, .. }) => {
+                Err(
+                    Verdict::Again(why) | Verdict::Stopped(why) | Verdict::Elsewhere { why, .. },
+                ) => {
                     self.redirected = 0;
                     (true, why)
                 }
@@ -238,10 +242,8 @@ impl<'a> Attempts<'a> {
         match reply {
             Ok(Reply::Answer(header, body)) => {
                 let verdict = self.check(at, &header, &body);
-                if matches!(
-                    verdict,
-                    Err(Verdict::NotHere | Verdict::Elsewhere { named: false, .. })
-                ) {
+                // Not for a member without a leader: it may be right to refuse one that has diverged.
+                if matches!(verdict, Err(Verdict::NotHere | Verdict::Stopped(_))) {
                     let _ = timeout_at(self.request.deadline, self.nodes.discover(&link)).await;
                     self.nodes.rotate(self.target, at);
                 }
@@ -374,7 +376,7 @@ impl<'a> Attempts<'a> {
             }
             Rejection::ShuttingDown => Err(self.leave(at, "the node shuts down".to_owned())),
             Rejection::GroupFailed(why) => {
-                Err(self.leave(at, format!("the group has stopped on the node: {why}")))
+                Err(Verdict::Stopped(format!("the group has stopped on the node: {why}")))
             }
             Rejection::Unnumbered => Ok(End::Unnumbered),
             Rejection::Busy => Err(Verdict::Again("the node is busy".to_owned())),
