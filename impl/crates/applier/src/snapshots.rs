@@ -163,6 +163,9 @@ impl Applier {
             return self.done.push(failed);
         }
         let group = self.groups.get_mut(&key.local);
+        if group.as_ref().is_some_and(|group| group.has_database()) {
+            self.engine.flush_early();
+        }
         let Some(staging) = group
             .and_then(|group| group.staging.as_mut())
             .filter(|staging| staging.transfer == transfer)

@@ -111,6 +111,9 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
         let _ = spare;
         Ok(None)
     }
+    /// A hint: what is being written will not be read soon, and need not stay in memory.
+    #[doc(hidden)]
+    fn flush_early(&self) {}
     /// How long data has been waiting to go from memory into tables, counted from the first call
     /// that saw it wait. Commits wait when too much does. What stands between a node and its
     /// databases passes it on.

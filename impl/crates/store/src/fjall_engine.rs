@@ -65,6 +65,8 @@ pub const FILES_MAX: usize = LOG_FILES + STATE_FILES + 2 * PASSING_FILES;
 const WORKERS: usize = 1;
 /// Time between two looks at a flush: fjall's own thread does it, and tells nobody.
 const FLUSH_LOOK: Duration = Duration::from_millis(10);
+/// A smaller memtable is not worth a table of its own.
+const EARLY_FLUSH_BYTES: u64 = 4 << 20;
 
 /// One database.
 pub struct FjallEngine {
@@ -286,6 +288,16 @@ impl Engine for FjallEngine {
 
     fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
         self.look_after(spare).map_err(|source| error("reclaim of disk space", &self.path, source))
+    }
+
+    fn flush_early(&self) {
+        for keyspace in self.spaces.all() {
+            if keyspace.tree.active_memtable().size() > EARLY_FLUSH_BYTES
+                && keyspace.sealed_memtable_count() == 0
+            {
+                let _ = keyspace.rotate_memtable(); // after a failure the next commit fails, too
+            }
+        }
     }
 
     fn flush_wait(&self) -> Duration {
