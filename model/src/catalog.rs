@@ -42,6 +42,7 @@ const MODELS: &[Register] = &[
     crate::sessions::register,
     crate::clients::register,
     crate::database::register,
+    crate::nuraft::register,
     crate::histories::register,
     crate::quiet::register,
 ];

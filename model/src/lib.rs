@@ -19,6 +19,7 @@ pub mod histories;
 pub mod lease;
 mod model;
 pub mod negotiation;
+pub mod nuraft;
 pub mod pbft;
 pub mod quiet;
 pub mod raft;

@@ -17,6 +17,7 @@
 //! - [`dispatch`]: which group a frame belongs to.
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
 //! - [`sessions`]: which commands were executed before.
+//! - [`nuraft`]: what a learner takes from a NuRaft leader, and when its group takes over.
 //! - [`invariants`]: every local invariant as a named function.
 //! - [`trace`]: the records of a run.
 #![no_std]
@@ -34,6 +35,7 @@ pub mod history;
 pub mod id;
 pub mod invariants;
 pub mod lease;
+pub mod nuraft;
 pub mod outbox;
 pub mod pbft;
 pub mod priority;

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 13] = [
+const MODELS: [(&str, &str); 14] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -22,6 +22,7 @@ const MODELS: [(&str, &str); 13] = [
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
     ("database", "## A state machine's own database"),
+    ("nuraft", "## A learner beside NuRaft"),
     ("histories", "## Two histories"),
     ("quiet", "## Quiet groups"),
 ];

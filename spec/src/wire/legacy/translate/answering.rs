@@ -352,6 +352,18 @@ impl Answer {
         answer
     }
 
+    /// A learner accepts a request; `None` if that has no answer.
+    pub fn accepted(request: &LegacyRequest, next: Index) -> Option<Self> {
+        let answer = Self::new(request.message_type.legacy_answer()?, request.src, true, next.0);
+        Some(Self { hint: Some(LEARNER_BATCH), ..answer })
+    }
+
+    /// A learner declines an append, and wants this entry next.
+    pub fn declined(asker: i32, next: Index) -> Self {
+        let postponed = Self::postponed(asker, Standing::default());
+        Self { next_index: next.0, hint: Some(LEARNER_BATCH), ..postponed }
+    }
+
     /// Answer to a piece of a snapshot, the one with this number.
     pub fn chunk(
         asker: i32,
@@ -453,3 +465,6 @@ const NO_LEADER: i32 = -1;
 
 /// Wish for the next batch: none for now.
 const HEARTBEATS_ONLY: SizeHint = SizeHint(-1);
+
+/// Wish for the next batch: NuRaft's 100 entries may be more than a frame holds.
+const LEARNER_BATCH: SizeHint = SizeHint(4 << 20);

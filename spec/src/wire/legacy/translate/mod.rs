@@ -21,10 +21,12 @@
 
 mod answering;
 mod asking;
+mod learner;
 mod nuraft;
 
 pub use answering::{Answer, Question, Standing};
 pub use asking::{Asked, Heard, WriteOutcome};
+pub use learner::ToLearner;
 pub use nuraft::{is_of_nuraft_leader, snapshot_probe};
 
 use super::LegacyError;
