@@ -52,6 +52,7 @@
 //!
 //! - [`state_machine`]: what a state machine must be, and [`applier::testing`] to test one
 //! - [`database`]: a state machine that keeps its data in a database of its own
+//! - [`nuraft`]: moving a running NuRaft cluster into a group
 //! - [`Group`]: leadership, watches, a read barrier, members, exactly-once writes; [`Typed`]: serde
 //! - [`node`]: options, services by name, errors; [`config`]: timers and limits
 //! - [`tls`]: encryption, and certificates of nodes and clients
@@ -91,7 +92,7 @@ pub use {
     roadstead_client as client, roadstead_config as config,
     roadstead_kv::jwt,
     roadstead_net::tls,
-    roadstead_node as node,
+    roadstead_node::{self as node, nuraft},
     roadstead_server::launcher,
     roadstead_services as service,
 };
@@ -117,4 +118,5 @@ pub use state_machine::{Command, StateMachine, StateMachineError, StateRead, Sta
 #[doc = include_str!("../../README.md")]
 #[doc = include_str!("../../docs/use/embed.md")]
 #[doc = include_str!("../../docs/use/leaders.md")]
+#[doc = include_str!("../../docs/use/from-nuraft.md")]
 mod documents {}

@@ -3,7 +3,7 @@
 use crate::protocols;
 use roadstead_base::settings::Timers;
 use roadstead_node::{Group, NodeOptions};
-use roadstead_server::launcher::Launcher;
+use roadstead_server::launcher::{Launcher, LauncherBuilder};
 use roadstead_spec::{GroupId, NodeId};
 use roadstead_tools::free_address;
 use std::{
@@ -49,8 +49,17 @@ impl Nodes {
     /// Starts the node that the options name. Whatever the machine, those with odd ids serve HTTP on
     /// two further threads, and the others on their own.
     pub async fn launch(&mut self, options: NodeOptions) {
+        self.launch_with(options, |builder| builder).await;
+    }
+
+    /// The same with further settings.
+    pub async fn launch_with(
+        &mut self,
+        options: NodeOptions,
+        set: impl FnOnce(LauncherBuilder) -> LauncherBuilder,
+    ) {
         let (id, listen) = (options.node, options.listen);
-        let builder = Launcher::builder(options).threads(id.0 as usize % 2 * 2);
+        let builder = set(Launcher::builder(options)).threads(id.0 as usize % 2 * 2);
         self.running.insert(id, builder.bind(listen).await.unwrap());
     }
 

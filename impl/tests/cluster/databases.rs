@@ -108,6 +108,7 @@ impl Database for Sum {
         snapshot: &mut dyn BufRead,
         records: &Records,
     ) -> Result<(), DatabaseError> {
+        assert_eq!(self.sum, self.committed.0, "a transaction is open");
         self.sum = std::io::read_to_string(snapshot)?.trim().parse()?;
         self.committed = (self.sum, records.clone());
         self.sync()
@@ -126,7 +127,7 @@ impl Database for Sum {
     }
 }
 
-async fn start(protocol: Protocol, groups: &[i32]) -> Cluster {
+pub(crate) fn prepare(protocol: Protocol, groups: &[i32]) -> Cluster {
     let mut cluster = Cluster::prepare_of(protocol, groups);
     cluster.adjust(|options| {
         let Data::Folder(data) = &options.data else { panic!() };
@@ -134,11 +135,16 @@ async fn start(protocol: Protocol, groups: &[i32]) -> Cluster {
         let make = move || DatabaseMachine::new(Sum { is_faulty, ..Sum::new(&folder) });
         options.services = Services::none().with("counter", move || Box::new(make()));
     });
+    cluster
+}
+
+async fn start(protocol: Protocol, groups: &[i32]) -> Cluster {
+    let mut cluster = prepare(protocol, groups);
     cluster.start_all().await;
     cluster
 }
 
-async fn member(cluster: &Cluster, node: u32, group: i32) -> Group {
+pub(crate) async fn member(cluster: &Cluster, node: u32, group: i32) -> Group {
     cluster.group(NodeId(node), group).await.with_timeout(DEADLINE)
 }
 
@@ -270,6 +276,8 @@ async fn a_database_that_does_not_fit_the_log_stops_its_group() {
     let [own, other] = [3, 2].map(|node| file(&cluster, node).unwrap());
     let (old, second) = (fs::read(&own).unwrap(), member(&cluster, 2, 1).await);
     answer(second.write_once("1").await);
+    // Or it would catch up by a snapshot.
+    member(&cluster, 3, 1).await.barrier().await.unwrap();
     compact(&cluster, 1, 2).await;
     cluster.stop_node(NodeId(3)).await;
     for _ in 0..5 {

@@ -10,6 +10,7 @@ mod library;
 mod memory;
 #[path = "../../../spec/tests/wire/nuraft_frames/mod.rs"]
 mod nuraft_frames;
+mod nuraft_learner;
 mod once;
 mod sizes;
 mod support;

@@ -149,6 +149,11 @@ impl Cluster {
     }
 
     pub(crate) async fn start_node(&mut self, id: NodeId) {
+        let options = self.options_of(id);
+        self.launch(options).await;
+    }
+
+    pub(crate) fn options_of(&self, id: NodeId) -> NodeOptions {
         let mut options = NodeOptions {
             header: self.headers[&id],
             limits: Limits {
@@ -161,7 +166,7 @@ impl Cluster {
             ..self.options(id)
         };
         (self.adjust)(&mut options);
-        self.launch(options).await;
+        options
     }
 
     /// The header that the node speaks with its peers from its next start on.

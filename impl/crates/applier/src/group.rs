@@ -37,8 +37,8 @@ pub(super) struct Group {
     pub(super) applied: EntryId,
     /// `applied` when a checkpoint last reported it.
     pub(super) reported: EntryId,
-    /// Whether it was last reported as closed by a restore.
-    pub(super) is_reported_closed: bool,
+    /// What had closed it at the last report.
+    pub(super) reported_closure: Option<restore::Closure>,
     pub(super) machine: Machine,
     /// After which entry the data was found to differ from that of a quorum.
     pub(super) corrupt_at: Option<Index>,
@@ -118,7 +118,7 @@ impl Group {
             has_older_epochs: false,
             applied: EntryId::default(),
             reported: EntryId::default(),
-            is_reported_closed: false,
+            reported_closure: None,
             is_slow: false,
             pulse: None,
             call: None,
@@ -439,7 +439,12 @@ impl Group {
             Machine::Running(machine) if restore::is_message(query) => {
                 record.query(query, machine, &view, self.applied)
             }
-            Machine::Running(_) if record.is_closed() => Ok(restore::refusal()),
+            Machine::Running(_)
+                if record.is_closed()
+                    && let Some(it) = record.closure() =>
+            {
+                Ok(it.refusal())
+            }
             Machine::Running(machine) => machine.query(query, &view, self.applied),
             Machine::Failed(failure) => Err(failure.clone()),
         }

@@ -306,9 +306,9 @@ pub enum Outcome {
     },
     /// The machine makes no further proposal without knowing of the outage.
     OutageNoted,
-    /// A restore has closed the group, or it is open again. Nothing asks for this.
+    /// The group is closed to its clients, or open again. Nothing asks for this.
     #[doc(hidden)]
-    Restoring(bool),
+    Closure(Option<roadstead_base::restore::Closure>),
     /// The group is closed.
     Closed,
     /// Nothing of the group is left.

@@ -31,6 +31,7 @@ mod group;
 mod host;
 mod job;
 mod machine;
+mod nuraft;
 mod queries;
 mod restore;
 mod run;

@@ -15,7 +15,8 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     engine::Read,
-    restore::{Begin, Body, Hash, Message, Origin, Progress, link},
+    nuraft::{Answer, Following, Step},
+    restore::{Begin, Body, Closure, Hash, Message, Origin, Progress, link},
     state_machine::{Command, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{EntryId, Index, NodeId};
@@ -54,6 +55,8 @@ enum Stage {
     Done {
         changes: u64,
     },
+    /// The data comes, or came, from a NuRaft cluster.
+    NuRaft(Following),
 }
 
 /// Where a message is carried out.
@@ -66,8 +69,21 @@ pub(super) struct Place<'a, 'b> {
 }
 
 impl Restore {
+    /// Whether the data is not whole, so that the state machine is not called.
     pub(super) fn is_closed(&self) -> bool {
-        matches!(self.last, Some((_, Stage::Clearing { .. } | Stage::Loading { .. })))
+        match &self.last {
+            Some((_, Stage::NuRaft(following))) => following.position.needs_snapshot,
+            _ => self.closure().is_some(),
+        }
+    }
+
+    /// Why the commands of clients are refused.
+    pub(super) fn closure(&self) -> Option<Closure> {
+        match self.last.as_ref()?.1 {
+            Stage::Clearing { .. } | Stage::Loading { .. } => Some(Closure::Restore),
+            Stage::NuRaft(following) if !following.has_taken_over => Some(Closure::NuRaft),
+            Stage::NuRaft(_) | Stage::Done { .. } => None,
+        }
     }
 
     /// The answer to a message that is asked as a query.
@@ -78,8 +94,13 @@ impl Restore {
         state: &dyn StateRead,
         applied: EntryId,
     ) -> Result<Bytes, Failure> {
-        let Some(Message::Ask { id }) = Message::decode(query) else { return Ok(Bytes::new()) };
-        Ok(self.progress(id, machine, state, applied)?.encode())
+        Ok(match (Message::decode(query), &self.last) {
+            (Some(Message::Ask { id }), _) => self.progress(id, machine, state, applied)?.encode(),
+            (Some(Message::NuRaft(_)), Some((_, Stage::NuRaft(it)))) => {
+                Answer::Ignored(*it).encode()
+            }
+            _ => Bytes::new(),
+        })
     }
 
     fn progress(
@@ -95,8 +116,9 @@ impl Restore {
             Some(Stage::Loading { pieces, .. }) => Progress::Loading(*pieces),
             Some(Stage::Done { changes: then }) if *then == changes()? => Progress::Done,
             Some(Stage::Done { .. }) => Progress::Changed,
+            None if self.closure() == Some(Closure::NuRaft) => Progress::InUse,
             None if self.is_closed() || changes()? == 0 => Progress::NotBegun,
-            None => Progress::InUse,
+            None | Some(Stage::NuRaft(_)) => Progress::InUse,
         })
     }
 
@@ -109,12 +131,29 @@ impl Restore {
         let id = match Message::decode(command) {
             None => return Ok(Bytes::new()),
             Some(Message::Ask { id }) => id,
+            Some(Message::NuRaft(step)) => {
+                return Ok(self.follow(step, at)?.encode());
+            }
             Some(Message::Begin(begin)) => self.begin(&begin, at).map(|()| begin.id())?,
             Some(Message::Piece { id, next, body }) => {
                 self.piece((id, next), &body, at).map(|()| id)?
             }
         };
         Ok(self.progress(id, at.machine, at.state, at.entry)?.encode())
+    }
+
+    fn follow(&mut self, step: Step, at: &mut Place<'_, '_>) -> Result<Answer, Failure> {
+        // In a PBFT group no single member may decide what the data is.
+        if at.by.is_some() || at.machine.as_database().is_none() {
+            return Ok(Answer::Unfit);
+        }
+        if self.last.is_none() && at.machine.changes(at.state, at.entry)? == 0 {
+            self.last = Some((Hash::default(), Stage::NuRaft(Following::default())));
+        }
+        match &mut self.last {
+            Some((_, Stage::NuRaft(following))) => crate::nuraft::step(following, step, at),
+            _ => Ok(Answer::InUse),
+        }
     }
 
     fn begin(&mut self, begin: &Begin, at: &mut Place<'_, '_>) -> Result<(), Failure> {
@@ -217,9 +256,9 @@ impl Applier {
     /// Tells the shard if a group has been closed or opened.
     pub(super) fn report_restore(&mut self, local: Local) {
         let Some(group) = self.groups.get_mut(&local) else { return };
-        let (key, is_closed) = (group.key, group.executed.restore.is_closed());
-        if std::mem::replace(&mut group.is_reported_closed, is_closed) != is_closed {
-            self.answer(key, Outcome::Restoring(is_closed));
+        let (key, closure) = (group.key, group.executed.restore.closure());
+        if std::mem::replace(&mut group.reported_closure, closure) != closure {
+            self.answer(key, Outcome::Closure(closure));
         }
     }
 }

@@ -80,8 +80,10 @@ impl Run<'_> {
                     let answer = self.restore(command)?;
                     self.answer(awaited, Receipt::Answer(self.last, &answer).to_bytes().into());
                 }
-                EntryKind::Command | EntryKind::Numbered if self.executed.restore.is_closed() => {
-                    self.answer(awaited, restore::refusal());
+                EntryKind::Command | EntryKind::Numbered
+                    if let Some(closure) = self.executed.restore.closure() =>
+                {
+                    self.answer(awaited, closure.refusal());
                 }
                 EntryKind::Command => {
                     self.scratch.commands.push(Command { id: self.last, payload, awaited })

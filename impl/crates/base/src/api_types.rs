@@ -10,9 +10,11 @@
 
 mod alarms;
 mod members;
+mod nuraft;
 
 pub use alarms::NamedAlarm;
 pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
+pub use nuraft::{NuRaftStatus, TakeOver};
 
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, ops::Deref};

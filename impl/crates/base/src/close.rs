@@ -137,6 +137,9 @@ pub enum CloseReason {
          connection is dialled again"
     )]
     LegacyDropped,
+    /// A request of a NuRaft server that its learner does not take.
+    #[error("the node does not take this request of NuRaft; see `roadstead nuraft status`")]
+    NuRaft,
     /// A version 1 frame before any hello.
     #[error("a version 1 frame came before any hello; open the connection with a negotiation")]
     ExtendedBeforeHello,
@@ -244,6 +247,7 @@ impl CloseReason {
             Self::NoGroupZero => "no_group_zero",
             Self::LegacySilent(_) => "legacy_silent",
             Self::LegacyDropped => "legacy_dropped",
+            Self::NuRaft => "nuraft",
             Self::ExtendedBeforeHello => "extended_before_hello",
             Self::PortSharingDraft => "port_sharing_draft",
             Self::Tls => "tls",

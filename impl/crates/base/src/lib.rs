@@ -12,6 +12,7 @@ pub mod histogram;
 pub mod input;
 pub mod keys;
 pub mod memory;
+pub mod nuraft;
 pub mod overview;
 pub mod response;
 pub mod restore;

@@ -145,14 +145,14 @@ impl Rejection {
 }
 
 impl Response {
-    /// A group that is being restored has done nothing, although the request was in its log.
+    /// A closed group has done nothing, although the request was in its log.
     #[doc(hidden)]
     pub fn unless_closed(self) -> Self {
         match &self {
             Self::Committed { answer, .. } | Self::Answered { answer, .. }
-                if restore::is_refusal(answer) =>
+                if let Some(closure) = restore::Closure::of_answer(answer) =>
             {
-                Self::Rejected(Rejection::GroupFailed(restore::CLOSED.to_owned()))
+                Self::Rejected(Rejection::GroupFailed(closure.reason().to_owned()))
             }
             _ => self,
         }

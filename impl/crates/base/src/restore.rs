@@ -36,6 +36,9 @@ pub enum Message {
         /// [`Begin::id`].
         id: Hash,
     },
+    /// Command: the group gets its data from a NuRaft cluster. It has an answer of its own. As a
+    /// query it is ignored, and the answer is empty unless the group follows.
+    NuRaft(crate::nuraft::Step),
 }
 
 /// Names all that a restore writes.
@@ -161,24 +164,53 @@ pub fn is_message(bytes: &[u8]) -> bool {
     bytes.starts_with(PREFIX)
 }
 
-/// Whether a command may be a [`Begin`]. Its number has more than one encoding, so all that is
-/// not plainly something else counts.
+/// Whether a command may be a [`Begin`], or another message that only nodes send. Its number has more
+/// than one encoding, so all that is not plainly something else counts.
 pub fn is_begin(bytes: &[u8]) -> bool {
     bytes.strip_prefix(PREFIX).is_some_and(|rest| !matches!(rest.first(), Some(1 | 2)))
+}
+
+/// Whether a command is a step of a group that follows NuRaft already.
+pub fn is_later_step(bytes: &[u8]) -> bool {
+    matches!(bytes.strip_prefix(PREFIX), Some([3, 1..=u8::MAX, ..]))
 }
 
 /// Why a closed group serves nobody.
 pub static CLOSED: &str =
     "it is being restored from a backup; if that has broken off, repeat the restore";
 
-/// What the applier answers in the place of a closed group's state machine.
-pub fn refusal() -> Bytes {
-    Bytes::from_static(CLOSED.as_bytes())
+/// Why a group that follows NuRaft serves only stale reads.
+pub static FOLLOWS: &str = "it follows a NuRaft cluster, and serves only stale reads until the \
+                            takeover; see `roadstead nuraft status`";
+
+/// What has closed a group to its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Closure {
+    /// See [`CLOSED`].
+    Restore,
+    /// See [`FOLLOWS`].
+    NuRaft,
 }
 
-/// Whether an answer is that. Its address tells, since a state machine may answer any bytes.
-pub fn is_refusal(answer: &[u8]) -> bool {
-    std::ptr::eq(answer, CLOSED.as_bytes())
+impl Closure {
+    /// For clients and operators.
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::Restore => CLOSED,
+            Self::NuRaft => FOLLOWS,
+        }
+    }
+
+    /// What the applier answers in the place of the state machine.
+    pub fn refusal(self) -> Bytes {
+        Bytes::from_static(self.reason().as_bytes())
+    }
+
+    /// Whose refusal an answer is. Its address tells, since a state machine may answer any bytes.
+    pub fn of_answer(answer: &[u8]) -> Option<Self> {
+        let all = [Self::Restore, Self::NuRaft];
+        all.into_iter().find(|it| std::ptr::eq(answer, it.reason().as_bytes()))
+    }
 }
 
 #[cfg(test)]
@@ -198,7 +230,9 @@ mod tests {
 
     #[test]
     fn a_machine_cannot_answer_a_refusal() {
-        assert!(is_refusal(&refusal().slice(..)));
-        assert!(!is_refusal(&Bytes::copy_from_slice(&refusal())));
+        for closure in [Closure::Restore, Closure::NuRaft] {
+            assert_eq!(Closure::of_answer(&closure.refusal().slice(..)), Some(closure));
+            assert_eq!(Closure::of_answer(&Bytes::copy_from_slice(&closure.refusal())), None);
+        }
     }
 }

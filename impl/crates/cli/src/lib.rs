@@ -26,6 +26,7 @@ mod log;
 mod logging;
 mod members;
 mod node;
+mod nuraft;
 mod placement;
 mod repair;
 mod status;
@@ -101,6 +102,9 @@ enum Command {
     /// Save all groups of a cluster to a file, and restore them
     #[command(subcommand)]
     Backup(backup::Command),
+    /// Move a NuRaft cluster into a group
+    #[command(subcommand)]
+    Nuraft(nuraft::Command),
     Log(log::Args),
     Check(check::Args),
     Repair(repair::Args),
@@ -130,6 +134,7 @@ pub fn main(serve: node::Serve) -> ExitCode {
         Command::Cluster(command) => init::run(&command, output),
         Command::Config(command) => config::run(&command, output),
         Command::Backup(command) => backup::run(&command, output),
+        Command::Nuraft(command) => nuraft::run(&command, output),
         Command::Man(args) => completions::man(&args),
         Command::Status(args) => status::run(&args, output),
         Command::Top(args) => top::run(&args, output),

@@ -9,6 +9,7 @@ pub mod error;
 mod health;
 mod members;
 pub mod metrics;
+mod nuraft;
 mod old_commands;
 mod process;
 pub mod refusal;

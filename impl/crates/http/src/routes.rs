@@ -1,7 +1,9 @@
 //! The admin API's router and handlers. Each path needs a row in
 //! [the access table](roadstead_net::access), which says who may call it.
 
-use super::{backup, cluster, console, error::ApiError, health, members, metrics, old_commands};
+use super::{
+    backup, cluster, console, error::ApiError, health, members, metrics, nuraft, old_commands,
+};
 use crate::refusal::Refusal;
 use axum::{
     Json, Router,
@@ -67,6 +69,8 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/recover", post(members::recover))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))
+        .route("/v1/nuraft", get(nuraft::status))
+        .route("/v1/nuraft/take-over", post(nuraft::take_over))
         .route("/metrics", get(metrics::exposition))
         .route("/v1/cluster", get(cluster::overview))
         .route("/v1/cluster/groups/{id}", get(cluster::group))

@@ -88,6 +88,11 @@ impl EventLoop {
                 self.request(group, operation, timeout, reply)
             }
             Command::Batch(all) => all.into_iter().for_each(|command| self.command(command)),
+            Command::NuRaft(command) => {
+                if let Some(link) = &self.nuraft {
+                    link.command(&self.parts.port, command);
+                }
+            }
             Command::Add { options, machine, reply } => self.add(options, machine, reply),
             Command::Remove { group, reply } => self.remove(group, reply),
             Command::Group { group, reply } => drop(reply.send(self.parts.shard.status(group))),
@@ -351,7 +356,7 @@ impl EventLoop {
     }
 
     fn status(&self) -> NodeStatus {
-        let port = self.parts.port.status();
+        let port = self.port_status();
         let stats = self.parts.durability.stats();
         let disk = self.parts.space.as_ref().map(SpaceWatch::disk);
         NodeStatus {
@@ -411,7 +416,7 @@ impl EventLoop {
             groups: groups.map_or_else(|| shard.statuses(), some),
             counters: self.parts.shard.counters(),
             latencies: Arc::clone(self.parts.shard.latencies()),
-            port: self.parts.port.status(),
+            port: self.port_status(),
             storage: Arc::clone(self.parts.durability.stats()),
         }
     }

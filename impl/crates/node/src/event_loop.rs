@@ -147,6 +147,8 @@ pub struct EventLoop {
     pub(super) not_applying: NotApplying,
     /// What other nodes have said of this node's folder.
     pub(super) told: Told,
+    /// Of a node that follows a NuRaft cluster.
+    pub(super) nuraft: Option<super::nuraft::Link>,
 }
 
 /// The node ends.
@@ -178,6 +180,7 @@ impl EventLoop {
             short_since: None,
             not_applying: NotApplying::default(),
             told: Told::default(),
+            nuraft: None,
         }
     }
 

@@ -161,7 +161,7 @@ impl EventLoop {
     /// have had the group, which may have moved to any node; so all of them must be there to be
     /// asked, and a node without peers may have forgotten them.
     pub(super) fn can_know_that_a_group_is_new(&self) -> bool {
-        let peers = self.parts.port.status().peers;
+        let peers = self.port_status().peers;
         let is_there = |state| matches!(state, LinkState::Connected { .. });
         !peers.is_empty() && peers.iter().all(|peer| is_there(peer.state))
     }

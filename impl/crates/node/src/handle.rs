@@ -152,6 +152,7 @@ pub(crate) enum Command {
         reply: oneshot::Sender<watch::Receiver<Index>>,
     },
     Relay(super::relay::RelayCommand),
+    NuRaft(super::nuraft::LinkCommand),
     Survey {
         question: super::survey::Question,
         reply: oneshot::Sender<Option<bytes::Bytes>>,

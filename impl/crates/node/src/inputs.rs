@@ -54,6 +54,11 @@ impl EventLoop {
     }
 
     pub(super) fn take_port(&mut self, event: PortEvent) {
+        let event = match &mut self.nuraft {
+            Some(link) => link.take(&self.parts.port, event),
+            None => Some(event),
+        };
+        let Some(event) = event else { return };
         match event {
             PortEvent::PeerUp { peer, lane, via, conn, identity, version } => {
                 let dialled = via == Via::Dialled;

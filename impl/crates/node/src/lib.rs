@@ -24,6 +24,7 @@ mod inputs;
 mod inspect;
 mod introductions;
 mod members;
+pub mod nuraft;
 mod open;
 mod options;
 mod outputs;

@@ -7,6 +7,7 @@ use super::{
     events::Kind,
     files,
     handle::{COMMANDS_MAX, Handle},
+    nuraft::{Link, NuRaft},
     options::{Data, GroupError, NodeOptions, StartError, founding},
     plan,
     survey::Surveyed,
@@ -71,6 +72,7 @@ pub async fn open(
     mut options: NodeOptions,
     listeners: &Listeners,
     resources: Resources,
+    nuraft: Option<NuRaft>,
     serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
 ) -> Result<(EventLoop, Handle), StartError> {
     options.limits = options.limits.bounded();
@@ -189,6 +191,8 @@ pub async fn open(
         dumps,
     });
     node.use_addresses();
+    let follow = |it| Link::start(it, &node.parts.options, &node.parts.port, &handle);
+    node.nuraft = nuraft.map(follow).transpose()?;
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.open_recovered(group);

@@ -235,7 +235,7 @@ impl EventLoop {
 
     fn report(&self) -> NodeReport {
         let (parts, surveyed) = (&self.parts, &self.parts.surveyed);
-        let peers = parts.port.status().peers.into_iter();
+        let peers = self.port_status().peers.into_iter();
         let connected = peers.filter(|peer| matches!(peer.state, LinkState::Connected { .. }));
         let disk = parts.space.as_ref().map(|watch| (watch.disk(), watch.reserve().bytes()));
         let mut syncs = parts.durability.stats().syncs.counts();

@@ -10,7 +10,7 @@ use roadstead_base::{
 };
 use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
-use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError};
+use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft};
 use roadstead_spec::{GroupId, Incarnation};
 use std::{
     net::SocketAddr,
@@ -54,7 +54,7 @@ impl Launcher {
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder { options, extras: Extras::default() }
+        LauncherBuilder { options, extras: Extras::default(), nuraft: None }
     }
 
     /// Where the node listens.
@@ -190,6 +190,7 @@ impl Drop for Launcher {
 pub struct LauncherBuilder {
     options: NodeOptions,
     extras: Extras,
+    nuraft: Option<NuRaft>,
 }
 
 impl LauncherBuilder {
@@ -258,6 +259,12 @@ impl LauncherBuilder {
         self
     }
 
+    /// Lets this NuRaft cluster add the node as a learner, and copies its state into a group.
+    pub fn follow_nuraft(mut self, cluster: NuRaft) -> Self {
+        self.nuraft = Some(cluster);
+        self
+    }
+
     /// With all that a configuration can say.
     #[cfg(feature = "process")]
     pub(crate) fn with(self, extras: Extras) -> Self {
@@ -275,7 +282,7 @@ impl LauncherBuilder {
         let (opened, opening) = oneshot::channel();
         let (ended_sender, ended) = oneshot::channel();
         let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
-            let result = run(options, self.extras, opened);
+            let result = run(Self { options, ..self }, opened);
             let _ = ended_sender.send(result);
         });
         let thread =
@@ -290,8 +297,8 @@ impl LauncherBuilder {
 type Opened = Result<(Handle, SocketAddr), StartError>;
 
 /// The node's thread.
-fn run(options: NodeOptions, extras: Extras, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
-    let span = tracing::info_span!("node", node = options.node.0);
+fn run(builder: LauncherBuilder, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
+    let span = tracing::info_span!("node", node = builder.options.node.0);
     let _entered = span.enter();
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -301,7 +308,7 @@ fn run(options: NodeOptions, extras: Extras, opened: oneshot::Sender<Opened>) ->
         }
     };
     LocalSet::new().block_on(&runtime, async {
-        match open(options, extras).await {
+        match open(builder).await {
             Err(error) => {
                 let _ = opened.send(Err(error));
                 Ok(())
@@ -316,8 +323,7 @@ fn run(options: NodeOptions, extras: Extras, opened: oneshot::Sender<Opened>) ->
 
 /// Returns the node's handle and address, and what runs it.
 async fn open(
-    mut options: NodeOptions,
-    mut extras: Extras,
+    LauncherBuilder { mut options, mut extras, nuraft }: LauncherBuilder,
 ) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
     if let Some(bytes) = extras.memory_bytes {
         let fitted =
@@ -345,7 +351,7 @@ async fn open(
         |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));
     #[cfg(not(feature = "http"))]
     let serve = |_: &_, _: &mut _| None;
-    let (node, handle) = node::open(options, &listeners, resources, serve).await?;
+    let (node, handle) = node::open(options, &listeners, resources, nuraft, serve).await?;
     let started = schedule.map(|start| start(handle.clone())).transpose();
     started.map_err(|source| StartError::System { what: "the thread for backups", source })?;
     Ok((handle, node.local_addr(), node.run()))

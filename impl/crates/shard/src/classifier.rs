@@ -44,7 +44,7 @@ impl Classifier {
 
     /// The feature bits that all members need for a command.
     pub(crate) fn required_features(self, command: &[u8]) -> u64 {
-        if restore::is_begin(command) {
+        if restore::is_begin(command) && !restore::is_later_step(command) {
             return FEATURE_RESTORE;
         }
         ask(self.required_features, command).unwrap_or(u64::MAX)

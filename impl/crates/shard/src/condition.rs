@@ -2,6 +2,7 @@
 //! clients act on it.
 
 use crate::{context::Context, progress::Progress};
+use roadstead_base::restore::Closure;
 use roadstead_spec::{Index, NodeId, Term};
 use roadstead_store::space::Room;
 use serde::{Deserialize, Serialize};
@@ -57,11 +58,23 @@ pub enum Trouble {
     /// It has stopped because a NuRaft server leads its group.
     #[error("{}", crate::legacy::MET_NURAFT)]
     NuRaft,
+    /// The group copies a NuRaft cluster's state, on all members.
+    #[error("{}", roadstead_base::restore::FOLLOWS)]
+    FollowsNuRaft,
+}
+
+impl From<Closure> for Trouble {
+    fn from(closure: Closure) -> Self {
+        match closure {
+            Closure::Restore => Self::Restoring,
+            Closure::NuRaft => Self::FollowsNuRaft,
+        }
+    }
 }
 
 impl Trouble {
     /// All of them.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::DiskStalled,
         Self::DiskFull,
         Self::StateMachine,
@@ -71,6 +84,7 @@ impl Trouble {
         Self::Removed,
         Self::Failed,
         Self::NuRaft,
+        Self::FollowsNuRaft,
     ];
 
     /// Its label in metrics.
@@ -85,15 +99,18 @@ impl Trouble {
             Self::Removed => "removed",
             Self::Failed => "failed",
             Self::NuRaft => "nuraft",
+            Self::FollowsNuRaft => "follows_nuraft",
         }
     }
 
     /// Whether the member takes part in its group, and is only behind.
     pub const fn is_lag(self) -> bool {
-        !matches!(
-            self,
-            Self::Recovering | Self::Restoring | Self::Removed | Self::Failed | Self::NuRaft
-        )
+        matches!(self, Self::DiskStalled | Self::DiskFull | Self::StateMachine | Self::Lag)
+    }
+
+    /// Whether it takes part, and the whole group is closed to its clients.
+    pub const fn is_closure(self) -> bool {
+        matches!(self, Self::Restoring | Self::FollowsNuRaft)
     }
 }
 

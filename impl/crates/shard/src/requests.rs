@@ -1,10 +1,12 @@
 //! Hands each request to its group, and answers those that no group holds any more: queries that
 //! the applier has done, and forwarded writes whose answer will not come.
 
-use super::{Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked};
+use super::{
+    Operation, Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked,
+};
 use roadstead_applier::{GroupKey, QueryId};
 use roadstead_base::restore;
-use roadstead_spec::{GroupId, quiet};
+use roadstead_spec::{GroupId, quiet, wire::body::Consistency};
 use roadstead_store::prefix::Local;
 
 impl Shard {
@@ -37,6 +39,15 @@ impl Shard {
             && !restore::is_message(request.operation.for_machine());
         self.disturb(local, quiet::Event::Check);
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
+        // NuRaft may have acknowledged writes that the group lacks.
+        if slot.closure == Some(restore::Closure::NuRaft)
+            && let Operation::Query { bytes, consistency: Consistency::Linearizable } =
+                &request.operation
+            && !restore::is_message(bytes)
+        {
+            let rejection = Rejection::GroupFailed(restore::FOLLOWS.to_owned());
+            return self.ctx.reject(group, request.reply, rejection);
+        }
         match slot.running() {
             // Every client waits for a leader, or tries another member.
             Some(_) if is_gated => {

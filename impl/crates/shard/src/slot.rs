@@ -12,6 +12,7 @@ use super::{
     raft,
 };
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work, database};
+use roadstead_base::restore::Closure;
 use roadstead_base::{
     response::Rejection,
     state_machine::{SizeGauge, StateMachine},
@@ -112,8 +113,8 @@ pub(crate) struct Slot {
     pub(crate) key: GroupKey,
     pub(crate) phase: Phase,
     pub(crate) sleep: Sleep,
-    /// A restore has closed the group.
-    pub(crate) is_restoring: bool,
+    /// What has closed the group to its clients.
+    pub(crate) closure: Option<Closure>,
     /// Jobs that the applier has done for it, queries aside.
     pub(crate) jobs_done: u64,
     /// Of its state machine, if that reports it.
@@ -149,7 +150,7 @@ impl Slot {
             key,
             phase,
             sleep,
-            is_restoring: false,
+            closure: None,
             jobs_done: 0,
             size: gauge,
             has_database,
@@ -171,7 +172,7 @@ impl Slot {
         let condition = match &self.phase {
             Phase::Running(running) => {
                 let condition = running.member().condition();
-                let trouble = condition.trouble.or(self.is_restoring.then_some(Trouble::Restoring));
+                let trouble = condition.trouble.or(self.closure.map(Trouble::from));
                 Some(Condition { trouble, ..condition })
             }
             Phase::Opening(_) => out(Trouble::Recovering),
@@ -195,10 +196,11 @@ impl Slot {
     pub(crate) fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
         self.jobs_done += 1;
         match (&mut self.phase, outcome) {
-            (_, Outcome::Restoring(is_restoring)) => {
-                let step = if is_restoring { "closes" } else { "opens" };
-                tracing::info!(group = %self.record.group, "a restore {step} the group");
-                self.is_restoring = is_restoring;
+            (_, Outcome::Closure(closure)) => {
+                let (group, by) = (self.record.group, closure.or(self.closure));
+                let step = if closure.is_some() { "closes" } else { "opens" };
+                tracing::info!(%group, by = by.map(tracing::field::debug), "the group {step}");
+                self.closure = closure;
             }
             (Phase::Opening(..), Outcome::Opened { applied }) => self.start(ctx, applied),
             (Phase::Opening(..) | Phase::Running(_), Outcome::Failed { reason, .. }) => {

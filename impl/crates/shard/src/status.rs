@@ -108,8 +108,10 @@ impl Shard {
             }
             Phase::Running(running) => running.member().fill(&mut status, &self.ctx),
         }
-        if slot.is_restoring && status.state == GroupState::Running {
-            status.unavailable = Some(roadstead_base::restore::CLOSED.to_owned());
+        if let Some(closure) = slot.closure
+            && status.state == GroupState::Running
+        {
+            status.unavailable = Some(closure.reason().to_owned());
         }
         status
     }

@@ -43,8 +43,9 @@ fn fields_of_json_stay() {
     for (command, help) in commands::helps() {
         let is_run = lines.iter().any(|line| line.starts_with(&format!("{command} .")));
         let prints = !help.contains("\nCommands:\n") && !SILENT.contains(&&*command);
-        // One needs a snapshot of etcd, and the other runs until it is stopped.
-        let is_excused = ["etcd import", "node"].contains(&&*command);
+        // They need a snapshot of etcd, a NuRaft leader, or somebody who stops them.
+        let is_excused =
+            ["etcd import", "nuraft status", "nuraft take-over", "node"].contains(&&*command);
         assert!(is_run || !prints || is_excused, "run `{command}` in this test");
     }
 }

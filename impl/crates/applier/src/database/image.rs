@@ -6,7 +6,10 @@
 use super::{DatabaseError, Pulse, Snapshot};
 use crate::{digest::hash_item, machine::panic_text};
 use bytes::{Buf, Bytes};
-use roadstead_base::{restore::Origin, state_machine::StateRead};
+use roadstead_base::{
+    restore::Origin,
+    state_machine::{StateRead, StateWrite},
+};
 use roadstead_spec::Index;
 use sha2::{Digest, Sha256};
 use std::{
@@ -97,6 +100,21 @@ impl<'a> Reader<'a> {
 pub(super) fn commands(state: &dyn StateRead) -> Result<Option<u64>, DatabaseError> {
     let count = state.get(&0_u64.to_be_bytes())?;
     Ok(count.and_then(|it| it[..].try_into().ok()).map(u64::from_be_bytes))
+}
+
+fn number(number: u64) -> Bytes {
+    Bytes::copy_from_slice(&number.to_be_bytes())
+}
+
+/// Stores a part of the snapshot under this key, from 1 on.
+pub(crate) fn put_piece(state: &mut dyn StateWrite, key: u64, piece: Bytes) {
+    state.put(number(key), piece);
+}
+
+/// Makes an image of the first `pieces`. One that broke off may have left more.
+pub(crate) fn finish(state: &mut dyn StateWrite, pieces: u64, commands: u64) {
+    state.put(number(0), number(commands));
+    state.delete(number(pieces.saturating_add(1)));
 }
 
 impl BufRead for Reader<'_> {

@@ -40,6 +40,8 @@ pub struct DatabaseMachine {
     pub(crate) synced: EntryId,
     /// The database has got a backup, and has not committed since.
     pub(super) has_restored: bool,
+    /// The database has applied commands, and not committed them.
+    is_in_transaction: bool,
     snapshots: Arc<()>,
     pub(crate) timeout: Duration,
     /// Behind `database`, so it is dropped later.
@@ -80,6 +82,7 @@ impl DatabaseMachine {
             unsynced_cost: 0,
             synced: EntryId::default(),
             has_restored: false,
+            is_in_transaction: false,
             snapshots: Arc::default(),
             pulse: Arc::default(),
         }
@@ -122,6 +125,7 @@ impl DatabaseMachine {
         let changes =
             Vec::from_iter(batch.changes.into_iter().map(split).chain([count]).chain(owner));
         self.database.commit(&changes)?;
+        self.is_in_transaction = false;
         for (key, value) in changes {
             match value {
                 Some(value) => self.records.insert(key, value),
@@ -159,6 +163,11 @@ impl DatabaseMachine {
 
     fn restore(&mut self, image: &dyn StateRead) -> Result<(), DatabaseError> {
         self.commands = image::commands(image)?.ok_or("the data is not that of a database")?;
+        // A NuRaft snapshot may begin in the batch of earlier commands. Their records do not matter:
+        // after a crash the log leads to this restore again.
+        if std::mem::take(&mut self.is_in_transaction) {
+            self.database.commit(&[])?;
+        }
         self.database.restore(&mut Reader::new(image, &self.pulse), &self.records)
     }
 
@@ -183,8 +192,8 @@ pub(super) fn stopped(error: DatabaseError) -> StateMachineError {
 }
 
 impl StateMachine for DatabaseMachine {
-    /// Called only by the last piece of a backup. The database keeps its old records until the next
-    /// commit, so after a crash that piece is applied again.
+    /// Called only by the last piece of a backup or a NuRaft snapshot. The database keeps its old
+    /// records until the next commit, so after a crash that piece is applied again.
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         self.has_restored = true;
         self.restore(state).map_err(stopped)
@@ -204,6 +213,7 @@ impl StateMachine for DatabaseMachine {
         self.commands = self.commands.saturating_add(commands.len() as u64);
         self.unsynced_cost +=
             commands.iter().map(|it| it.payload.len() + ENTRY_COST).sum::<usize>();
+        self.is_in_transaction = true;
         self.database.apply(commands, answers).map_err(stopped)
     }
 

@@ -5,7 +5,7 @@
 //! database at every step. The guide is `docs/use/database.md`.
 
 mod calls;
-mod image;
+pub(crate) mod image;
 mod machine;
 mod stream;
 pub mod testing;

@@ -122,9 +122,9 @@ impl<'a> Group<'a> {
 
     fn takes_part(&self, id: u32) -> bool {
         match self.state_of(id) {
-            NodeState::Up => self.member(id).is_some_and(|it| {
-                it.trouble.is_none_or(|it| it.is_lag() || it == Trouble::Restoring)
-            }),
+            NodeState::Up => self
+                .member(id)
+                .is_some_and(|it| it.trouble.is_none_or(|it| it.is_lag() || it.is_closure())),
             NodeState::Unknown => true,
             NodeState::Down => false,
         }
@@ -175,6 +175,7 @@ impl<'a> Group<'a> {
             _ if self.leader().is_none() => Cause::NoLeader,
             _ if any(|it| it.lacks_space) => Cause::NoSpace,
             Some((_, Trouble::Restoring)) => Cause::Restoring,
+            Some((_, Trouble::FollowsNuRaft)) => Cause::FollowsNuRaft,
             _ if any(|it| it.has_liar) => Cause::Liar,
             Some((node, trouble)) => Cause::Member(node, trouble),
             None => match newest.voters.iter().find(|id| is_absent(id)) {

@@ -32,6 +32,7 @@ pub(super) enum Cause {
     NoLeader,
     NoSpace,
     Restoring,
+    FollowsNuRaft,
     Unheard,
     Liar,
     /// The voter on this node applies nothing new.
@@ -48,9 +49,11 @@ pub(super) enum Cause {
 impl Cause {
     pub(super) const fn health(self) -> Health {
         match self {
-            Self::NoQuorum | Self::NoLeader | Self::NoSpace | Self::Restoring => {
-                Health::Unavailable
-            }
+            Self::NoQuorum
+            | Self::NoLeader
+            | Self::NoSpace
+            | Self::Restoring
+            | Self::FollowsNuRaft => Health::Unavailable,
             Self::Unheard => Health::Unknown,
             Self::Liar
             | Self::Member(..)
@@ -89,6 +92,10 @@ impl Cause {
             Self::Restoring => (
                 "a restore has closed",
                 "wait for it, or repeat `roadstead backup restore` if it was interrupted",
+            ),
+            Self::FollowsNuRaft => (
+                "NuRaft still takes the writes of",
+                "see `roadstead nuraft status`, and take over once NuRaft has stopped",
             ),
             Self::Unheard => ("no member has answered for", "ask one of their nodes"),
             Self::Liar => ("a member lies in", Equivocation::ADVICE),

@@ -4,9 +4,8 @@ use super::{FIRST_PAUSE, Group};
 use crate::{GroupError, MemberState, Role, Watch, handle::Command};
 use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
-    restore::{self, Message},
+    restore::Message,
 };
-use roadstead_shard::Trouble;
 use roadstead_spec::{Index, NodeId, Term};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -63,7 +62,7 @@ impl Group {
         };
         applied.ok_or(Rejection::NoSuchGroup)?;
         match self.handle.condition(self.id).and_then(|it| it.trouble) {
-            Some(Trouble::Restoring) => Err(Rejection::GroupFailed(restore::CLOSED.into()).into()),
+            Some(it) if it.is_closure() => Err(Rejection::GroupFailed(it.to_string()).into()),
             _ => Ok(index),
         }
     }

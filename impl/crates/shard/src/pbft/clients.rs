@@ -141,7 +141,8 @@ impl Clients {
         for Answered { index, waiter, command, mut answer } in applied.answered {
             let entry = tail.range(index, index).into_iter().flatten().next();
             let term = entry.map_or(through.term, |entry| entry.term);
-            if command.kind == EntryKind::Numbered && !restore::is_refusal(&answer) {
+            if command.kind == EntryKind::Numbered && restore::Closure::of_answer(&answer).is_none()
+            {
                 answer = core.signer.sign_receipt(core.group, &command.payload, answer);
             }
             let response = Response::Committed { index, term, answer };

@@ -144,7 +144,7 @@ impl Member for Replica {
             | Outcome::Opened { .. }
             | Outcome::Closed
             | Outcome::Destroyed
-            | Outcome::Restoring(_)
+            | Outcome::Closure(_)
             | Outcome::Failed { .. } => {}
         }
         self.settle(ctx);

@@ -1,0 +1,34 @@
+//! Admin API handlers of a node that follows a NuRaft cluster.
+
+use super::{
+    error::ApiError,
+    routes::{Admin, Answer},
+};
+use axum::{
+    Json,
+    extract::{State, rejection::JsonRejection},
+};
+use roadstead_base::api_types::{ErrorCode, NuRaftStatus, TakeOver};
+use roadstead_node::nuraft::NuRaftError;
+
+impl From<NuRaftError> for ApiError {
+    fn from(error: NuRaftError) -> Self {
+        let code = match error {
+            NuRaftError::Unavailable(_) => ErrorCode::Unavailable,
+            _ => ErrorCode::BadRequest,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+pub(super) async fn status(State(admin): State<Admin>) -> Answer<NuRaftStatus> {
+    Ok(Json(admin.handle.nuraft_status().await?))
+}
+
+pub(super) async fn take_over(
+    State(admin): State<Admin>,
+    asked: Result<Json<TakeOver>, JsonRejection>,
+) -> Answer<NuRaftStatus> {
+    let asked = asked.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
+    Ok(Json(admin.handle.take_over(asked.last_index).await?))
+}
