@@ -202,6 +202,15 @@ fn a_range_of_groups_is_removed_as_it_was_added() {
     assert!(does(&cluster, "status").starts_with("1 of 1 groups healthy"));
 }
 
+#[test]
+fn a_group_that_may_be_on_a_silent_node_is_not_placed_again() {
+    let mut cluster = nodes(&[""; 3]);
+    does(&cluster, "group add 1..3 --replicas 1");
+    cluster.node(3).kill();
+    refuses(&cluster, "group add 1..3 --replicas 1", "no answer from node 3, where group");
+    does(&cluster, "group add 4 --replicas 2");
+}
+
 fn members_of(cluster: &Cluster, group: i32) -> Vec<Value> {
     cluster.nodes[2].group(group).unwrap()["members"].as_array().unwrap().clone()
 }

@@ -40,6 +40,17 @@ pub(super) async fn run(
     pick(&nodes.addresses, &model.members)?;
     output.warn_of_silent(&unheard, "no members go there, and groups there are not noticed");
     let plan = plan(&nodes, &layout, (ids, model), replicas, unheard.is_empty())?;
+    // An earlier run of this very command may have put all members of a group there.
+    let is_unseen = |(spec, lacking): &&(GroupSpec, Vec<u32>)| spec.members == *lacking;
+    if model.members.is_empty()
+        && unheard.len() >= replicas
+        && let Some((spec, _)) = plan.iter().find(is_unseen)
+    {
+        let error =
+            format!("no answer from node {}, where group {} may be", list(&unheard), spec.id);
+        let hint = "nothing was added; bring that back, or name --members if the id is surely free";
+        return Err(Failure::unavailable(error, hint));
+    }
     let work = async |(spec, lacking): (GroupSpec, Vec<u32>)| {
         let outcomes = add(&nodes.admin, &pick(&nodes.addresses, &lacking)?, &spec).await;
         Outcome::all_done(spec.id, &outcomes)?;
