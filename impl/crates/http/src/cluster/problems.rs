@@ -136,6 +136,12 @@ pub(super) fn list(nodes: &[u32]) -> String {
 /// The critical ones first; among them and among the others, causes before their effects.
 pub(super) fn all(nodes: &[Heard], unwell: &[(Cause, i32)]) -> Vec<Problem> {
     let mut all = Vec::from_iter(nodes.iter().filter_map(of_silence));
+    if nodes.len() > 2 && nodes.iter().filter(|it| it.state != NodeState::Down).count() == 1 {
+        let text = "this node reaches no other".to_owned();
+        let advice = "it may be cut off or removed, and the cluster well; ask another node before \
+                      you follow any further advice";
+        all.push(Problem { critical: true, text, advice: advice.to_owned(), groups: Vec::new() });
+    }
     let reports = || nodes.iter().filter_map(|it| Some((it.id, &it.fresh()?.node)));
     // Several nodes may report the same alarm.
     let alarms = reports().flat_map(|(_, report)| &report.alarms);

@@ -124,3 +124,10 @@ fn a_node_that_others_reach_is_not_down() {
     assert_eq!((view.nodes[0].state, view.groups[0].leader), (NodeState::Unknown, Some(1)));
     assert_eq!((view.health, view.groups[0].health), (Health::Degraded, Health::Ok));
 }
+
+#[test]
+fn a_node_that_reaches_nobody_doubts_itself_first() {
+    let mut nodes = three();
+    (nodes[1], nodes[2]) = (down(2), down(3));
+    assert_eq!(overview(1, &nodes).problems[0].text, "this node reaches no other");
+}
