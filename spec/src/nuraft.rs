@@ -137,7 +137,7 @@ pub enum NotLevel {
     },
     /// The writers had not stopped when the index was read.
     #[error(
-        "NuRaft has committed commands behind the index that you name, and the group may lack \
+        "NuRaft has committed commands after the index that you name, and the group may lack \
          further ones; stop the writers, and only then read the leader's last index"
     )]
     WrittenSince,

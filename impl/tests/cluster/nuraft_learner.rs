@@ -202,6 +202,7 @@ async fn a_group_copies_what_nuraft_commits_once_and_takes_over() {
     assert_eq!(leader.append([3, 0, 0, 2], &log).await, Some((true, 1)), "figure 8");
     assert_eq!(leader.append([3, 0, 0, 3], &log[..2]).await, Some((true, 3)));
     leader.restart().await;
+    leader.assert_problem("no NuRaft leader is heard").await;
     assert_eq!(leader.append([3, 0, 0, 3], &log).await, Some((true, 4)));
     assert_eq!(leader.append([3, 0, 0, 3], &log[..1]).await, Some((true, 2)));
     assert_eq!(leader.sum().await, "321");
@@ -221,6 +222,7 @@ async fn a_group_copies_what_nuraft_commits_once_and_takes_over() {
     for _ in 0..2 {
         assert!(leader.take_over(3).await.unwrap().contains("has taken over"));
     }
+    assert!(leader.take_over(4).await.unwrap_err().contains("taken over already"));
     assert_eq!(answer(group.write_once("5").await), "326");
     leader.restart().await;
     assert_eq!(leader.append([3, 0, 0, 4], &log).await, None);
@@ -232,7 +234,7 @@ async fn a_group_copies_what_nuraft_commits_once_and_takes_over() {
 #[tokio::test]
 async fn a_nuraft_snapshot_that_broke_off_is_replaced_by_a_whole_one() {
     let mut leader = Leader::joined().await;
-    // It gets commands and snapshots in one batch.
+    // The learner goes on without it, and it then gets commands and snapshots in one batch.
     leader.cluster.stop_node(NodeId(3)).await;
     leader.restart().await;
     assert_eq!(leader.append([1, 0, 0, 1], &[(1, "1")]).await, Some((true, 2)));
@@ -246,7 +248,11 @@ async fn a_nuraft_snapshot_that_broke_off_is_replaced_by_a_whole_one() {
     leader.assert_problem("a snapshot broke off").await;
 
     assert_eq!(leader.object(60, 0, &(" ".repeat(300 << 10) + "4"), false).await, Some((true, 2)));
-    assert_eq!(leader.object(60, 2, "sum:2", true).await, Some((true, 3)));
+    for _ in 0..2 {
+        assert_eq!(leader.object(60, 2, "sum:2", false).await, Some((true, 4)));
+    }
+    assert_eq!(leader.status().await.problem, None);
+    assert_eq!(leader.object(60, 4, "", true).await, Some((true, 5)));
     assert_eq!(leader.object(50, 0, "7", true).await, Some((false, 51)));
     assert_eq!(leader.append([1, 1, 60, 61], &[(1, "100")]).await, Some((true, 62)));
     leader.take_over(61).await.unwrap();

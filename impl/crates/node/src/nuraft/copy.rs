@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roadstead_applier::database::DatabaseError;
 use roadstead_base::{
     nuraft::{Action, Answer, Following, Step},
-    response::Response,
+    response::{Rejection, Response},
     restore::Message,
 };
 use roadstead_spec::{EntryId, GroupId, Term, nuraft::Position};
@@ -77,6 +77,9 @@ impl Copier {
     }
 
     fn answer(&self, response: Response) -> Result<Option<Answer>, String> {
+        if let Response::Rejected(why @ Rejection::TooLarge { .. }) = &response {
+            return Err(format!("NuRaft's next entry: {why}; raise that limit on all members"));
+        }
         let answer =
             response.answer().map_err(|why| format!("group {}: {why}", self.group.id()))?;
         Ok(Answer::decode(&answer))
@@ -129,6 +132,8 @@ impl Copier {
         let mut transfer = match self.transfer.take() {
             _ if object.id == 0 => Transfer { of, next_object: 0, pieces: 0, rest: Vec::new() },
             Some(it) if (it.of, it.next_object) == (of, object.id) => it,
+            // Under load NuRaft sends objects twice.
+            Some(it) if it.of == of => return Ok(Some(self.transfer.insert(it).next_object)),
             _ => return Ok(Some(0)),
         };
         let mut stream = std::mem::take(&mut transfer.rest);

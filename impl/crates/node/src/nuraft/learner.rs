@@ -31,9 +31,13 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(5);
 /// each, so the time doubles.
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_secs(2);
+/// Many of NuRaft's elections.
+const SILENCE: Duration = Duration::from_secs(10);
 
 const TAKEN_OVER: &str = "NuRaft has run since the takeover, and what it has committed since is not \
                           in the group; stop its servers permanently";
+const SILENT: &str = "no NuRaft leader is heard; unless NuRaft has stopped, the group may lack \
+                      entries: check the network, and the node's log";
 const REMOVED: &str = "NuRaft has removed this node, so the group gets no further entries";
 const OUT_OF_RANGE: &str = "NuRaft's leader has neither the entries that the group lacks nor a \
                             snapshot; call its `create_snapshot`";
@@ -73,7 +77,9 @@ impl Report {
         status.commit = self.commit.0.max(status.applied);
         status.leader = self.leader.map(|(server, _)| server.0);
         status.heard_seconds_ago = self.leader.map(|(_, at)| at.elapsed().as_secs_f64());
-        status.problem.clone_from(&self.problem);
+        let is_silent = self.leader.is_none_or(|(_, at)| at.elapsed() > SILENCE);
+        let silence = (is_silent && status.joined && !status.taken_over).then(|| SILENT.to_owned());
+        status.problem = self.problem.clone().or(silence);
         status
     }
 }
@@ -86,6 +92,8 @@ pub(super) struct Learner {
     /// The connection that was closed last. Requests that were on their way get no answer.
     closed: Option<ConnId>,
     is_removed: bool,
+    /// The object at which a snapshot has failed. The problem stays until an attempt gets past it.
+    failed_object: Option<u64>,
     report: watch::Sender<Report>,
 }
 
@@ -101,8 +109,8 @@ impl Learner {
         let group = copier.group.id().get();
         let problem = Some(format!("group {group} has not answered yet; wait"));
         let (report, reports) = watch::channel(Report { group, problem, ..Report::default() });
-        let (heard, closed, is_removed) = Default::default();
-        (Self { node, handle, copier, heard, closed, is_removed, report }, reports)
+        let (heard, closed, is_removed, failed_object) = Default::default();
+        (Self { node, handle, copier, heard, closed, is_removed, failed_object, report }, reports)
     }
 
     pub(super) async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
@@ -231,13 +239,15 @@ impl Learner {
             return answer(0, SnapshotResult::NotNeeded);
         }
         let object = Object { index: at.index.0, id, data: sync.data, is_last: sync.done == 1 };
-        // A problem stays until a snapshot is whole: each attempt may fail at the same object.
-        match self.copier.object(position, of, &object).await? {
+        let copied = self.copier.object(position, of, &object).await;
+        let next = copied.inspect_err(|_| self.failed_object = Some(id))?;
+        if next.is_none() || self.failed_object.is_none_or(|it| it == id) {
+            self.failed_object = None;
+            self.set_problem(None);
+        }
+        match next {
             Some(next) => answer(next, SnapshotResult::Continue),
-            None => {
-                self.set_problem(None);
-                answer(0, SnapshotResult::Complete)
-            }
+            None => answer(0, SnapshotResult::Complete),
         }
     }
 
@@ -252,6 +262,11 @@ impl Learner {
         self.copier.known = None;
         let following = self.copier.following().await.map_err(NuRaftError::Unavailable)?;
         let level = following.position.may_take_over(&self.heard, last);
+        if level.is_err() && following.has_taken_over {
+            let at = following.position.applied.index;
+            let why = format!("the group has taken over already, at NuRaft's entry {at}");
+            return Err(NuRaftError::Refused(why));
+        }
         level.map_err(|why| NuRaftError::Refused(why.to_string()))?;
         if !following.has_taken_over {
             let step = self.copier.step(following.position, Action::TakeOver).await;

@@ -10,7 +10,10 @@ use crate::{Handle, NodeOptions, StartError, event_loop::EventLoop};
 use bytes::Bytes;
 use roadstead_base::{close::CloseReason, flow::AtomicQuota, frame::ConnId};
 use roadstead_config::HeaderPolicy;
-use roadstead_net::port::{PeerOptions, Port, PortEvent, PortStatus, Via};
+use roadstead_net::{
+    port::{PeerOptions, Port, PortEvent, PortStatus, Via},
+    tls::Protection,
+};
 use roadstead_spec::{Index, NodeId, wire::ENTRY_BYTES_MAX};
 use std::{collections::BTreeSet, thread::Builder};
 use tokio::{
@@ -52,6 +55,9 @@ impl Link {
                 "{id} is the id of a NuRaft server and of a Roadstead node; give the node another \
                  one, and list NuRaft's servers only in `NuRaft::new`"
             )));
+        } else if options.tls.as_ref().is_some_and(|it| it.demands.peers > Protection::Plain) {
+            let why = "TLS refuses NuRaft's servers; set `demands.peers` to `Plain` to follow them";
+            return Err(StartError::Stopped(why.to_owned()));
         } else if options.header == HeaderPolicy::Extended {
             let why =
                 "`header = \"extended\"` refuses NuRaft's servers; use \"auto\" to follow them";
