@@ -46,6 +46,16 @@ const ROWS: &[(&str, &str)] = &[
     ("gas of a contract transaction", "services::GAS_MAX"),
     ("contract transaction", "services::BYTES_MAX"),
     ("calls in a JSON-RPC batch", "http::BATCH_MAX"),
+    ("blocks before the latest whose state is always kept", "services::RECENT_BLOCKS"),
+    ("states of the last minute, per contract group", "services::RECENT_BYTES_MAX"),
+    ("calls and events of a trace", "services::TRACE_CALLS_MAX"),
+    ("depth of a trace", "services::TRACE_DEPTH_MAX"),
+    ("inputs, outputs and events of a trace", "services::TRACE_BYTES_MAX"),
+    ("filters and subscriptions of a contract group", "http::FEEDS_MAX"),
+    ("JSON-RPC WebSockets of a node", "http::ETH_SOCKETS_MAX"),
+    ("subscriptions per JSON-RPC WebSocket", "http::ETH_SUBSCRIPTIONS_MAX"),
+    ("waiting transactions of one sender", "http::NONCES_AHEAD_MAX"),
+    ("waiting transactions of a contract group", "http::POOL_MAX"),
     ("ledger transaction", "services::TRANSACTION_BYTES_MAX"),
     ("inputs of a ledger transaction", "services::PARTS_MAX"),
     ("items in a page of the ledger", "services::PAGE_MAX"),
@@ -53,7 +63,7 @@ const ROWS: &[(&str, &str)] = &[
     ("opening brackets of a query", "http::BRACKETS_MAX"),
     ("fields of a query", "http::SELECTIONS_MAX"),
     ("alias in a query, in bytes", "http::ALIAS_BYTES_MAX"),
-    ("subscriptions per WebSocket", "http::SUBSCRIPTIONS_MAX"),
+    ("subscriptions per GraphQL WebSocket", "http::SUBSCRIPTIONS_MAX"),
     ("memory of a JSON-RPC or GraphQL request", "http::REQUEST_BYTES_MAX"),
     ("request head", "server::HEAD_BYTES_MAX"),
     ("entries in a page of the log", "base::LOG_ENTRIES_MAX"),
@@ -63,6 +73,7 @@ const ROWS: &[(&str, &str)] = &[
     ("recent changes kept for watches", "base::WATCH_CACHE_BYTES_MAX"),
     ("older changes kept for watches that resume", "base::WATCH_SCANS_BYTES_MAX"),
     ("JSON-RPC and GraphQL requests and subscriptions", "base::HTTP_SERVICES_BYTES_MAX"),
+    ("filters and waiting transactions", "base::ETH_KEPT_BYTES_MAX"),
 ];
 
 /// Public bounds that no request can meet.

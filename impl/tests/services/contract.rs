@@ -28,16 +28,16 @@ pub(crate) fn genesis() -> String {
     format!("{rules}\n[balances]\n\"{}\" = \"{RICH}\"\n", alice().address())
 }
 
-fn chain() -> Machine {
+pub(crate) fn chain() -> Machine {
     Machine::new(Contracts::default, genesis())
 }
 
 /// Runs code as a constructor.
-fn program(code: impl Into<Data>) -> Message {
+pub(crate) fn program(code: impl Into<Data>) -> Message {
     Message { from: alice().address(), data: code.into(), ..Message::default() }
 }
 
-fn to(to: Address, data: impl Into<Data>) -> Message {
+pub(crate) fn to(to: Address, data: impl Into<Data>) -> Message {
     Message { to: Some(to), ..program(data) }
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn deploy_token() -> Message {
 }
 
 /// Of the contract that Alice deploys first.
-fn invoke(function: &str, arguments: &[u8]) -> Message {
+pub(crate) fn invoke(function: &str, arguments: &[u8]) -> Message {
     to(alice().address().create(0), [&keccak256(function)[..4], arguments].concat())
 }
 
@@ -66,7 +66,7 @@ impl Machine {
     }
 
     #[track_caller]
-    fn send(&mut self, message: Message) -> Receipt {
+    pub(crate) fn send(&mut self, message: Message) -> Receipt {
         let signed = self.next(message);
         let (hash, succeeded) = self.call(calls::send(signed)).unwrap();
         let receipt = self.call(calls::find(hash)).unwrap().unwrap().receipt.unwrap();
@@ -74,7 +74,7 @@ impl Machine {
         receipt
     }
 
-    fn word(&mut self, message: Message) -> U256 {
+    pub(crate) fn word(&mut self, message: Message) -> U256 {
         U256::from_be_slice(&self.call(calls::call(message, None)).unwrap())
     }
 
@@ -183,7 +183,7 @@ fn greedy_code_ends_and_pays() {
 }
 
 /// A constructor that returns the code behind it.
-fn deploy(code: &[u8]) -> Message {
+pub(crate) fn deploy(code: &[u8]) -> Message {
     program(
         [&[0x60, code.len() as u8], &bytes!("80" "6009" "5f" "39" "5f" "f3")[..], code].concat(),
     )

@@ -59,6 +59,8 @@ fn a_group_is_added_only_with_a_genesis_that_its_service_takes() {
         });
         admin::send(&node.endpoint, "POST", "/v1/groups", &group)
     };
+    let with_contract =
+        |lines| format!("{}[contracts.{}]\n{lines}", contract::genesis(), contract::BOB);
     let rich = (1..=3).map(|user| format!("\"{}\" = {}\n", ledger::owner(user), i64::MAX));
     for (service, genesis, why) in [
         ("kv", ledger::genesis(), "takes none"),
@@ -68,6 +70,8 @@ fn a_group_is_added_only_with_a_genesis_that_its_service_takes() {
         ("utxo", ledger::genesis() + &" ".repeat(32 << 10), "at most 32768 bytes"),
         ("contract", contract::genesis().replace("osaka", "london"), "cancun"),
         ("contract", format!("gas_limit = 30000000\n{}", contract::genesis()), "gas_limit is"),
+        ("contract", with_contract("code = \"0xzz\""), "not hexadecimal"),
+        ("contract", with_contract("code = \"00\"\nstorage = { 1 = 5, 0x01 = 6 }"), "named twice"),
     ] {
         says(add(service, genesis).unwrap_err(), why);
     }

@@ -1,7 +1,9 @@
 //! The services: their rules without a node, their interfaces on one, and each on each protocol.
 
 mod contract;
+mod contract_upgraded;
 mod eth;
+mod eth_feeds;
 mod genesis;
 mod graphql;
 mod ledger;

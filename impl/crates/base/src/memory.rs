@@ -42,6 +42,8 @@ pub const WATCH_CACHE_BYTES_MAX: usize = 16 << 20;
 pub const WATCH_SCANS_BYTES_MAX: usize = 16 << 20;
 /// All requests, answers and subscriptions of JSON-RPC and GraphQL.
 pub const HTTP_SERVICES_BYTES_MAX: usize = 256 << 20;
+/// Filters and waiting transactions of all contract groups.
+pub const ETH_KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// What the databases keep in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,7 +157,8 @@ pub fn bound(limits: &Limits, peers: u64) -> Bound {
     Bound {
         replication: peers * peer + queues + limits.log_cache_bytes as u64,
         databases: Databases::default().bytes(),
-        clients: etcd + sum(&[CLIENT_ANSWERS_BYTES_MAX, HTTP_SERVICES_BYTES_MAX]),
+        clients: etcd
+            + sum(&[CLIENT_ANSWERS_BYTES_MAX, HTTP_SERVICES_BYTES_MAX, ETH_KEPT_BYTES_MAX]),
         per_group: 2 * limits.group_write_bytes as u64,
         per_connection: CLIENT_QUEUE_BYTES as u64,
     }

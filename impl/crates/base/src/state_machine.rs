@@ -216,6 +216,14 @@ pub trait StateMachine: Send + 'static {
         |_| 0
     }
 
+    /// For the built-in services: makes a command that has the time. A member that takes a write into
+    /// the log puts it first, unless it is the same as the last. So an idle group needs no entries to
+    /// keep its time.
+    #[doc(hidden)]
+    fn clock(&self) -> Option<fn() -> Bytes> {
+        None
+    }
+
     /// Applies committed commands in order and pushes one answer per command. A command that is
     /// malformed gets an answer that says so: an `Err` stops the group on every member alike.
     fn apply(

@@ -15,6 +15,7 @@ pub(crate) struct Classifier {
     is_renewal: Predicate,
     is_for_nodes: Predicate,
     required_features: fn(&[u8]) -> u64,
+    pub(crate) clock: Option<fn() -> bytes::Bytes>,
 }
 
 impl Classifier {
@@ -24,6 +25,7 @@ impl Classifier {
             is_renewal: machine.is_renewal(),
             is_for_nodes: machine.is_for_nodes(),
             required_features: machine.required_features(),
+            clock: machine.clock(),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,
-    wire::body::{FEATURE_EXACT_LIMITS, FEATURE_RESTORE},
+    wire::body::{FEATURE_CONTRACTS, FEATURE_EXACT_LIMITS, FEATURE_RESTORE},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +62,7 @@ impl Intake {
         }
         // A member that was not met may run release 0.2. No client depends on these features, so
         // that is reason enough to do without them.
-        let optional = required & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE);
+        let optional = required & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE | FEATURE_CONTRACTS);
         let is_doubtful = |member| optional != 0 && !ctx.features.has(member, optional);
         let old = members
             .filter(|member| *member != ctx.options.node)

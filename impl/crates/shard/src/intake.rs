@@ -55,6 +55,8 @@ pub(crate) struct Intake {
     pub(crate) written: Meter,
     /// Queries that were answered here.
     pub(crate) read: Meter,
+    /// The last command of the state machine's clock.
+    time: Bytes,
 }
 
 impl Intake {
@@ -72,6 +74,7 @@ impl Intake {
             outage,
             written,
             read,
+            time: Bytes::new(),
         }
     }
 
@@ -164,6 +167,12 @@ impl Intake {
                 (Consistency::Stale, Some(floor)) => self.reads.wait_for(floor, query),
                 (Consistency::Stale, None) => ctx.run_query(self.key, query),
             };
+        }
+        if let Some(clock) = self.classifier.clock
+            && !matches!(request.reply, ReplyTo::Nobody)
+            && std::mem::replace(&mut self.time, clock()) != self.time
+        {
+            self.admit(ctx, machine_request(ctx, self.time.clone()), None);
         }
         self.write_bytes += request.bytes();
         if LargeWrites::is_large(request.bytes()) {

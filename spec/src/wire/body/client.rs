@@ -16,6 +16,8 @@ pub const FEATURE_LOGIN: u64 = 256;
 pub const FEATURE_EXACT_LIMITS: u64 = 1024;
 /// Feature bit of a hello: this node knows the commands that restore a group from a backup.
 pub const FEATURE_RESTORE: u64 = 2048;
+/// Feature bit of a hello: this node knows the command that upgrades a contract group.
+pub const FEATURE_CONTRACTS: u64 = 16384;
 
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

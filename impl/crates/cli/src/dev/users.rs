@@ -83,7 +83,8 @@ fn chain(dir: &Path, group: i32) -> Result<String, Failure> {
     })?;
     let (id, now) =
         (7400 + i64::from(group), std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
-    Ok(format!("chain_id = {id}\nhard_fork = \"osaka\"\ntimestamp = {now}\n\n{balances}"))
+    let rules = format!("chain_id = {id}\nhard_fork = \"osaka\"\ntimestamp = {now}\n");
+    Ok([&rules, &balances, include_str!("multicall3.toml")].join("\n"))
 }
 
 fn balances(

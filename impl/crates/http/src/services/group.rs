@@ -18,9 +18,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// What one request may take of the memory of all.
 const REQUEST_BYTES_MAX: usize = 64 << 20;
 /// What it takes to wait for an answer.
-const WAITING_BYTES: usize = 16 << 10;
+pub(super) const WAITING_BYTES: usize = 16 << 10;
 /// Parsed, a byte of a request may take so many.
-const PARSED: usize = 32;
+pub(super) const PARSED: usize = 32;
 /// A byte of an answer takes so many: decoded, as a value, and as text.
 pub(super) const ANSWERED: usize = 8;
 
@@ -56,6 +56,11 @@ impl Group {
     pub(super) fn new(host: Arc<Host>, id: GroupId, visitor: Visitor) -> Self {
         let spent = Mutex::new(Ok((visitor.memory.permit(), 0)));
         Self { host, id, visitor, spent, turn: tokio::sync::Mutex::new(()) }
+    }
+
+    /// For another request of the same connection.
+    pub(super) fn sibling(&self) -> Self {
+        Self::new(Arc::clone(&self.host), self.id, self.visitor.clone())
     }
 
     fn spent(&self) -> MutexGuard<'_, Result<(Permit, usize), Unserved>> {

@@ -12,11 +12,16 @@ mod eth;
 #[cfg(feature = "graphql")]
 mod graphql;
 mod group;
+mod socket;
 
 use self::group::Group;
 use super::{error::ApiError, routes::group_id};
 use axum::Router;
-use roadstead_base::{api_types::ErrorCode, flow::Account, response::Rejection};
+use roadstead_base::{
+    api_types::{ErrorCode, GroupStatus},
+    flow::Account,
+    response::Rejection,
+};
 use roadstead_kv::LoginAnswer;
 use roadstead_net::{access::Credentials, port::ConnectionSlot};
 use roadstead_node::{Handle, NodeOptions};
@@ -63,6 +68,8 @@ struct Host {
     #[cfg(feature = "graphql")]
     jwt: Option<roadstead_kv::jwt::Jwt>,
     logins: Logins,
+    #[cfg(feature = "evm")]
+    chains: eth::Chains,
     /// The thread ends when the sender is dropped.
     thread: OnceLock<io::Result<(runtime::Handle, oneshot::Sender<()>)>>,
 }
@@ -71,7 +78,7 @@ struct Host {
 pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router {
     let router = Router::new();
     #[cfg(feature = "evm")]
-    let router = router.route("/v1/groups/{id}/eth", axum::routing::post(eth::post));
+    let router = router.route("/v1/groups/{id}/eth", axum::routing::post(eth::post).get(eth::get));
     #[cfg(feature = "graphql")]
     let router = router
         .route("/v1/groups/{id}/graphql", axum::routing::post(graphql::post).get(graphql::get));
@@ -83,6 +90,8 @@ pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router 
         #[cfg(feature = "graphql")]
         jwt: options.etcd.jwt.clone(),
         logins,
+        #[cfg(feature = "evm")]
+        chains: eth::Chains::new(),
         thread: OnceLock::new(),
     }))
 }
@@ -93,12 +102,12 @@ impl Host {
         self: &Arc<Self>,
         id: &str,
         visitor: Visitor,
-        choose: impl FnOnce(&str) -> Option<T>,
+        choose: impl FnOnce(&GroupStatus) -> Option<T>,
     ) -> Result<(Group, T), ApiError> {
         let id = group_id(id)?;
         let status =
             self.handle.group(id).await.ok_or(roadstead_node::GroupError::NoSuchGroup(id))?;
-        let chosen = choose(&status.service).ok_or_else(|| {
+        let chosen = choose(&status).ok_or_else(|| {
             let error = format!(
                 "group {id} has the service {:?}, which has no such interface",
                 status.service

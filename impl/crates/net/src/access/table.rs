@@ -53,6 +53,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/version", Rule::Client),
     ("GET", "/v1/route", Rule::Client),
     ("GET", "/v1/routes", Rule::Client),
+    ("GET", "/v1/groups/{id}/eth", Rule::Client),
     ("POST", "/v1/groups/{id}/eth", Rule::Client),
     ("GET", "/v1/groups/{id}/graphql", Rule::Client),
     ("POST", "/v1/groups/{id}/graphql", Rule::Keys),

@@ -1,6 +1,6 @@
 //! The requests and responses of a contract group. Field and variant order is the stored format.
 //!
-//! `at` is a block number; `None` means the latest block, the only one whose state is kept.
+//! `at` is a block number; `None` means the latest block. Only recent blocks have a state.
 
 use super::{Address, B256, Data, FORMAT, Refusal, U256};
 use roadstead_base::call::{Call, encode};
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// The leader's clock, in seconds since 1970.
+    /// A member's clock, in seconds since 1970.
     Time(u64),
     Send(Data),
     About,
@@ -17,6 +17,9 @@ pub(super) enum Request {
     Find(B256),
     Events(Filter),
     At(Option<u64>, OfState),
+    Upgrade,
+    Seal,
+    Rpc(super::rpc::Query),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -72,13 +75,13 @@ pub struct Message {
 pub struct Block {
     /// From 0, the genesis.
     pub number: u64,
-    /// Keccak-256 of its parent's hash, its time and its transaction's hash.
+    /// Keccak-256 of its parent's hash, its time and its transaction's hash, if it has one.
     pub hash: B256,
     /// That of the block before.
     pub parent: B256,
     /// Seconds since 1970; not below its parent's.
     pub time: u64,
-    /// Only the genesis has none.
+    /// The genesis and empty blocks have none.
     pub receipt: Option<Receipt>,
 }
 
@@ -200,7 +203,7 @@ pub fn storage(address: Address, slot: U256, at: Option<u64>) -> Call<U256, Refu
     of(&Request::At(at, OfState::Storage(address, slot)))
 }
 
-/// What a message would return in the next block. It changes nothing and costs nothing.
+/// What a message returns in that block, or with `None` in the next. It changes and costs nothing.
 pub fn call(message: Message, at: Option<u64>) -> Call<Data, Refusal> {
     of(&Request::At(at, OfState::Call(message)))
 }
@@ -210,6 +213,10 @@ pub fn estimate(message: Message, at: Option<u64>) -> Call<u64, Refusal> {
     of(&Request::At(at, OfState::Estimate(message)))
 }
 
-fn of<T: DeserializeOwned>(request: &Request) -> Call<T, Refusal> {
-    Call::new(FORMAT, encode(FORMAT, request), matches!(request, Request::Send(_)))
+pub(super) fn of<T: DeserializeOwned>(request: &Request) -> Call<T, Refusal> {
+    Call::new(
+        FORMAT,
+        encode(FORMAT, request),
+        matches!(request, Request::Send(_) | Request::Upgrade | Request::Seal),
+    )
 }

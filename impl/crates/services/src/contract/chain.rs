@@ -8,10 +8,15 @@
 //! | `a` address | an account |
 //! | `c` hash | code |
 //! | `s` address, slot | a word that is not 0 |
+//! | `r` | that the group is [upgraded](super::upgrade); only then it has the next two |
+//! | `u` number | the values that a recent block has [replaced](super::history) |
+//! | `e` address, number | nothing: that block has [events](super::events) of that address |
 
 use super::{
-    Account, Address, B256, BYTES_MAX, Block, Data, Event, FORMAT, Filter, Found, Refusal, U256,
+    Account, Address, B256, Block, Data, FORMAT, U256,
+    history::{History, Values},
 };
+use alloy_primitives::keccak256;
 use bytes::Bytes;
 use revm::{
     Database,
@@ -20,17 +25,16 @@ use revm::{
     state::{AccountInfo, Bytecode, EvmState},
 };
 use roadstead_base::{
-    call::{Stop, encode, load, stored},
+    call::{encode, load, stored},
     state_machine::{StateMachineError, StateRead, StateWrite},
 };
-use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, ops::ControlFlow};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{
+    collections::BTreeMap,
+    ops::{ControlFlow, RangeInclusive},
+};
 
 const HEAD: &[u8] = b"n";
-/// Bytes of blocks that one search for events reads: some 70,000 transfers of a token.
-const SEARCH_BYTES_MAX: usize = 32 << 20;
-/// Bytes of the events that it finds.
-const FOUND_BYTES_MAX: usize = 2 * BYTES_MAX;
 
 /// What the next block builds on.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -41,60 +45,68 @@ pub(super) struct Head {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Chain<'a>(pub(super) &'a dyn StateRead);
+pub(super) struct Chain<'a> {
+    pub(super) state: &'a dyn StateRead,
+    /// Accounts and storage are as this block has left them.
+    pub(super) past: Option<(&'a History, u64)>,
+}
 
-impl Chain<'_> {
+impl<'a> Chain<'a> {
+    pub(super) fn latest(state: &'a dyn StateRead) -> Self {
+        Self { state, past: None }
+    }
+
     pub(super) fn head(self) -> Result<Head, StateMachineError> {
-        Ok(load(FORMAT, self.0, HEAD)?.unwrap_or_default())
+        self.value(HEAD)
     }
 
     pub(super) fn block(self, number: u64) -> Result<Option<Block>, StateMachineError> {
-        load(FORMAT, self.0, &block_key(number))
+        load(FORMAT, self.state, &block_key(number))
+    }
+
+    /// With its stored bytes.
+    pub(super) fn sized_block(
+        self,
+        number: u64,
+    ) -> Result<Option<(Block, usize)>, StateMachineError> {
+        let value = self.state.get(&block_key(number))?;
+        value.map(|value| Ok((stored(FORMAT, &value)?, value.len()))).transpose()
+    }
+
+    /// Visits blocks in the same form.
+    pub(super) fn blocks(
+        self,
+        numbers: RangeInclusive<u64>,
+        visit: &mut dyn FnMut(Block, usize) -> ControlFlow<()>,
+    ) -> Result<(), StateMachineError> {
+        let (from, to) = (block_key(*numbers.start()), block_key(numbers.end().saturating_add(1)));
+        self.state.scan(&from..&to, &mut |_, value| Ok(visit(stored(FORMAT, &value)?, value.len())))
     }
 
     pub(super) fn find(self, hash: B256) -> Result<Option<Block>, StateMachineError> {
-        load(FORMAT, self.0, &key(b'h', hash))?.map_or(Ok(None), |number| self.block(number))
+        load(FORMAT, self.state, &key(b'h', hash))?.map_or(Ok(None), |number| self.block(number))
     }
 
     pub(super) fn account(self, address: Address) -> Result<Account, StateMachineError> {
-        Ok(load(FORMAT, self.0, &key(b'a', address))?.unwrap_or_default())
+        self.value(&key(b'a', address))
     }
 
     pub(super) fn code(self, hash: Option<B256>) -> Result<Data, StateMachineError> {
-        let code = hash.map_or(Ok(None), |hash| self.0.get(&key(b'c', hash)))?;
+        let code = hash.map_or(Ok(None), |hash| self.state.get(&key(b'c', hash)))?;
         Ok(code.unwrap_or_default().into())
     }
 
     pub(super) fn word(self, address: Address, slot: U256) -> Result<U256, StateMachineError> {
-        Ok(load(FORMAT, self.0, &word_key(address, slot))?.unwrap_or_default())
+        self.value(&word_key(address, slot))
     }
 
-    pub(super) fn events(self, filter: &Filter, latest: u64) -> Result<Vec<Found>, Stop<Refusal>> {
-        let (from, to) = (filter.from.unwrap_or(latest), filter.to.unwrap_or(latest).min(latest));
-        let (mut found, mut found_bytes, mut read_bytes, mut fitted) = (Vec::new(), 0, 0, None);
-        self.0.scan(&block_key(from)..&block_key(to + 1), &mut |_, value| {
-            let block: Block = stored(FORMAT, &value)?;
-            let admitted = block.events().filter(|it| admits(filter, &it.event));
-            found.extend(admitted.inspect(|it| found_bytes += it.event.bytes()));
-            read_bytes += value.len();
-            if read_bytes > SEARCH_BYTES_MAX || found_bytes > FOUND_BYTES_MAX {
-                fitted = Some(block.number.saturating_sub(1));
-                return Ok(ControlFlow::Break(()));
-            }
-            Ok(ControlFlow::Continue(()))
-        })?;
-        fitted.map_or(Ok(found), |through| Err(Refusal::Range(through).into()))
+    fn value<T: Default + DeserializeOwned>(self, key: &[u8]) -> Result<T, StateMachineError> {
+        let value = match self.past.and_then(|(history, block)| history.at(key, block)) {
+            Some(replaced) => replaced.clone(),
+            None => self.state.get(key)?,
+        };
+        value.map_or_else(|| Ok(T::default()), |value| stored(FORMAT, &value))
     }
-}
-
-fn admits(filter: &Filter, event: &Event) -> bool {
-    (filter.addresses.is_empty() || filter.addresses.contains(&event.address))
-        && filter.topics.len() <= event.topics.len()
-        && filter
-            .topics
-            .iter()
-            .zip(&event.topics)
-            .all(|(set, it)| set.is_empty() || set.contains(it))
 }
 
 /// The chain during one execution.
@@ -161,40 +173,60 @@ pub(super) fn put_block(state: &mut dyn StateWrite, block: &Block) -> Head {
     head
 }
 
-pub(super) fn put_account(state: &mut dyn StateWrite, address: Address, account: Account) {
-    put_unless_default(state, key(b'a', address), &account);
+/// Returns its hash, unless it is empty. Code is never changed or deleted.
+pub(super) fn put_code(state: &mut dyn StateWrite, code: Bytes) -> Option<B256> {
+    let hash = (!code.is_empty()).then(|| keccak256(&code))?;
+    state.put(key(b'c', hash), code);
+    Some(hash)
 }
 
-/// Writes what a transaction has changed. Keys differ, or have equal values, so the order in which
-/// revm's hash maps give them does not matter.
-pub(super) fn put_changes(state: &mut dyn StateWrite, changes: &EvmState) {
-    for (address, account) in changes.iter().filter(|(_, account)| account.is_touched()) {
-        if account.is_selfdestructed() {
-            // It was created by the same transaction, so it has no storage here.
-            put_account(state, *address, Account::default());
-            continue;
-        }
-        let info = &account.info;
-        let code = Some(info.code_hash).filter(|_| !info.is_code_hash_empty_or_zero());
-        put_account(state, *address, Account { balance: info.balance, nonce: info.nonce, code });
-        if let (Some(hash), Some(code), true) = (code, &info.code, account.is_created()) {
-            state.put(key(b'c', hash), code.original_bytes().into());
-        }
-        for (slot, word) in account.changed_storage_slots() {
-            put_unless_default(state, word_key(*address, *slot), &word.present_value());
+/// A key with its new value.
+type Item = (Bytes, Option<Bytes>);
+
+pub(super) fn put_values(state: &mut dyn StateWrite, values: impl IntoIterator<Item = Item>) {
+    for (key, value) in values {
+        match value {
+            Some(value) => state.put(key, value),
+            None => state.delete(key),
         }
     }
 }
 
-fn put_unless_default<T: Default + PartialEq + Serialize>(
-    state: &mut dyn StateWrite,
-    key: Bytes,
-    value: &T,
-) {
-    if *value == T::default() { state.delete(key) } else { state.put(key, encode(FORMAT, value)) }
+/// Writes the code that a transaction has deployed, and returns its other changes.
+pub(super) fn changes(state: &mut dyn StateWrite, changed: &EvmState) -> Values {
+    let mut values = Values::new();
+    for (&address, it) in changed.iter().filter(|(_, account)| account.is_touched()) {
+        if it.is_selfdestructed() {
+            // It was created by the same transaction, so it has no storage here.
+            values.extend([account(address, Account::default())]);
+            continue;
+        }
+        let info = &it.info;
+        let code = Some(info.code_hash).filter(|_| !info.is_code_hash_empty_or_zero());
+        values
+            .extend([account(address, Account { balance: info.balance, nonce: info.nonce, code })]);
+        if let Some(code) = info.code.as_ref().filter(|_| code.is_some() && it.is_created()) {
+            put_code(state, code.original_bytes().into());
+        }
+        let slots = it.changed_storage_slots();
+        values.extend(slots.map(|(slot, value)| word(address, *slot, value.present_value())));
+    }
+    values
 }
 
-fn key(kind: u8, name: impl AsRef<[u8]>) -> Bytes {
+pub(super) fn account(address: Address, account: Account) -> Item {
+    (key(b'a', address), unless_default(&account))
+}
+
+pub(super) fn word(address: Address, slot: U256, word: U256) -> Item {
+    (word_key(address, slot), unless_default(&word))
+}
+
+fn unless_default<T: Default + PartialEq + Serialize>(value: &T) -> Option<Bytes> {
+    (*value != T::default()).then(|| encode(FORMAT, value))
+}
+
+pub(super) fn key(kind: u8, name: impl AsRef<[u8]>) -> Bytes {
     [&[kind], name.as_ref()].concat().into()
 }
 

@@ -1,18 +1,20 @@
-//! Executes transactions and calls with revm, as part of the next block. Nothing is written here.
+//! Executes transactions and calls with revm. Nothing is written here.
 
 use super::{
-    BYTES_MAX, Data, Event, Message, Receipt, Refusal, U256,
-    chain::{Chain, Head, Reader, Unreadable},
-    genesis::Rules,
+    B256, BYTES_MAX, Block, Data, Event, Receipt, Refusal, U256,
+    chain::{Chain, Reader, Unreadable},
+    genesis::{GAS_MIN, Rules},
+    rpc::Unsigned,
     signed,
 };
-use alloy_consensus::{Transaction, Typed2718};
+use alloy_consensus::{Transaction, TxType, Typed2718};
+use alloy_eips::eip2930::AccessListItem;
 use alloy_sol_types::{Panic, Revert, SolError};
 use revm::{
     Context, ExecuteEvm, MainBuilder,
     context::{
         BlockEnv, TxEnv,
-        result::{EVMError, ExecutionResult, InvalidTransaction, ResultAndState},
+        result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction, ResultAndState},
     },
     handler::MainnetContext,
     state::EvmState,
@@ -23,22 +25,42 @@ use roadstead_base::call::Stop;
 const REASON_MAX: usize = 256;
 /// Gas that must be left for a write to storage, beyond its cost. Source: EIP-2200.
 const STIPEND: u64 = 2_300;
+/// What a signed transaction has at most beside its data, and for each account and slot that it lists.
+const SIGNED_BYTES: usize = 200;
+const LISTED_BYTES: usize = 33;
+
+pub(super) type EvmContext<'a> = MainnetContext<Reader<'a>>;
+
+/// What code sees of the block that it runs in.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Place {
+    pub(super) number: u64,
+    pub(super) time: u64,
+    pub(super) parent: B256,
+}
+
+impl Place {
+    pub(super) fn of(block: &Block) -> Self {
+        Self { number: block.number, time: block.time, parent: block.parent }
+    }
+}
 
 pub(super) struct Evm<'a> {
     pub(super) rules: &'a Rules,
-    pub(super) head: Head,
+    pub(super) place: Place,
     pub(super) chain: Chain<'a>,
 }
 
 /// A call needs neither signature, nonce nor fee.
 #[derive(Clone, Copy, PartialEq)]
-enum Kind {
+pub(super) enum Kind {
     Transaction,
     Call,
 }
 
-impl Evm<'_> {
-    pub(super) fn transact(&self, bytes: &Data) -> Result<(Receipt, EvmState), Stop<Refusal>> {
+impl<'a> Evm<'a> {
+    /// With its hash.
+    pub(super) fn signed(&self, bytes: &Data) -> Result<(TxEnv, B256), Stop<Refusal>> {
         let signed = signed::envelope(bytes)?;
         if signed.chain_id() != Some(self.rules.chain_id) {
             return Err(Refusal::ChainId(self.rules.chain_id).into());
@@ -58,10 +80,16 @@ impl Evm<'_> {
             access_list: signed.access_list().cloned().unwrap_or_default(),
             ..TxEnv::default()
         };
+        Ok((transaction, *signed.tx_hash()))
+    }
+
+    pub(super) fn transact(&self, bytes: &Data) -> Result<(Receipt, EvmState), Stop<Refusal>> {
+        let (transaction, hash) = self.signed(bytes)?;
+        let from = transaction.caller;
         let ResultAndState { result, state } = self.run(transaction, Kind::Transaction)?;
         let receipt = Receipt {
             transaction: bytes.clone(),
-            hash: *signed.tx_hash(),
+            hash,
             from,
             gas_used: result.tx_gas_used(),
             failure: failure(&result),
@@ -71,67 +99,122 @@ impl Evm<'_> {
         Ok((receipt, state))
     }
 
-    pub(super) fn call(&self, message: &Message) -> Result<Data, Stop<Refusal>> {
-        Ok(output(self.try_with(message, self.gas_of(message))?)?)
+    /// With all the gas that it allows, and that its sender can pay for.
+    pub(super) fn unsigned(&self, unsigned: &Unsigned) -> Result<TxEnv, Stop<Refusal>> {
+        let Unsigned { message, max_fee, max_tip, accessed, chain_id } = unsigned.clone();
+        if chain_id.is_some_and(|it| it != self.rules.chain_id) {
+            return Err(Refusal::ChainId(self.rules.chain_id).into());
+        }
+        let mut gas_limit = message.gas.unwrap_or(u64::MAX).min(self.rules.gas_limit());
+        if max_fee > 0 {
+            let left = self.chain.account(message.from)?.balance.saturating_sub(message.value);
+            let affordable: u64 = (left / U256::from(max_fee)).saturating_to();
+            if affordable < GAS_MIN {
+                return Err(Refusal::Funds.into());
+            }
+            gas_limit = gas_limit.min(affordable);
+        }
+        let item = |(address, storage_keys)| AccessListItem { address, storage_keys };
+        Ok(TxEnv {
+            tx_type: TxType::Eip1559.into(),
+            caller: message.from,
+            gas_limit,
+            gas_price: max_fee,
+            gas_priority_fee: Some(max_tip),
+            kind: message.to.into(),
+            value: message.value,
+            data: message.data,
+            chain_id: Some(self.rules.chain_id),
+            access_list: Vec::from_iter(accessed.into_iter().map(item)).into(),
+            ..TxEnv::default()
+        })
+    }
+
+    pub(super) fn call(&self, unsigned: &Unsigned) -> Result<Data, Stop<Refusal>> {
+        Ok(output(self.run(self.unsigned(unsigned)?, Kind::Call)?.result)?)
+    }
+
+    /// Refuses what would be refused as a transaction.
+    pub(super) fn estimate(&self, unsigned: &Unsigned) -> Result<u64, Stop<Refusal>> {
+        let listed: usize = unsigned.accessed.iter().map(|(_, slots)| 1 + slots.len()).sum();
+        if unsigned.message.data.len() + listed * LISTED_BYTES + SIGNED_BYTES > BYTES_MAX {
+            return Err(Refusal::TooLarge.into());
+        }
+        let call = self.unsigned(unsigned)?;
+        let result = self.run(call.clone(), Kind::Call)?.result;
+        match &result {
+            ExecutionResult::Success { .. } => drop(events(&result)?),
+            ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. } => {
+                let most = call.gas_limit;
+                return Err(Refusal::failed(format!(
+                    "gas required exceeds allowance ({most}): out of gas"
+                )));
+            }
+            _ => drop(output(result.clone())?),
+        }
+        // Success is not enough: a contract may catch an inner call that has run out of gas.
+        let spent = result.gas().total_gas_spent();
+        self.least_gas(&call, &result, |it| it.is_success() && it.gas().total_gas_spent() == spent)
+    }
+
+    pub(super) fn estimate_of_0_2(&self, unsigned: &Unsigned) -> Result<u64, Stop<Refusal>> {
+        let call = self.unsigned(unsigned)?;
+        let result = self.run(call.clone(), Kind::Call)?.result;
+        output(result.clone())?;
+        self.least_gas(&call, &result, ExecutionResult::is_success)
     }
 
     /// What was spent is not always enough: each call keeps a 64th back (EIP-150), and a contract
     /// may look at what is left. So the guess is tried, and doubled until it works: ten times at
     /// most.
-    pub(super) fn estimate(&self, message: &Message) -> Result<u64, Stop<Refusal>> {
-        let most = self.gas_of(message);
-        let result = self.try_with(message, most)?;
-        let spent = result.gas().total_gas_spent().max(result.tx_gas_used());
-        output(result)?;
+    fn least_gas(
+        &self,
+        call: &TxEnv,
+        with_all: &ExecutionResult,
+        works: impl Fn(&ExecutionResult) -> bool,
+    ) -> Result<u64, Stop<Refusal>> {
+        let spent = with_all.gas().total_gas_spent().max(with_all.tx_gas_used());
         let doubled = std::iter::successors(Some((spent + STIPEND) * 17 / 16), |gas| Some(gas * 2));
-        for gas in [spent].into_iter().chain(doubled).take_while(|gas| *gas < most) {
-            if self.try_with(message, gas)?.is_success() {
-                return Ok(gas);
+        for gas_limit in [spent].into_iter().chain(doubled).take_while(|gas| *gas < call.gas_limit)
+        {
+            if works(&self.run(TxEnv { gas_limit, ..call.clone() }, Kind::Call)?.result) {
+                return Ok(gas_limit);
             }
         }
-        Ok(most)
-    }
-
-    fn gas_of(&self, message: &Message) -> u64 {
-        message.gas.unwrap_or(u64::MAX).min(self.rules.gas_limit())
-    }
-
-    fn try_with(&self, message: &Message, gas: u64) -> Result<ExecutionResult, Stop<Refusal>> {
-        let call = TxEnv {
-            caller: message.from,
-            gas_limit: gas,
-            kind: message.to.into(),
-            value: message.value,
-            data: message.data.clone(),
-            chain_id: Some(self.rules.chain_id),
-            ..TxEnv::default()
-        };
-        Ok(self.run(call, Kind::Call)?.result)
+        Ok(call.gas_limit)
     }
 
     fn run(&self, transaction: TxEnv, kind: Kind) -> Result<ResultAndState, Stop<Refusal>> {
+        self.context(&transaction, kind)?.build_mainnet().transact(transaction).map_err(stop)
+    }
+
+    pub(super) fn context(
+        &self,
+        transaction: &TxEnv,
+        kind: Kind,
+    ) -> Result<EvmContext<'a>, Stop<Refusal>> {
         let gas_limit = self.rules.gas_limit();
         if transaction.gas_limit > gas_limit {
             return Err(Refusal::Gas(gas_limit).into());
         }
-        let mut context: MainnetContext<Reader<'_>> =
-            Context::new(self.chain.into(), self.rules.spec());
+        let mut context: EvmContext<'a> = Context::new(self.chain.into(), self.rules.spec());
         context.cfg.chain_id = self.rules.chain_id;
         context.cfg.disable_nonce_check = kind == Kind::Call;
         context.cfg.disable_eip3607 = kind == Kind::Call;
+        let is_free = kind == Kind::Call && transaction.gas_price == 0;
         context.block = BlockEnv {
-            number: U256::from(self.head.number + 1),
-            timestamp: U256::from(self.head.time),
+            number: U256::from(self.place.number),
+            timestamp: U256::from(self.place.time),
             gas_limit,
-            basefee: if kind == Kind::Call { 0 } else { self.rules.base_fee },
-            prevrandao: Some(self.head.hash),
+            basefee: if is_free { 0 } else { self.rules.base_fee },
+            prevrandao: Some(self.place.parent),
             ..BlockEnv::default()
         };
-        context.build_mainnet().transact(transaction).map_err(stop)
+        Ok(context)
     }
 }
 
-fn stop(error: EVMError<Unreadable>) -> Stop<Refusal> {
+pub(super) fn stop(error: EVMError<Unreadable>) -> Stop<Refusal> {
     Stop::Refused(match error {
         EVMError::Database(Unreadable(error)) => return error.into(),
         EVMError::Transaction(invalid) => match invalid {
@@ -166,7 +249,7 @@ fn events(result: &ExecutionResult) -> Result<Vec<Event>, Refusal> {
     if bytes > BYTES_MAX { Err(Refusal::TooLarge) } else { Ok(events) }
 }
 
-fn failure(result: &ExecutionResult) -> Option<String> {
+pub(super) fn failure(result: &ExecutionResult) -> Option<String> {
     let output = match result {
         ExecutionResult::Success { .. } => return None,
         ExecutionResult::Halt { reason, .. } => return Some(reason.to_string()),

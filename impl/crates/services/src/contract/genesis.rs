@@ -1,16 +1,17 @@
-//! The genesis of a contract group: its chain rules and initial ether balances.
+//! The genesis of a contract group: its chain rules, and its first accounts.
 
-use super::{Address, U256};
+use super::{Account, Address, Data, U256, chain};
 use crate::genesis::{Number, parse};
 use revm::primitives::hardfork::SpecId;
-use serde::{Deserialize, Deserializer};
-use std::collections::BTreeMap;
+use roadstead_base::state_machine::StateWrite;
+use serde::{Deserialize, Deserializer, de::Error as _};
+use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
 /// Most gas that a genesis may allow. It bounds the time and the memory of one execution. Source:
 /// EIP-7825.
 pub const GAS_MAX: u64 = 1 << 24;
 /// What the cheapest transaction takes.
-const GAS_MIN: u64 = 21_000;
+pub(super) const GAS_MIN: u64 = 21_000;
 
 const EXAMPLE: &str =
     "a contract group needs a genesis with lines such as chain_id = 7401 and hard_fork = \"osaka\"";
@@ -27,7 +28,42 @@ pub(super) struct Rules {
     #[serde(default, deserialize_with = "number")]
     pub(super) timestamp: u64,
     #[serde(default)]
-    pub(super) balances: BTreeMap<Address, Number<U256>>,
+    balances: BTreeMap<Address, Number<U256>>,
+    #[serde(default, deserialize_with = "distinct")]
+    contracts: BTreeMap<Address, Contract>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Contract {
+    #[serde(deserialize_with = "code")]
+    code: Data,
+    #[serde(default, deserialize_with = "distinct")]
+    storage: BTreeMap<U256, Number<U256>>,
+}
+
+/// A table in which no key has two spellings.
+fn distinct<'de, D, K, V>(from: D) -> Result<BTreeMap<K, V>, D::Error>
+where
+    D: Deserializer<'de>,
+    K: FromStr<Err: Display> + Ord,
+    V: Deserialize<'de>,
+{
+    let mut table = BTreeMap::new();
+    for (text, value) in BTreeMap::<String, V>::deserialize(from)? {
+        let key =
+            text.trim().parse().map_err(|why| D::Error::custom(format!("{text:?}: {why}")))?;
+        if table.insert(key, value).is_some() {
+            return Err(D::Error::custom(format!("{text:?} is named twice; keep one")));
+        }
+    }
+    Ok(table)
+}
+
+/// Hexadecimal, on any number of lines.
+fn code<'de, D: Deserializer<'de>>(from: D) -> Result<Data, D::Error> {
+    let digits = String::from_iter(String::deserialize(from)?.split_whitespace());
+    digits.parse().map_err(|why| D::Error::custom(format!("the code is not hexadecimal: {why}")))
 }
 
 fn number<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
@@ -52,6 +88,26 @@ impl Rules {
         }
         let all = rules.balances.values().try_fold(U256::ZERO, |sum, it| sum.checked_add(it.0));
         all.map(|_| rules).ok_or_else(|| "the sum of all balances must fit 256 bits".to_owned())
+    }
+
+    pub(super) fn put_accounts(&self, state: &mut dyn StateWrite) {
+        let mut accounts = BTreeMap::<Address, Account>::new();
+        for (&address, balance) in &self.balances {
+            accounts.entry(address).or_default().balance = balance.0;
+        }
+        for (&address, Contract { code, storage }) in &self.contracts {
+            let account = accounts.entry(address).or_default();
+            // A contract begins with nonce 1 (EIP-161).
+            (account.nonce, account.code) = (1, chain::put_code(state, code.clone().into()));
+            chain::put_values(
+                state,
+                storage.iter().map(|(slot, it)| chain::word(address, *slot, it.0)),
+            );
+        }
+        chain::put_values(
+            state,
+            accounts.into_iter().map(|(address, it)| chain::account(address, it)),
+        );
     }
 
     pub(super) fn gas_limit(&self) -> u64 {

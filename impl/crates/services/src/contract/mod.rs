@@ -2,15 +2,21 @@
 //!
 //! A command is a signed transaction in Ethereum's encoding (EIP-2718). Each valid one makes a
 //! block of its own, which is final at once. A batch cannot be a block, since members split the log
-//! into batches differently. Block time is the time that the leader last wrote to the log.
+//! into batches differently. Block time is the time that a member last wrote to the log.
 
 pub mod calls;
 mod chain;
+mod events;
 mod evm;
 mod genesis;
+mod history;
+mod inspect;
 mod machine;
 mod refusal;
+#[doc(hidden)]
+pub mod rpc;
 mod signed;
+mod upgrade;
 
 pub use alloy_primitives::{Address, B256, Bytes as Data, U256};
 pub use calls::{About, Account, Block, Event, Filter, Found, Message, Receipt};

@@ -51,12 +51,22 @@ pub enum Refusal {
         /// What it has reverted with.
         data: Option<Data>,
     },
-    /// The state of another block than the latest is asked for.
-    #[error("only the state of the latest block is kept, which is {0}; ask for \"latest\"")]
+    /// The block does not exist, or its state is no longer kept; this is the latest.
+    #[error(
+        "historical state is not available: only that of recent blocks is kept, through {0}; \
+         ask for \"latest\""
+    )]
     NotLatest(u64),
     /// There is too much to read or to answer; through this block there is not.
     #[error("too many blocks or events; ask through block {0}, and then for the rest")]
     Range(u64),
+}
+
+impl Refusal {
+    /// Programs match on the variants, so a further cause gets none of its own.
+    pub(super) fn failed(reason: impl ToString) -> Stop<Self> {
+        Self::Failed { reason: reason.to_string(), data: None }.into()
+    }
 }
 
 impl From<Refusal> for Stop<Refusal> {

@@ -22,7 +22,7 @@ pub fn envelope(bytes: &[u8]) -> Result<TxEnvelope, Refusal> {
 }
 
 /// Who has signed.
-pub(super) fn sender(transaction: &TxEnvelope) -> Option<Address> {
+pub fn sender(transaction: &TxEnvelope) -> Option<Address> {
     let signature = Some(transaction.signature()).filter(|it| it.normalize_s().is_none())?;
     let parity = if signature.v() { RecoveryId::One } else { RecoveryId::Zero };
     let signature = RecoverableSignature::from_compact(&signature.as_bytes()[..64], parity).ok()?;

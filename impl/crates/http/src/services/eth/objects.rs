@@ -1,120 +1,139 @@
-//! Blocks, transactions, receipts and logs as the JSON objects that Ethereum clients expect. There
-//! are no tries, so roots are 0.
+//! Blocks, transactions, receipts and logs as Ethereum's clients expect them. There is no trie of the
+//! state, so its root is 0.
 
-use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Transaction, Typed2718};
-use alloy_primitives::{B64, Bloom};
-use roadstead_services::contract::{About, Address, B256, Block, Found, envelope};
-use serde_json::{Value, json};
+use alloy_consensus::{
+    self as consensus, EMPTY_ROOT_HASH, ReceiptEnvelope, Transaction as _, TxEnvelope,
+    proofs::{calculate_receipt_root, calculate_transaction_root},
+    transaction::Recovered,
+};
+use alloy_rpc_types_eth::{
+    self as rpc, BlockTransactions, FeeHistory, Header, Log, Transaction, TransactionReceipt,
+};
+use roadstead_services::contract::{About, B256, Block, Found, U256, envelope};
+use serde::Serialize;
 
-/// Memory of one [`log`], without its data.
-pub(super) const LOG_BYTES: usize = 2 << 10;
-
-pub(super) fn quantity(number: impl Into<u128>) -> Value {
-    format!("{:#x}", number.into()).into()
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Receipt {
+    #[serde(flatten)]
+    standard: TransactionReceipt,
+    revert_reason: Option<String>,
 }
 
-pub(super) fn block(about: &About, block: &Block, is_full: bool) -> Value {
-    let receipt = block.receipt.as_ref();
-    let inside = if is_full { transaction(about, block) } else { receipt.map(|it| json!(it.hash)) };
-    json!({
-        "number": quantity(block.number),
-        "hash": block.hash,
-        "parentHash": block.parent,
-        "timestamp": quantity(block.time),
-        "gasLimit": quantity(about.gas_limit),
-        "gasUsed": quantity(receipt.map_or(0, |it| it.gas_used)),
-        "baseFeePerGas": quantity(about.base_fee),
-        "transactions": inside.as_slice(),
-        "size": quantity(receipt.map_or(0, |it| it.transaction.len() as u64)),
-        "logsBloom": bloom(block),
-        "mixHash": block.parent,
-        "miner": Address::ZERO,
-        "nonce": B64::ZERO,
-        "difficulty": "0x0",
-        "extraData": "0x",
-        "uncles": [],
-        "sha3Uncles": EMPTY_OMMER_ROOT_HASH,
-        "stateRoot": B256::ZERO,
-        "transactionsRoot": B256::ZERO,
-        "receiptsRoot": B256::ZERO,
-    })
+fn signed(block: &Block) -> Option<TxEnvelope> {
+    envelope(&block.receipt.as_ref()?.transaction).ok()
 }
 
-pub(super) fn transaction(about: &About, block: &Block) -> Option<Value> {
-    let receipt = block.receipt.as_ref()?;
-    let signed = envelope(&receipt.transaction).ok()?;
-    let parity = u128::from(signed.signature().v());
-    // EIP-155.
-    let v = if signed.is_legacy() { parity + 35 + 2 * u128::from(about.chain_id) } else { parity };
-    let mut object = json!({
-        "hash": receipt.hash,
-        "blockNumber": quantity(block.number),
-        "blockHash": block.hash,
-        "transactionIndex": "0x0",
-        "type": quantity(signed.ty()),
-        "chainId": quantity(about.chain_id),
-        "from": receipt.from,
-        "to": signed.to(),
-        "nonce": quantity(signed.nonce()),
-        "value": signed.value(),
-        "input": signed.input(),
-        "gas": quantity(signed.gas_limit()),
-        "gasPrice": quantity(signed.effective_gas_price(Some(about.base_fee))),
-        "r": signed.signature().r(),
-        "s": signed.signature().s(),
-        "v": quantity(v),
-    });
-    if let Some(list) = signed.access_list() {
-        let items =
-            list.iter().map(|it| json!({"address": it.address, "storageKeys": it.storage_keys}));
-        object["accessList"] = items.collect();
-        object["yParity"] = quantity(parity);
+fn gas_used(block: &Block) -> u64 {
+    block.receipt.as_ref().map_or(0, |it| it.gas_used)
+}
+
+pub(super) fn block(about: &About, block: &Block, is_full: bool) -> rpc::Block {
+    let transactions = Vec::from_iter(signed(block));
+    let receipt = receipt(about, block).map(|it| it.standard.inner.map_logs(|log| log.inner));
+    let inner = consensus::Header {
+        parent_hash: block.parent,
+        number: block.number,
+        timestamp: block.time,
+        gas_limit: about.gas_limit,
+        gas_used: gas_used(block),
+        base_fee_per_gas: Some(about.base_fee),
+        mix_hash: block.parent,
+        logs_bloom: receipt.as_ref().map(|it| *it.logs_bloom()).unwrap_or_default(),
+        state_root: B256::ZERO,
+        transactions_root: calculate_transaction_root(&transactions),
+        receipts_root: calculate_receipt_root(receipt.as_slice()),
+        withdrawals_root: Some(EMPTY_ROOT_HASH),
+        blob_gas_used: Some(0),
+        excess_blob_gas: Some(0),
+        parent_beacon_block_root: Some(B256::ZERO),
+        ..consensus::Header::default()
+    };
+    let body = consensus::BlockBody {
+        transactions,
+        ommers: Vec::new(),
+        withdrawals: Some(Default::default()),
+    };
+    let size = Some(U256::from(consensus::Block::rlp_length_for(&inner, &body)));
+    rpc::Block {
+        header: Header { hash: block.hash, inner, total_difficulty: None, size },
+        transactions: if is_full {
+            BlockTransactions::Full(Vec::from_iter(transaction(about, block)))
+        } else {
+            BlockTransactions::Hashes(block.receipt.iter().map(|it| it.hash).collect())
+        },
+        uncles: Vec::new(),
+        withdrawals: body.withdrawals,
     }
-    if let Some(tip) = signed.max_priority_fee_per_gas() {
-        object["maxPriorityFeePerGas"] = quantity(tip);
-        object["maxFeePerGas"] = quantity(signed.max_fee_per_gas());
+}
+
+pub(super) fn transaction(about: &About, block: &Block) -> Option<Transaction> {
+    let inner = Recovered::new_unchecked(signed(block)?, block.receipt.as_ref()?.from);
+    Some(placed(inner, Some((about, block))))
+}
+
+/// Without a block it waits in the pool.
+pub(super) fn placed(inner: Recovered<TxEnvelope>, at: Option<(&About, &Block)>) -> Transaction {
+    let (about, block) = at.unzip();
+    Transaction {
+        block_hash: block.map(|it| it.hash),
+        block_number: block.map(|it| it.number),
+        block_timestamp: block.map(|it| it.time),
+        transaction_index: block.map(|_| 0),
+        effective_gas_price: Some(inner.effective_gas_price(about.map(|it| it.base_fee))),
+        inner,
     }
-    Some(object)
 }
 
-pub(super) fn receipt(about: &About, block: &Block) -> Option<Value> {
-    let receipt = block.receipt.as_ref()?;
-    let signed = envelope(&receipt.transaction).ok()?;
-    Some(json!({
-        "transactionHash": receipt.hash,
-        "blockNumber": quantity(block.number),
-        "blockHash": block.hash,
-        "transactionIndex": "0x0",
-        "type": quantity(signed.ty()),
-        "from": receipt.from,
-        "to": signed.to(),
-        "contractAddress": receipt.created,
-        "status": quantity(receipt.failure.is_none()),
-        "revertReason": receipt.failure,
-        "gasUsed": quantity(receipt.gas_used),
-        "cumulativeGasUsed": quantity(receipt.gas_used),
-        "effectiveGasPrice": quantity(signed.effective_gas_price(Some(about.base_fee))),
-        "logs": block.events().map(log).collect::<Value>(),
-        "logsBloom": bloom(block),
-    }))
+pub(super) fn receipt(about: &About, block: &Block) -> Option<Receipt> {
+    let (receipt, signed) = (block.receipt.as_ref()?, signed(block)?);
+    let logs = Vec::from_iter(block.events().map(|found| log(found, block.time)));
+    let (status, cumulative_gas_used) = (receipt.failure.is_none().into(), receipt.gas_used);
+    let inner = consensus::Receipt { status, cumulative_gas_used, logs }.with_bloom();
+    let standard = TransactionReceipt {
+        inner: ReceiptEnvelope::from_typed(signed.tx_type(), inner),
+        transaction_hash: receipt.hash,
+        transaction_index: Some(0),
+        block_hash: Some(block.hash),
+        block_number: Some(block.number),
+        gas_used: receipt.gas_used,
+        effective_gas_price: signed.effective_gas_price(Some(about.base_fee)),
+        blob_gas_used: None,
+        blob_gas_price: None,
+        from: receipt.from,
+        to: signed.to(),
+        // Also if the deployment has failed.
+        contract_address: signed.is_create().then(|| receipt.from.create(signed.nonce())),
+    };
+    Some(Receipt { standard, revert_reason: receipt.failure.clone() })
 }
 
-pub(super) fn log(Found { block: (number, hash), transaction, index, event }: Found) -> Value {
-    json!({
-        "address": event.address,
-        "topics": event.topics,
-        "data": event.data,
-        "blockNumber": quantity(number),
-        "blockHash": hash,
-        "transactionHash": transaction,
-        "transactionIndex": "0x0",
-        "logIndex": quantity(index),
-        "removed": false,
-    })
+pub(super) fn log(
+    Found { block: (number, hash), transaction, index, event }: Found,
+    time: u64,
+) -> Log {
+    Log {
+        inner: alloy_primitives::Log::new_unchecked(event.address, event.topics, event.data),
+        block_hash: Some(hash),
+        block_number: Some(number),
+        block_timestamp: Some(time),
+        transaction_hash: Some(transaction),
+        transaction_index: Some(0),
+        log_index: Some(index),
+        removed: false,
+    }
 }
 
-fn bloom(block: &Block) -> Bloom {
-    let mut bloom = Bloom::ZERO;
-    block.events().for_each(|found| bloom.accrue_raw_log(found.event.address, &found.event.topics));
-    bloom
+/// A block has one transaction at most, so all its percentiles are the same.
+pub(super) fn fee_history(about: &About, blocks: &[Block], percentiles: usize) -> FeeHistory {
+    let tip = |block| signed(block)?.effective_tip_per_gas(about.base_fee);
+    let ratio = |block| gas_used(block) as f64 / about.gas_limit as f64;
+    FeeHistory {
+        oldest_block: blocks.first().map_or(0, |it| it.number),
+        base_fee_per_gas: vec![about.base_fee.into(); blocks.len() + 1],
+        gas_used_ratio: blocks.iter().map(ratio).collect(),
+        base_fee_per_blob_gas: vec![1; blocks.len() + 1],
+        blob_gas_used_ratio: vec![0.0; blocks.len()],
+        reward: Some(blocks.iter().map(|it| vec![tip(it).unwrap_or(0); percentiles]).collect()),
+    }
 }

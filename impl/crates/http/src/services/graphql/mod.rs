@@ -44,7 +44,7 @@ pub(super) async fn post(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let (group, schema) = host.group(&id, visitor, Schema::of).await?;
+    let (group, schema) = host.group(&id, visitor, |it| Schema::of(&it.service)).await?;
     let body = group.body(body).await?;
     let token = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let token =
@@ -77,7 +77,7 @@ pub(super) async fn get(
     Path(id): Path<String>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, ApiError> {
-    match (host.group(&id, visitor, Schema::of).await?, upgrade) {
+    match (host.group(&id, visitor, |it| Schema::of(&it.service)).await?, upgrade) {
         (_, Err(_)) => Ok(Html(include_str!("graphiql.html")).into_response()),
         ((group, Schema::Ledger), Ok(upgrade)) => socket::accept(group, upgrade),
         ((_, Schema::Kv), Ok(_)) => {

@@ -1,14 +1,21 @@
 //! The state machine of the service `contract`.
 
+mod queries;
+
+use self::queries::View;
 use super::{
-    About, Account, B256, BYTES_MAX, Block, Data, FORMAT, Refusal,
-    calls::{OfState, Request},
+    B256, BYTES_MAX, Block, Data, FORMAT, Receipt, Refusal,
+    calls::Request,
     chain::{self, Chain, Head},
-    evm::Evm,
+    events,
+    evm::Place,
     genesis::Rules,
+    history::{History, Values},
+    rpc::At,
     signed,
+    upgrade::Upgraded,
 };
-use crate::{genesis::Number, initial::Initial};
+use crate::initial::Initial;
 use alloy_consensus::Transaction;
 use alloy_primitives::keccak256;
 use bytes::Bytes;
@@ -20,11 +27,12 @@ use roadstead_base::{
         StateWrite,
     },
 };
+use roadstead_spec::wire::body::FEATURE_CONTRACTS;
 use serde::Serialize;
 use std::time::{Duration, SystemTime};
 
-/// No way to write [`Request::Time`] is longer.
-const TIME_BYTES_MAX: usize = 16;
+/// No way to write a command of nodes is longer.
+const NODE_COMMAND_BYTES_MAX: usize = 16;
 
 /// See the [module](super).
 #[derive(Debug, Default)]
@@ -32,11 +40,16 @@ pub struct Contracts {
     rules: Rules,
     initial: Initial,
     head: Head,
+    /// The latest block.
+    latest: Place,
+    upgraded: Option<Upgraded>,
+    history: History,
 }
 
 impl Contracts {
-    fn evm<'a>(&'a self, state: &'a dyn StateRead) -> Evm<'a> {
-        Evm { rules: &self.rules, head: self.head, chain: Chain(state) }
+    /// As a command sees the group.
+    fn view<'a>(&'a self, state: &'a dyn StateRead) -> View<'a> {
+        View { machine: self, state, now: self.head.time }
     }
 
     fn send(
@@ -44,48 +57,56 @@ impl Contracts {
         bytes: &Data,
         state: &mut dyn StateWrite,
     ) -> Result<(B256, bool), Stop<Refusal>> {
-        let (receipt, changes) = match self.evm(state).transact(bytes) {
+        let (receipt, changes) = match self.view(state).evm(At::Next)?.transact(bytes) {
             Err(Stop::Refused(used @ Refusal::NonceLow(_))) => {
-                let earlier = Chain(state).find(keccak256(bytes))?.and_then(|block| block.receipt);
+                let earlier =
+                    Chain::latest(state).find(keccak256(bytes))?.and_then(|block| block.receipt);
                 return earlier.map(|it| (it.hash, it.failure.is_none())).ok_or(used.into());
             }
             other => other?,
         };
         let sent = (receipt.hash, receipt.failure.is_none());
-        let Head { number, hash: parent, time } = self.head;
-        let hash = keccak256([&parent[..], &time.to_be_bytes(), &receipt.hash[..]].concat());
-        let block = Block { number: number + 1, hash, parent, time, receipt: Some(receipt) };
-        chain::put_changes(state, &changes);
-        self.head = chain::put_block(state, &block);
+        let changes = chain::changes(state, &changes);
+        self.append(Some(receipt), changes, state)?;
         Ok(sent)
     }
 
-    fn read(
-        &self,
-        request: Result<Request, Refusal>,
-        state: &dyn StateRead,
-    ) -> Result<Bytes, StateMachineError> {
-        let (chain, latest) = (Chain(state), self.head.number);
-        let refuse = |why: Refusal| answer::<()>(Err(why.into()));
-        match request {
-            Ok(Request::About) => {
-                let Rules { chain_id, base_fee, .. } = self.rules;
-                answer(Ok(About { chain_id, gas_limit: self.rules.gas_limit(), base_fee, latest }))
-            }
-            Ok(Request::Block(at)) => answer(Ok(chain.block(at.unwrap_or(latest))?)),
-            Ok(Request::Find(hash)) => answer(Ok(chain.find(hash)?)),
-            Ok(Request::Events(filter)) => answer(chain.events(&filter, latest)),
-            Ok(Request::At(Some(at), _)) if at != latest => refuse(Refusal::NotLatest(latest)),
-            Ok(Request::At(_, question)) => match question {
-                OfState::Account(address) => answer(Ok(chain.account(address)?)),
-                OfState::Code(address) => answer(Ok(chain.code(chain.account(address)?.code)?)),
-                OfState::Storage(address, slot) => answer(Ok(chain.word(address, slot)?)),
-                OfState::Call(message) => answer(self.evm(state).call(&message)),
-                OfState::Estimate(message) => answer(self.evm(state).estimate(&message)),
-            },
-            Ok(Request::Time(_) | Request::Send(_)) => refuse(Refusal::Malformed),
-            Err(why) => refuse(why),
+    fn append(
+        &mut self,
+        receipt: Option<Receipt>,
+        changes: Values,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), StateMachineError> {
+        let Head { number, hash: parent, time } = self.head;
+        let transaction = receipt.as_ref().map_or(&[][..], |it| &it.hash[..]);
+        let hash = keccak256([&parent[..], &time.to_be_bytes(), transaction].concat());
+        let block = Block { number: number + 1, hash, parent, time, receipt };
+        if self.upgraded.is_some() {
+            self.history.record(state, (block.number, time), &changes)?;
+            events::index(state, &block);
         }
+        chain::put_values(state, changes);
+        (self.head, self.latest) = (chain::put_block(state, &block), Place::of(&block));
+        Ok(())
+    }
+
+    fn blocks_due(&self, now: u64) -> u64 {
+        let age = now.saturating_sub(self.latest.time);
+        self.upgraded.map_or(0, |it| it.blocks_due(self.head.number, age))
+    }
+
+    fn seal(&mut self, state: &mut dyn StateWrite) -> Result<u64, StateMachineError> {
+        let due = self.blocks_due(self.head.time);
+        if let Some(upgraded) = self.upgraded.as_mut().filter(|_| due > 0) {
+            upgraded.note_empty(self.head.number, due, state);
+        }
+        (0..due).try_for_each(|_| self.append(None, Values::new(), state))?;
+        Ok(self.head.number)
+    }
+
+    /// Whether [`Request::Upgrade`] has something left to do.
+    fn upgrades(&self) -> bool {
+        self.upgraded.is_none_or(|it| it.indexed_from > 0)
     }
 }
 
@@ -93,13 +114,7 @@ impl StateMachine for Contracts {
     fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
         self.rules = Rules::parse(genesis.text)?;
         self.initial = Initial::default();
-        for (&address, &Number(balance)) in &self.rules.balances {
-            chain::put_account(
-                &mut self.initial,
-                address,
-                Account { balance, ..Account::default() },
-            );
-        }
+        self.rules.put_accounts(&mut self.initial);
         let (hash, time) = (genesis.id().into(), self.rules.timestamp);
         let first = Block { number: 0, hash, parent: B256::ZERO, time, receipt: None };
         chain::put_block(&mut self.initial, &first);
@@ -108,7 +123,10 @@ impl StateMachine for Contracts {
 
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         self.initial.open(state)?;
-        self.head = Chain(self.initial.or(state)).head()?;
+        let chain = Chain::latest(self.initial.or(state));
+        self.head = chain.head()?;
+        self.latest = chain.block(self.head.number)?.as_ref().map(Place::of).unwrap_or_default();
+        (self.upgraded, self.history) = (Upgraded::load(state)?, History::load(state)?);
         Ok(())
     }
 
@@ -117,7 +135,15 @@ impl StateMachine for Contracts {
     }
 
     fn is_for_nodes(&self) -> Predicate {
-        |bytes| bytes.len() <= TIME_BYTES_MAX && matches!(request(bytes), Ok(Request::Time(_)))
+        |bytes| matches!(short(bytes), Some(Request::Time(_) | Request::Upgrade | Request::Seal))
+    }
+
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        |bytes| if matches!(short(bytes), Some(Request::Upgrade)) { FEATURE_CONTRACTS } else { 0 }
+    }
+
+    fn clock(&self) -> Option<fn() -> Bytes> {
+        Some(|| encode(FORMAT, &Request::Time(now())))
     }
 
     fn apply(
@@ -133,9 +159,15 @@ impl StateMachine for Contracts {
                 Ok(Request::Time(now)) => {
                     self.head.time = self.head.time.max(now);
                     chain::put_head(state, self.head);
+                    self.history.forget(state, self.head.time);
                     Bytes::new()
                 }
-                other if command.awaited => self.read(other, state)?,
+                Ok(Request::Upgrade) => {
+                    self.upgraded = Some(Upgraded::step(self.upgraded, self.head.number, state)?);
+                    answer(Ok(()))?
+                }
+                Ok(Request::Seal) if self.upgraded.is_some() => answer(Ok(self.seal(state)?))?,
+                other if command.awaited => self.view(state).read(other)?,
                 _ => Bytes::new(),
             });
         }
@@ -143,17 +175,34 @@ impl StateMachine for Contracts {
     }
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
-        self.read(request(query), self.initial.or(state))
+        let mut view = self.view(self.initial.or(state));
+        if self.upgraded.is_some() {
+            view.now = view.now.max(now());
+        }
+        match request(query) {
+            Ok(Request::Rpc(query)) => view.rpc(query),
+            other => view.read(other),
+        }
     }
 
     fn waits_for_time(&self) -> bool {
-        true
+        self.upgrades() || self.history.expiry().is_some()
     }
 
-    #[expect(clippy::disallowed_methods, reason = "contracts ask for the date; it never goes back")]
+    fn has_background_work(&self) -> bool {
+        self.upgraded.is_some() && self.upgrades()
+    }
+
     fn time_passed(&mut self, _: Duration) -> Vec<Bytes> {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        Vec::from_iter((now > self.head.time).then(|| encode(FORMAT, &Request::Time(now))))
+        let now = now();
+        let needs_time = match self.upgraded {
+            // A member of release 0.2 puts no time before its clients' transactions.
+            None => now > self.head.time,
+            Some(_) => self.history.expiry().is_some_and(|at| at <= now),
+        };
+        let due =
+            [needs_time.then_some(Request::Time(now)), self.upgrades().then_some(Request::Upgrade)];
+        due.iter().flatten().map(|command| encode(FORMAT, command)).collect()
     }
 
     fn is_slow(&self) -> bool {
@@ -168,9 +217,21 @@ impl StateMachine for Contracts {
                 let what = signed.to().map_or("deploy".to_owned(), |to| format!("send to {to}"));
                 Some(format!("{what}, nonce {}, hash {}", signed.nonce(), signed.tx_hash()))
             }
+            Request::Upgrade => Some("upgrade".to_owned()),
+            Request::Seal => Some("empty blocks".to_owned()),
             _ => Some("read".to_owned()),
         }
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "contracts ask for the date; it never goes back")]
+fn now() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+/// For the event loop, which must not decode transactions.
+fn short(bytes: &[u8]) -> Option<Request> {
+    (bytes.len() <= NODE_COMMAND_BYTES_MAX).then(|| decode(FORMAT, bytes))?
 }
 
 fn request(bytes: &[u8]) -> Result<Request, Refusal> {

@@ -1,0 +1,59 @@
+//! What a node keeps in memory for the clients of each contract group. None of it is replicated.
+
+use super::{filters::Filters, lock, pool::Pool};
+use roadstead_base::{
+    flow::{Account, AtomicQuota},
+    memory::ETH_KEPT_BYTES_MAX,
+};
+use roadstead_spec::GroupId;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, atomic::AtomicBool},
+    time::Duration,
+};
+use tokio::{sync::Semaphore, time::Instant};
+
+/// Filters and subscriptions of one group on one node.
+pub(super) const FEEDS_MAX: usize = 1_024;
+/// WebSockets of all groups. Their buffers leave half of the interfaces' memory to other requests.
+pub(super) const ETH_SOCKETS_MAX: usize = 250;
+/// Time between two searches for what has expired.
+const SWEEP: Duration = Duration::from_secs(10);
+
+pub(in crate::services) struct Chains {
+    /// By incarnation too: the blocks of a new group have nothing to do with an old filter.
+    all: Mutex<BTreeMap<(GroupId, String), Arc<Chain>>>,
+    swept: Mutex<Instant>,
+    memory: AtomicQuota,
+    pub(super) sockets: Arc<Semaphore>,
+}
+
+pub(super) struct Chain {
+    pub(super) memory: Account,
+    pub(super) feeds: Arc<Semaphore>,
+    pub(super) filters: Filters,
+    pub(super) pool: Pool,
+    /// Whether the group is known to be upgraded.
+    pub(super) is_upgraded: AtomicBool,
+}
+
+impl Chains {
+    pub(in crate::services) fn new() -> Self {
+        let memory = AtomicQuota::new(ETH_KEPT_BYTES_MAX);
+        let sockets = Arc::new(Semaphore::new(ETH_SOCKETS_MAX));
+        Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), memory, sockets }
+    }
+
+    pub(super) fn get(&self, group: GroupId, incarnation: String) -> Arc<Chain> {
+        let (mut all, mut swept) = (lock(&self.all), lock(&self.swept));
+        if swept.elapsed() >= SWEEP {
+            *swept = Instant::now();
+            all.retain(|_, chain| chain.filters.expire(*swept) > 0 || Arc::strong_count(chain) > 1);
+        }
+        Arc::clone(all.entry((group, incarnation)).or_insert_with(|| {
+            let (filters, pool, is_upgraded) = Default::default();
+            let (memory, feeds) = (self.memory.account(), Arc::new(Semaphore::new(FEEDS_MAX)));
+            Arc::new(Chain { memory, feeds, filters, pool, is_upgraded })
+        }))
+    }
+}

@@ -1,0 +1,94 @@
+//! A WebSocket that ends when its client is silent or does not read, and when the node stops.
+
+use super::group::Group;
+use axum::{
+    extract::{
+        WebSocketUpgrade,
+        ws::{CloseFrame, Message, Utf8Bytes, WebSocket},
+    },
+    response::Response,
+};
+use std::sync::Arc;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
+
+/// The code and the reason with which a connection is closed.
+pub(super) type Closed = (u16, &'static str);
+
+pub(super) struct Socket {
+    /// Holds the memory of the socket's buffers.
+    pub(super) group: Group,
+    socket: WebSocket,
+    pings: Interval,
+    /// Pings since the client's last message.
+    unanswered: u8,
+}
+
+/// Runs `serve` on the thread of these interfaces.
+pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
+    group: Group,
+    upgrade: WebSocketUpgrade,
+    message_bytes_max: usize,
+    serve: impl FnOnce(Socket) -> F + Send + 'static,
+) -> Result<Response, crate::error::ApiError> {
+    group.spend(2 * message_bytes_max)?;
+    let upgrade = upgrade
+        .read_buffer_size(4096)
+        .max_frame_size(message_bytes_max)
+        .max_message_size(message_bytes_max);
+    Ok(upgrade.on_upgrade(|socket| async {
+        let (host, period) = (Arc::clone(&group.host), group.host.read_timeout);
+        let serving = async move {
+            let mut pings = interval_at(Instant::now() + period, period);
+            pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            serve(Socket { group, socket, pings, unanswered: 0 }).await;
+        };
+        let _ = host.aside(serving).await;
+    }))
+}
+
+impl Socket {
+    /// The client's next message. It may be cancelled.
+    pub(super) async fn next(&mut self) -> Result<Utf8Bytes, Closed> {
+        loop {
+            tokio::select! {
+                message = self.socket.recv() => {
+                    self.unanswered = 0;
+                    match message {
+                        Some(Ok(Message::Text(text))) => return Ok(text),
+                        // As web3.py sends them.
+                        Some(Ok(Message::Binary(bytes))) => {
+                            return bytes.try_into().map_err(|_| (1007, "send UTF-8"));
+                        }
+                        Some(Ok(_)) => {}
+                        Some(Err(_)) => return Err((1009, "a message is too large or malformed")),
+                        None => return Err((1000, "")),
+                    }
+                }
+                _ = self.pings.tick() => {
+                    self.unanswered += 1;
+                    if self.unanswered > 3 {
+                        return Err((4408, "no sign of life"));
+                    }
+                    self.write(Message::Ping(Default::default())).await?;
+                }
+                _ = self.group.visitor.leaving.changed() => {
+                    return Err((1001, "the node is shutting down"));
+                }
+            }
+        }
+    }
+
+    pub(super) async fn send(&mut self, text: String) -> Result<(), Closed> {
+        let _held = self.group.hold(text.len()).map_err(|_| (1013, "busy; try again"))?;
+        self.write(Message::text(text)).await
+    }
+
+    pub(super) async fn close(mut self, (code, reason): Closed) {
+        let _ = self.write(Message::Close(Some(CloseFrame { code, reason: reason.into() }))).await;
+    }
+
+    async fn write(&mut self, message: Message) -> Result<(), Closed> {
+        let sent = timeout(self.group.host.read_timeout, self.socket.send(message)).await;
+        sent.ok().and_then(Result::ok).ok_or((1008, "the client does not read"))
+    }
+}
