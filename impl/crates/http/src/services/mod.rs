@@ -12,6 +12,7 @@ mod eth;
 #[cfg(feature = "graphql")]
 mod graphql;
 mod group;
+#[cfg(any(feature = "evm", feature = "graphql"))]
 mod socket;
 
 use self::group::Group;
