@@ -252,6 +252,13 @@ PARTS = {
             ),
         ),
         Step(
+            "ethereum",
+            "Hardhat, Foundry, viem, ethers and web3.py get the same outcomes as on anvil",
+            f"ROADSTEAD=$PWD/{DEBUG}/roadstead conformance/ethereum/run",
+            15,
+            BUILT,
+        ),
+        Step(
             "console",
             "a browser shows 1,000 groups, the one with load, and a node that is killed",
             f"ROADSTEAD=$PWD/{DEBUG}/roadstead conformance/console/run",

@@ -1,4 +1,4 @@
-// For .ci/lint-console, which copies the page's scripts to files/ and the test's to test/.
+// For .ci/lint-console, which copies the page's scripts to files/, the test's to test/, and conformance/ethereum.
 import js from "@eslint/js";
 import globals from "globals";
 
@@ -15,4 +15,5 @@ export default [
   },
   // Some of the test's functions run in the page.
   { files: ["test/*.mjs"], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
+  { files: ["ethereum/**/*.{js,mjs}"], languageOptions: { globals: globals.node } },
 ];
