@@ -80,6 +80,7 @@ fn every_method_answers() {
         ),
         ("eth_getLogs", json!([{"topics": [[word(5), null]]}]), "/result/0/data", word(25)),
         ("eth_getLogs", json!([{"topics": [null, null, null, null]}]), "/result", json!([])),
+        ("eth_getLogs", json!([{"fromBlock": "0x3"}]), "/result", json!([])),
         ("eth_subscribe", json!(["newHeads"]), "/error/code", json!(-32601)),
         ("eth_getBalance", json!(["0x12"]), "/error/code", json!(-32602)),
         ("eth_call", json!(5), "/error/code", json!(-32602)),

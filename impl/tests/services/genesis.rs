@@ -71,6 +71,7 @@ fn a_group_is_added_only_with_a_genesis_that_its_service_takes() {
         ("contract", contract::genesis().replace("osaka", "london"), "cancun"),
         ("contract", format!("gas_limit = 30000000\n{}", contract::genesis()), "gas_limit is"),
         ("contract", with_contract("code = \"0xzz\""), "not hexadecimal"),
+        ("contract", with_contract("code = \"00\"\nstorage = { 1 = \"0010\" }"), "0x and a word"),
         ("contract", with_contract("code = \"00\"\nstorage = { 1 = 5, 0x01 = 6 }"), "named twice"),
     ] {
         says(add(service, genesis).unwrap_err(), why);

@@ -39,7 +39,30 @@ struct Contract {
     #[serde(deserialize_with = "code")]
     code: Data,
     #[serde(default, deserialize_with = "distinct")]
-    storage: BTreeMap<U256, Number<U256>>,
+    storage: BTreeMap<Word, Word>,
+}
+
+/// Decimal, or hexadecimal behind `0x`. Leading zeros look like a word that has lost its `0x`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Word(U256);
+
+impl FromStr for Word {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_unclear = matches!(text.as_bytes(), [] | [b'0', b'0'..=b'9', ..]);
+        text.parse()
+            .ok()
+            .filter(|_| !is_unclear)
+            .map(Self)
+            .ok_or("write a number, or 0x and a word")
+    }
+}
+
+impl<'de> Deserialize<'de> for Word {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Number::<String>::deserialize(from)?.0.parse().map_err(D::Error::custom)
+    }
 }
 
 /// A table in which no key has two spellings.
@@ -101,7 +124,7 @@ impl Rules {
             (account.nonce, account.code) = (1, chain::put_code(state, code.clone().into()));
             chain::put_values(
                 state,
-                storage.iter().map(|(slot, it)| chain::word(address, *slot, it.0)),
+                storage.iter().map(|(slot, it)| chain::word(address, slot.0, it.0)),
             );
         }
         chain::put_values(

@@ -53,8 +53,8 @@ pub enum Refusal {
     },
     /// The block does not exist, or its state is no longer kept; this is the latest.
     #[error(
-        "historical state is not available: only that of recent blocks is kept, through {0}; \
-         ask for \"latest\""
+        "historical state is not available: the latest block is {0}, and only recent ones keep \
+         theirs, from when all members run release 0.3; ask for \"latest\""
     )]
     NotLatest(u64),
     /// There is too much to read or to answer; through this block there is not.

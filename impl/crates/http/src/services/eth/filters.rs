@@ -76,7 +76,8 @@ impl Session {
 
     pub(super) async fn logs(&mut self, filter: Filter) -> Result<Vec<Json>, Error> {
         let latest = self.latest().await?;
-        if filter.from.unwrap_or(latest) > filter.to.unwrap_or(latest) {
+        // "From the next block on" is how clients poll, and finds nothing yet.
+        if filter.from.unwrap_or(latest) > filter.to.unwrap_or(latest + 1) {
             return Err(Error::invalid("invalid block range params"));
         } else if filter.to > Some(latest) {
             return Err(Error::invalid("block range extends beyond current head block"));

@@ -49,8 +49,11 @@ impl<'a> View<'a> {
     pub(super) fn evm(self, at: At) -> Result<Evm<'a>, Stop<Refusal>> {
         let Contracts { rules, head, latest, .. } = self.machine;
         let place = match at {
-            At::Next => Place { number: head.number + 1, time: self.now, parent: head.hash },
-            At::Latest => *latest,
+            // Without empty blocks the latest one's time would stand still.
+            At::Latest if self.machine.upgraded.is_some() => *latest,
+            At::Latest | At::Next => {
+                Place { number: head.number + 1, time: self.now, parent: head.hash }
+            }
             At::Number(number) => Place::of(&self.block(number)?),
         };
         Ok(Evm { rules, place, chain: self.chain(at.state())? })
