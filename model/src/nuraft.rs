@@ -1,7 +1,8 @@
 //! The model of a learner beside three NuRaft servers, on production's `spec::nuraft`.
 //!
 //! The servers are abstract, and have NuRaft's flaw: a leader commits whatever a majority holds,
-//! also entries of earlier terms. Any leader, deposed or not, sends the learner any part of its log.
+//! also entries of earlier terms. Any leader, deposed or not, sends the learner any part of its
+//! log.
 
 use crate::{
     Invariant, Model, Moved, Seen, Sometimes,

@@ -187,8 +187,8 @@ impl Position {
     }
 
     /// Whether the group has all that NuRaft has acknowledged, if NuRaft's log ended at `last` once
-    /// its writers had stopped. The learner cannot know that index: it may have been cut off. Entries
-    /// behind it are no commands, but those of elections while the servers stopped.
+    /// its writers had stopped. The learner cannot know that index: it may have been cut off.
+    /// Entries behind it are no commands, but those of elections while the servers stopped.
     pub fn may_take_over(&self, heard: &Heard, last: Index) -> Result<(), NotLevel> {
         let (applied, wanted) = (self.applied.index, last.max(heard.commit));
         if self.needs_snapshot || applied == Index(0) {

@@ -164,8 +164,8 @@ pub fn is_message(bytes: &[u8]) -> bool {
     bytes.starts_with(PREFIX)
 }
 
-/// Whether a command may be a [`Begin`], or another message that only nodes send. Its number has more
-/// than one encoding, so all that is not plainly something else counts.
+/// Whether a command may be a [`Begin`], or another message that only nodes send. Its number has
+/// more than one encoding, so all that is not plainly something else counts.
 pub fn is_begin(bytes: &[u8]) -> bool {
     bytes.strip_prefix(PREFIX).is_some_and(|rest| !matches!(rest.first(), Some(1 | 2)))
 }

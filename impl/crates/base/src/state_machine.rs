@@ -216,9 +216,9 @@ pub trait StateMachine: Send + 'static {
         |_| 0
     }
 
-    /// For the built-in services: makes a command that has the time. A member that takes a write into
-    /// the log puts it first, unless it is the same as the last. So an idle group needs no entries to
-    /// keep its time.
+    /// For the built-in services: makes a command that has the time. A member that takes a write
+    /// into the log puts it first, unless it is the same as the last. So an idle group needs no
+    /// entries to keep its time.
     #[doc(hidden)]
     fn clock(&self) -> Option<fn() -> Bytes> {
         None

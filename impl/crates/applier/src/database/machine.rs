@@ -163,8 +163,8 @@ impl DatabaseMachine {
 
     fn restore(&mut self, image: &dyn StateRead) -> Result<(), DatabaseError> {
         self.commands = image::commands(image)?.ok_or("the data is not that of a database")?;
-        // A NuRaft snapshot may begin in the batch of earlier commands. Their records do not matter:
-        // after a crash the log leads to this restore again.
+        // A NuRaft snapshot may begin in the batch of earlier commands. Their records do not
+        // matter: after a crash the log leads to this restore again.
         if std::mem::take(&mut self.is_in_transaction) {
             self.database.commit(&[])?;
         }

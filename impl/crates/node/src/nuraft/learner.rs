@@ -254,8 +254,8 @@ impl Learner {
     async fn take_over(&mut self, last: Index, running: Option<NodeId>) -> Result<(), NuRaftError> {
         if let Some(server) = running {
             return Err(NuRaftError::Refused(format!(
-                "NuRaft's server {server} still runs, and may take writes; stop all of them first. If \
-                 its machine is off, restart this node"
+                "NuRaft's server {server} still runs, and may take writes; stop all of them \
+                 first. If its machine is off, restart this node"
             )));
         }
         // Another node may have followed, or taken over.

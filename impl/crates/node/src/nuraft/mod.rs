@@ -1,5 +1,5 @@
-//! Moves a running NuRaft cluster into a group. The node joins that cluster as a learner, and copies
-//! what it commits; once NuRaft has stopped, the group takes over. The guide is
+//! Moves a running NuRaft cluster into a group. The node joins that cluster as a learner, and
+//! copies what it commits; once NuRaft has stopped, the group takes over. The guide is
 //! `docs/use/from-nuraft.md`.
 
 mod copy;
@@ -17,8 +17,8 @@ use roadstead_spec::{GroupId, Index, NodeId};
 use std::{collections::BTreeMap, fmt};
 
 /// Translates what NuRaft's state machine gets into what the group's
-/// [`Database`](roadstead_applier::database::Database) gets. Calls come on a thread of their own, and
-/// may be repeated. An error or a panic is shown as the problem in the [`NuRaftStatus`].
+/// [`Database`](roadstead_applier::database::Database) gets. Calls come on a thread of their own,
+/// and may be repeated. An error or a panic is shown as the problem in the [`NuRaftStatus`].
 pub trait Adapter: Send + 'static {
     /// The command for the committed entry of this index. Default: its bytes.
     fn command(&mut self, index: u64, data: Bytes) -> Result<Bytes, DatabaseError> {
@@ -26,9 +26,9 @@ pub trait Adapter: Send + 'static {
         Ok(data)
     }
 
-    /// NuRaft's `save_logical_snp_obj`: appends to the stream that `Database::restore` will read, and
-    /// returns the id of the next object. Object 0 begins a snapshot, also after one that broke off.
-    /// Default: the objects' bytes, in the order of their ids.
+    /// NuRaft's `save_logical_snp_obj`: appends to the stream that `Database::restore` will read,
+    /// and returns the id of the next object. Object 0 begins a snapshot, also after one that broke
+    /// off. Default: the objects' bytes, in the order of their ids.
     fn object(&mut self, object: &Object<'_>, stream: &mut Vec<u8>) -> Result<u64, DatabaseError> {
         stream.extend_from_slice(object.data);
         Ok(object.id + 1)

@@ -25,7 +25,8 @@ use roadstead_base::call::Stop;
 const REASON_MAX: usize = 256;
 /// Gas that must be left for a write to storage, beyond its cost. Source: EIP-2200.
 const STIPEND: u64 = 2_300;
-/// What a signed transaction has at most beside its data, and for each account and slot that it lists.
+/// What a signed transaction has at most beside its data, and for each account and slot that it
+/// lists.
 const SIGNED_BYTES: usize = 200;
 const LISTED_BYTES: usize = 33;
 

@@ -1,5 +1,5 @@
-//! What release 0.2 lacks: recent states, the index of events, empty blocks and the CREATE2 deployer.
-//! One entry of the log turns them on, so all before it is executed and stored as it was.
+//! What release 0.2 lacks: recent states, the index of events, empty blocks and the CREATE2
+//! deployer. One entry of the log turns them on, so all before it is executed and stored as it was.
 
 use super::{
     Account, Address, FORMAT,
@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 const KEY: &[u8] = b"r";
 
-/// Arachnid's deterministic deployment proxy (public domain), where Foundry expects it. Other chains
-/// get it by a transaction without a chain id, which anybody could replay here from elsewhere.
+/// Arachnid's deterministic deployment proxy (public domain), where Foundry expects it. Other
+/// chains get it by a transaction without a chain id, which anybody could replay here from
+/// elsewhere.
 const DEPLOYER: Address = address!("4e59b44847b379578588920cA78FbF26c0B4956C");
 const DEPLOYER_CODE: &[u8] = &hex!(
     "7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffe0"

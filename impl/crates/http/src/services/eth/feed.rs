@@ -1,5 +1,6 @@
-//! A filter or subscription is only the first block that its client has not got. Blocks are final and
-//! are never deleted: so each change comes once and in order, and a slow client costs no memory.
+//! A filter or subscription is only the first block that its client has not got. Blocks are final
+//! and are never deleted: so each change comes once and in order, and a slow client costs no
+//! memory.
 
 use super::{
     chains::FEEDS_MAX,

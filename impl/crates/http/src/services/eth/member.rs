@@ -38,8 +38,8 @@ impl Member {
         self.handle.follow(self.id).await
     }
 
-    /// The answer, and its bytes. Most tools do not try again, and every command may be repeated: so
-    /// this does, for twice the timeout.
+    /// The answer, and its bytes. Most tools do not try again, and every command may be repeated:
+    /// so this does, for twice the timeout.
     pub(super) async fn call<T: DeserializeOwned>(
         &mut self,
         call: Call<T, Refusal>,

@@ -1,5 +1,5 @@
-//! Blocks, transactions, receipts and logs as Ethereum's clients expect them. There is no trie of the
-//! state, so its root is 0.
+//! Blocks, transactions, receipts and logs as Ethereum's clients expect them. There is no trie of
+//! the state, so its root is 0.
 
 use alloy_consensus::{
     self as consensus, EMPTY_ROOT_HASH, ReceiptEnvelope, Transaction as _, TxEnvelope,

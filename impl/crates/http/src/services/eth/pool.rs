@@ -82,7 +82,8 @@ impl Pool {
         senders
     }
 
-    /// Sends a sender's transaction with this nonce, if it waits. Says whether it has left the pool.
+    /// Sends a sender's transaction with this nonce, if it waits. Says whether it has left the
+    /// pool.
     async fn send(&self, mut member: Member, key @ (sender, _): (Address, u64)) -> bool {
         let (bytes, hash) = {
             let waiting = &mut lock(&self.0).waiting;
