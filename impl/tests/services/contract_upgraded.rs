@@ -56,7 +56,8 @@ fn an_upgrade_keeps_the_blocks_and_indexes_them() {
     let before = chain.harness.items().unwrap();
     chain.call(rpc::upgrade()).unwrap();
     let after = chain.harness.items().unwrap();
-    assert!(before.iter().all(|item| after.contains(item)));
+    let changed = Vec::from_iter(before.iter().filter(|it| !after.contains(it)).map(|it| it.0[0]));
+    assert_eq!(changed, b"n", "only the head, which keeps release 0.2 out");
     chain.send(deploy_token());
     chain.send(give(1));
     assert_eq!([1, 2, 3].map(|at| chain.nonce_at(at)), [None, Some(2), Some(3)]);
@@ -68,7 +69,7 @@ fn an_upgrade_keeps_the_blocks_and_indexes_them() {
     let stored = keccak256(encode(0, &chain.harness.items().unwrap()));
     assert_eq!(
         stored,
-        b256!("96f0e3eaf2d61681314f7728c08a90c4a1b20c000f564ee0fa7da110b53b2b6a"),
+        b256!("1169a8e1b2e763d346d66f409189e60ca49f6500229d698d9ed81107db4417a3"),
         "the stored format has changed"
     );
     let (machine, upgrade) = (Contracts::default(), rpc::upgrade().bytes);

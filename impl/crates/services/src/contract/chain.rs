@@ -2,19 +2,19 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `n` | the latest block, and the time |
+//! | `n` | the latest block and the time; behind them, what an [upgraded](super::upgrade) group has |
 //! | `b` number | a block |
 //! | `h` hash of a block or transaction | the block's number |
 //! | `a` address | an account |
 //! | `c` hash | code |
 //! | `s` address, slot | a word that is not 0 |
-//! | `r` | that the group is [upgraded](super::upgrade); only then it has the next two |
 //! | `u` number | the values that a recent block has [replaced](super::history) |
 //! | `e` address, number | nothing: that block has [events](super::events) of that address |
 
 use super::{
     Account, Address, B256, Block, Data, FORMAT, U256,
     history::{History, Values},
+    upgrade::Upgraded,
 };
 use alloy_primitives::keccak256;
 use bytes::Bytes;
@@ -25,7 +25,7 @@ use revm::{
     state::{AccountInfo, Bytecode, EvmState},
 };
 use roadstead_base::{
-    call::{encode, load, stored},
+    call::{decode, encode, load, stored},
     state_machine::{StateMachineError, StateRead, StateWrite},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -42,6 +42,9 @@ pub(super) struct Head {
     pub(super) number: u64,
     pub(super) hash: B256,
     pub(super) time: u64,
+    /// Stored behind the rest. Release 0.2 cannot read the record then, and does not open the group.
+    #[serde(skip)]
+    pub(super) upgraded: Option<Upgraded>,
 }
 
 #[derive(Clone, Copy)]
@@ -57,7 +60,11 @@ impl<'a> Chain<'a> {
     }
 
     pub(super) fn head(self) -> Result<Head, StateMachineError> {
-        self.value(HEAD)
+        let Some(value) = self.state.get(HEAD)? else { return Ok(Head::default()) };
+        match decode::<(Head, Upgraded)>(FORMAT, &value) {
+            Some((head, upgraded)) => Ok(Head { upgraded: Some(upgraded), ..head }),
+            None => stored(FORMAT, &value),
+        }
     }
 
     pub(super) fn block(self, number: u64) -> Result<Option<Block>, StateMachineError> {
@@ -159,16 +166,20 @@ impl Database for Reader<'_> {
 }
 
 pub(super) fn put_head(state: &mut dyn StateWrite, head: Head) {
-    state.put(HEAD.into(), encode(FORMAT, &head));
+    let value = match head.upgraded {
+        Some(upgraded) => encode(FORMAT, &(head, upgraded)),
+        None => encode(FORMAT, &head),
+    };
+    state.put(HEAD.into(), value);
 }
 
 /// Appends a block.
-pub(super) fn put_block(state: &mut dyn StateWrite, block: &Block) -> Head {
+pub(super) fn put_block(state: &mut dyn StateWrite, before: Head, block: &Block) -> Head {
     state.put(block_key(block.number), encode(FORMAT, block));
     for hash in block.receipt.iter().map(|it| it.hash).chain([block.hash]) {
         state.put(key(b'h', hash), encode(FORMAT, &block.number));
     }
-    let head = Head { number: block.number, hash: block.hash, time: block.time };
+    let head = Head { number: block.number, hash: block.hash, time: block.time, ..before };
     put_head(state, head);
     head
 }

@@ -2,18 +2,13 @@
 //! deployer. One entry of the log turns them on, so all before it is executed and stored as it was.
 
 use super::{
-    Account, Address, FORMAT,
+    Account, Address,
     chain::{self, Chain},
     events,
 };
 use alloy_primitives::{address, hex};
-use roadstead_base::{
-    call::{encode, load},
-    state_machine::{StateMachineError, StateRead, StateWrite},
-};
+use roadstead_base::state_machine::{StateMachineError, StateWrite};
 use serde::{Deserialize, Serialize};
-
-const KEY: &[u8] = b"r";
 
 /// Arachnid's deterministic deployment proxy (public domain), where Foundry expects it. Other
 /// chains get it by a transaction without a chain id, which anybody could replay here from
@@ -29,7 +24,7 @@ const CONFIRMATIONS: u64 = 32;
 /// Seconds between later ones. Source: Ethereum's slots.
 pub(super) const SLOT_SECONDS: u64 = 12;
 
-/// Stored from that entry on.
+/// Stored with the head, from that entry on.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Upgraded {
     /// The index of events has the blocks from this one on.
@@ -39,10 +34,6 @@ pub(super) struct Upgraded {
 }
 
 impl Upgraded {
-    pub(super) fn load(state: &dyn StateRead) -> Result<Option<Self>, StateMachineError> {
-        load(FORMAT, state, KEY)
-    }
-
     /// Upgrades the group if `before` is `None`, and indexes some earlier blocks.
     pub(super) fn step(
         before: Option<Self>,
@@ -59,7 +50,6 @@ impl Upgraded {
         }
         let mut now = before.unwrap_or(Self { indexed_from: latest + 1, empty: (0, 0) });
         now.indexed_from = events::backfill(state, now.indexed_from)?;
-        state.put(KEY.into(), encode(FORMAT, &now));
         Ok(now)
     }
 
@@ -80,8 +70,7 @@ impl Upgraded {
     }
 
     /// Notes that so many empty blocks are added behind the latest.
-    pub(super) fn note_empty(&mut self, latest: u64, count: u64, state: &mut dyn StateWrite) {
+    pub(super) fn note_empty(&mut self, latest: u64, count: u64) {
         self.empty = (self.last_transaction(latest), latest + count);
-        state.put(KEY.into(), encode(FORMAT, self));
     }
 }

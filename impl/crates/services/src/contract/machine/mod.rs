@@ -42,7 +42,6 @@ pub struct Contracts {
     head: Head,
     /// The latest block.
     latest: Place,
-    upgraded: Option<Upgraded>,
     history: History,
 }
 
@@ -77,28 +76,28 @@ impl Contracts {
         changes: Values,
         state: &mut dyn StateWrite,
     ) -> Result<(), StateMachineError> {
-        let Head { number, hash: parent, time } = self.head;
+        let Head { number, hash: parent, time, .. } = self.head;
         let transaction = receipt.as_ref().map_or(&[][..], |it| &it.hash[..]);
         let hash = keccak256([&parent[..], &time.to_be_bytes(), transaction].concat());
         let block = Block { number: number + 1, hash, parent, time, receipt };
-        if self.upgraded.is_some() {
+        if self.head.upgraded.is_some() {
             self.history.record(state, (block.number, time), &changes)?;
             events::index(state, &block);
         }
         chain::put_values(state, changes);
-        (self.head, self.latest) = (chain::put_block(state, &block), Place::of(&block));
+        (self.head, self.latest) = (chain::put_block(state, self.head, &block), Place::of(&block));
         Ok(())
     }
 
     fn blocks_due(&self, now: u64) -> u64 {
         let age = now.saturating_sub(self.latest.time);
-        self.upgraded.map_or(0, |it| it.blocks_due(self.head.number, age))
+        self.head.upgraded.map_or(0, |it| it.blocks_due(self.head.number, age))
     }
 
     fn seal(&mut self, state: &mut dyn StateWrite) -> Result<u64, StateMachineError> {
         let due = self.blocks_due(self.head.time);
-        if let Some(upgraded) = self.upgraded.as_mut().filter(|_| due > 0) {
-            upgraded.note_empty(self.head.number, due, state);
+        if let Some(upgraded) = self.head.upgraded.as_mut().filter(|_| due > 0) {
+            upgraded.note_empty(self.head.number, due);
         }
         (0..due).try_for_each(|_| self.append(None, Values::new(), state))?;
         Ok(self.head.number)
@@ -106,7 +105,7 @@ impl Contracts {
 
     /// Whether [`Request::Upgrade`] has something left to do.
     fn upgrades(&self) -> bool {
-        self.upgraded.is_none_or(|it| it.indexed_from > 0)
+        self.head.upgraded.is_none_or(|it| it.indexed_from > 0)
     }
 }
 
@@ -117,7 +116,7 @@ impl StateMachine for Contracts {
         self.rules.put_accounts(&mut self.initial);
         let (hash, time) = (genesis.id().into(), self.rules.timestamp);
         let first = Block { number: 0, hash, parent: B256::ZERO, time, receipt: None };
-        chain::put_block(&mut self.initial, &first);
+        chain::put_block(&mut self.initial, Head::default(), &first);
         Ok(())
     }
 
@@ -126,7 +125,7 @@ impl StateMachine for Contracts {
         let chain = Chain::latest(self.initial.or(state));
         self.head = chain.head()?;
         self.latest = chain.block(self.head.number)?.as_ref().map(Place::of).unwrap_or_default();
-        (self.upgraded, self.history) = (Upgraded::load(state)?, History::load(state)?);
+        self.history = History::load(state)?;
         Ok(())
     }
 
@@ -163,10 +162,12 @@ impl StateMachine for Contracts {
                     Bytes::new()
                 }
                 Ok(Request::Upgrade) => {
-                    self.upgraded = Some(Upgraded::step(self.upgraded, self.head.number, state)?);
+                    self.head.upgraded =
+                        Some(Upgraded::step(self.head.upgraded, self.head.number, state)?);
+                    chain::put_head(state, self.head);
                     answer(Ok(()))?
                 }
-                Ok(Request::Seal) if self.upgraded.is_some() => answer(Ok(self.seal(state)?))?,
+                Ok(Request::Seal) if self.head.upgraded.is_some() => answer(Ok(self.seal(state)?))?,
                 other if command.awaited => self.view(state).read(other)?,
                 _ => Bytes::new(),
             });
@@ -176,7 +177,7 @@ impl StateMachine for Contracts {
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
         let mut view = self.view(self.initial.or(state));
-        if self.upgraded.is_some() {
+        if self.head.upgraded.is_some() {
             view.now = view.now.max(now());
         }
         match request(query) {
@@ -190,12 +191,12 @@ impl StateMachine for Contracts {
     }
 
     fn has_background_work(&self) -> bool {
-        self.upgraded.is_some() && self.upgrades()
+        self.head.upgraded.is_some() && self.upgrades()
     }
 
     fn time_passed(&mut self, _: Duration) -> Vec<Bytes> {
         let now = now();
-        let needs_time = match self.upgraded {
+        let needs_time = match self.head.upgraded {
             // A member of release 0.2 puts no time before its clients' transactions.
             None => now > self.head.time,
             Some(_) => self.history.expiry().is_some_and(|at| at <= now),

@@ -50,7 +50,7 @@ impl<'a> View<'a> {
         let Contracts { rules, head, latest, .. } = self.machine;
         let place = match at {
             // Without empty blocks the latest one's time would stand still.
-            At::Latest if self.machine.upgraded.is_some() => *latest,
+            At::Latest if self.machine.head.upgraded.is_some() => *latest,
             At::Latest | At::Next => {
                 Place { number: head.number + 1, time: self.now, parent: head.hash }
             }
@@ -66,7 +66,7 @@ impl<'a> View<'a> {
     }
 
     fn search(self, filter: &Filter) -> Result<Page, StateMachineError> {
-        let indexed_from = self.machine.upgraded.map_or(u64::MAX, |it| it.indexed_from);
+        let indexed_from = self.machine.head.upgraded.map_or(u64::MAX, |it| it.indexed_from);
         events::search(Chain::latest(self.state), filter, self.machine.head.number, indexed_from)
     }
 
@@ -97,7 +97,7 @@ impl<'a> View<'a> {
     }
 
     fn of_state(self, at: Option<u64>, question: OfState) -> Result<Bytes, Stop<Refusal>> {
-        let (chain, is_upgraded) = (self.chain(at)?, self.machine.upgraded.is_some());
+        let (chain, is_upgraded) = (self.chain(at)?, self.machine.head.upgraded.is_some());
         let evm = || self.evm(at.filter(|_| is_upgraded).map_or(At::Next, At::Number));
         Ok(match question {
             OfState::Account(address) => answer(Ok(chain.account(address)?)),
@@ -115,7 +115,7 @@ impl<'a> View<'a> {
             Query::Status => {
                 let is_block_due = self.machine.blocks_due(self.now) > 0;
                 let is_old = self.now.saturating_sub(self.machine.latest.time) >= SLOT_SECONDS;
-                let (about, is_upgraded) = (self.about(), self.machine.upgraded.is_some());
+                let (about, is_upgraded) = (self.about(), self.machine.head.upgraded.is_some());
                 answer(Ok(Status {
                     about,
                     is_upgraded,
