@@ -10,11 +10,13 @@ use roadstead_base::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show how far a group has followed NuRaft
+    #[command(after_help = "Example:\n  roadstead nuraft status --endpoints 10.0.0.1:7400")]
     Status {
         #[command(flatten)]
         writer: Writer,
     },
     /// Open that group to its own clients, once NuRaft has stopped
+    #[command(after_help = "Example:\n  roadstead nuraft take-over --last-index 52310")]
     TakeOver {
         /// What `get_last_log_idx` returned on NuRaft's leader, after all writers had stopped
         #[arg(long, value_name = "INDEX")]
