@@ -27,7 +27,14 @@ const THREE: NodeId = NODES[2];
 /// Group 1 is the default group, and has no key under `/b/`: those are in group 2.
 async fn start(timeout: Duration, groups: &[(i32, &[NodeId])]) -> Cluster {
     let groups = groups.iter().map(|(id, members)| (*id, members.to_vec())).collect();
-    Cluster::laid_out(Protocol::Raft, timeout, groups, routes(1, &[("/b/", 2)])).await
+    let cluster =
+        Cluster::laid_out(Protocol::Raft, timeout, groups, routes(1, &[("/b/", 2)])).await;
+    // A request that is passed on while two nodes still connect may be lost, and takes its timeout.
+    for peer in [TWO, THREE] {
+        let node = cluster.node(ONE).handle();
+        until("a peer's answer", || async { node.node_report(Some(peer)).await.ok() }).await;
+    }
+    cluster
 }
 
 async fn next_key(watch: &mut Streaming<pb::WatchResponse>) -> bytes::Bytes {

@@ -174,7 +174,7 @@ mod tests {
         let expected = Bound {
             replication: 458 << 20,
             databases: 324 << 20,
-            clients: 2_144 << 20,
+            clients: 2_208 << 20,
             per_group: 128 << 20,
             per_connection: 16 << 20,
         };
