@@ -59,6 +59,9 @@ SIMULATIONS = {
     "--protocol pbft": 100,
     "--members": 100,
     "--twins": 200,
+    "--twins --epochs": 500,
+    "--epochs": 50,
+    "--epochs --lose wipe,replace,old-copy": 50,
     "--aimed": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }
@@ -68,6 +71,7 @@ SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"
 NEMESES = [
     "1.5",
     "0.5 --protocol pbft --nodes 4",
+    "1 --protocol pbft --nodes 7 --faults members,wipe,replace,old-copy,kill,partition",
     f"1 {FORGETTING},members",
     f"1 {FORGETTING} --beside-pbft",
     "1 --nodes 3 --faults crawling-disk",

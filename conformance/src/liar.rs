@@ -1,7 +1,8 @@
 //! A node that lies. It runs production's code, so it knows all that a member knows, and what
 //! leaves it is changed: it tells different things to different members, signs for what nobody
-//! proposed, keeps silent, says old things again, and sends wrong states. Everything is signed with
-//! its own key, since a signature that does not fit is dropped and harms nobody.
+//! proposed, keeps silent, says old things again, sends wrong states, and changes the members by
+//! itself. Everything is signed with its own key, since a signature that does not fit is dropped
+//! and harms nobody.
 //!
 //! Small changes of real messages find more than made-up ones: Winter et al., "Randomized Testing
 //! of Byzantine Fault Tolerant Algorithms" (OOPSLA 2023).
@@ -19,10 +20,16 @@ use roadstead::{
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
-    pbft::{Certificate, ChainDigest, Message, Position},
+    pbft::{
+        Certificate, ChainDigest, Message, Position,
+        epoch::{Seat, Stage},
+    },
     wire::{
         self, Header, MessageType, Version,
-        body::{Entries, PbftBody, Route, Signed, StateTransfer},
+        body::{
+            Ballot, Entries, EpochBody, Members, PbftBody, Resolution, Route, Signed,
+            StateTransfer, Vote,
+        },
         next_frame,
     },
 };
@@ -41,17 +48,22 @@ pub(crate) struct Liar {
 }
 
 impl Liar {
-    /// In kv groups of the first generation, of which all nodes are members.
-    pub(crate) fn new(node: NodeId, keys: &Arc<Keyring>, groups: &[GroupId], seed: u64) -> Self {
-        let seal = |group: &GroupId| {
+    /// In kv groups of the first generation, with these founders.
+    pub(crate) fn new(
+        node: NodeId,
+        keys: &Arc<Keyring>,
+        groups: &[(GroupId, Vec<NodeId>)],
+        seed: u64,
+    ) -> Self {
+        let seal = |(group, founders): &(GroupId, Vec<NodeId>)| {
             let record = GroupRecord {
                 local: Local(1),
                 group: *group,
                 generation: 1,
-                incarnation: Incarnation::default(),
+                incarnation: Incarnation::of(keys.cluster, *group, 1, founders),
                 service: "kv".to_owned(),
                 protocol: Protocol::Pbft,
-                members: keys.nodes.keys().copied().collect(),
+                members: founders.clone(),
                 genesis: String::new(),
             };
             Some((*group, Seal::new(keys, node, &record).ok()?))
@@ -64,8 +76,38 @@ impl Liar {
         }
     }
 
+    /// Follows the epochs of a group, to sign in the present one.
+    fn follow(&mut self, group: GroupId, first: u64, certificates: &[Resolution]) {
+        let Some(seal) = self.seals.get_mut(&group) else { return };
+        for (epoch, certificate) in (first..).zip(certificates) {
+            if let Some(next) =
+                (epoch == seal.epoch().number).then(|| seal.next(certificate)).flatten()
+            {
+                *seal = next;
+            }
+        }
+    }
+
+    /// Reads the certificates in frames of any node.
+    pub(crate) fn overhear(&mut self, frames: &[u8]) {
+        let mut rest = frames;
+        while let Ok(Some(span)) = next_frame(Version::Extended, rest, &wire::Limits::default()) {
+            let body = &rest[span.body.clone()];
+            rest = &rest[span.len()..];
+            let Header::Extended(header) = span.header else { continue };
+            if let Ok((_, Members::InviteToEpoch(it))) = Members::decode(&header, body) {
+                self.follow(header.group, 0, &it.epochs.certificates);
+            } else if let Ok((_, PbftBody::Epoch(EpochBody::Certificates(first, all)))) =
+                PbftBody::decode(&header, body)
+            {
+                self.follow(header.group, first, &all);
+            }
+        }
+    }
+
     /// Changes what goes to one member.
     pub(crate) fn twist(&mut self, to: NodeId, frames: Vec<u8>) -> Vec<u8> {
+        self.overhear(&frames);
         let (mut out, mut rest) = (Vec::new(), Bytes::from(frames));
         while let Ok(Some(span)) = next_frame(Version::Extended, &rest, &wire::Limits::default()) {
             let (frame, body) = (rest.slice(..span.len()), rest.slice(span.body.clone()));
@@ -165,10 +207,39 @@ impl Liar {
                 PbftBody::State(StateTransfer::Piece { number, sequence, done, items })
                     .encode(route, out)
             }
+            PbftBody::Epoch(_) => PbftBody::Epoch(coup(&mut self.rng, seal)?).encode(route, out),
             _ => return None,
         }
         .ok()
     }
+}
+
+/// Members with keys of the liar's choice, for which it signs in everybody's name.
+fn coup(rng: &mut StdRng, seal: &Seal) -> Option<EpochBody> {
+    let (epoch, own) = (seal.epoch(), seal.seat());
+    let seats = epoch.members.seats().iter();
+    let next = Vec::from_iter(
+        seats.map(|it| if *it == own { own } else { Seat { key: rng.random(), ..*it } }),
+    );
+    let stage = *[Stage::Approve, Stage::Release, Stage::End(epoch.base)].choose(rng)?;
+    let ballot = Ballot { stage, next: next.try_into().ok()? };
+    let signature = seal.sign_ballot(&ballot);
+    let votes = epoch
+        .members
+        .nodes()
+        .into_iter()
+        .chain([own.node; 3])
+        .map(|by| Vote { by, signature })
+        .collect();
+    Some(match stage {
+        Stage::Release => EpochBody::Change(epoch.number, Resolution { ballot, votes }),
+        Stage::End(_) => EpochBody::Certificates(epoch.number, vec![Resolution { ballot, votes }]),
+        _ => EpochBody::Ballots {
+            epoch: epoch.number,
+            name: epoch.name,
+            ballots: vec![(ballot, signature)],
+        },
+    })
 }
 
 /// The same with one bit changed.

@@ -18,6 +18,7 @@ pub mod files;
 mod liar;
 pub mod linear;
 pub mod nemesis;
+mod operator;
 pub mod print;
 mod reader;
 pub mod replay;

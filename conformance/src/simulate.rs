@@ -85,6 +85,7 @@ struct Sums {
     exposed: u64,
     struck: u64,
     lost: u64,
+    epochs: u64,
     set_aside: u64,
     excused: u64,
     waiting: usize,
@@ -176,6 +177,7 @@ impl Sums {
         self.exposed += u64::from(report.exposed);
         self.struck += report.struck;
         self.lost += report.lost;
+        self.epochs += report.epochs;
         self.set_aside += report.set_aside;
         self.excused += u64::from(report.excused);
         self.waiting += report.waiting;
@@ -213,6 +215,9 @@ fn tell(sums: &Sums, took: Duration) {
              could know of, or of the only voter); {} groups may wait for an operator",
             sums.lost, sums.set_aside, sums.excused, sums.waiting
         );
+    }
+    if sums.epochs > 0 {
+        println!("{} changes of the members of pbft groups", sums.epochs);
     }
 }
 
@@ -252,6 +257,7 @@ fn as_json(seed: u64, report: &Report) -> serde_json::Value {
         "refused": report.refused,
         "struck": report.struck,
         "lost": report.lost,
+        "epochs": report.epochs,
         "set_aside": report.set_aside,
         "excused": report.excused,
         "waiting": report.waiting,

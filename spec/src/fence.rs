@@ -1,8 +1,8 @@
 //! What a node does when it is told that its data folder is an older copy, or another folder.
 //!
 //! Anybody's word fences its Raft groups: they take part in nothing until they have recovered,
-//! which costs little if the word was false. A member of a PBFT group that believes it never signs
-//! again, so one liar could stop all others: those groups wait for f + 1 of their members.
+//! which costs little if the word was false. A member of a PBFT group that believes it gives up
+//! its key, so one liar could stop all others: those groups wait for f + 1 of their members.
 //!
 //! A fenced node must be let in again to recover, and does that by introducing itself as in a later
 //! start. That hides the loss from peers that have not spoken yet. So until PBFT groups have
@@ -91,6 +91,15 @@ impl Witnesses {
         })
     }
 
+    /// The members of a PBFT group have changed. An older copy learns only now that some of those
+    /// who have refused it are members.
+    pub fn recount(&mut self, pbft: impl Fn(NodeId) -> Option<Pbft>) -> Option<Fence> {
+        let (&peer, &met) = self.shown.iter().max_by_key(|(_, met)| **met)?;
+        let is_member = |peer: &&NodeId| pbft(**peer).is_some_and(|it| it.has_peer);
+        self.counted = self.shown.keys().filter(is_member).copied().collect();
+        (self.counted.len() > pbft(peer)?.liars).then(|| self.fence_all(met + LEAP))
+    }
+
     /// It is said otherwise than by a refusal: by the leader of one group, or by somebody who has
     /// dialled this node and may not be who it says. That fences Raft groups, once.
     pub fn accused(&mut self) -> Option<Fence> {
@@ -112,6 +121,18 @@ mod tests {
 
     const fn older(met: u64) -> Loss {
         Loss::OlderCopy { met }
+    }
+
+    #[test]
+    fn peers_count_once_they_turn_out_to_be_members() {
+        let (mut witnesses, pbft) =
+            (Witnesses::default(), |has_peer| Some(Pbft { liars: 1, has_peer }));
+        for peer in [5, 6] {
+            witnesses.refused(NodeId(peer), older(9), (4, 4), pbft(false));
+        }
+        assert_eq!(witnesses.recount(|peer| pbft(peer == NodeId(5))), None);
+        assert_eq!(witnesses.recount(|_| pbft(true)), Some(All { met: 10 + LEAP }));
+        assert_eq!(witnesses.recount(|_| pbft(true)), None);
     }
 
     #[test]

@@ -198,6 +198,9 @@ impl Checker {
                 {
                     member.leave();
                 }
+                if let Dispatched::Leave { group, incarnation } = step {
+                    self.pbft.entry((group, incarnation)).and_modify(|it| it.forget(node));
+                }
                 self.dispatchers.entry(node).or_default().hear(&step)
             }
             What::Linked(linked) => {

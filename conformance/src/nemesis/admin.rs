@@ -1,7 +1,8 @@
 //! The admin API of a node, asked as anybody may ask it.
 
 use roadstead::api::types::{
-    GroupList, GroupSpec, GroupStatus, MembersChange, NextLeader, NodeStatus, PeerStatus,
+    Approval, Approvals, GroupList, GroupSpec, GroupStatus, MembersChange, NextLeader, NodeStatus,
+    PeerStatus,
 };
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::{
@@ -63,6 +64,18 @@ pub(super) async fn change(
 ) -> io::Result<()> {
     let change = serde_json::to_string(change).map_err(io::Error::other)?;
     ask(address, "POST", &format!("/groups/{group}/members"), &change).await.map(drop)
+}
+
+/// What a node says of a PBFT group's members.
+pub(super) async fn approvals(address: SocketAddr, group: i32) -> io::Result<Approvals> {
+    let body = ask(address, "GET", &format!("/groups/{group}/approvals"), "").await?;
+    serde_json::from_str(&body).map_err(io::Error::other)
+}
+
+/// Has a node approve others.
+pub(super) async fn approve(address: SocketAddr, group: i32, it: &Approval) -> io::Result<()> {
+    let approval = serde_json::to_string(it).map_err(io::Error::other)?;
+    ask(address, "POST", &format!("/groups/{group}/approvals"), &approval).await.map(drop)
 }
 
 /// The body of the answer.

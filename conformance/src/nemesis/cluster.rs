@@ -93,7 +93,12 @@ impl Cluster {
             cut: BTreeSet::new(),
             regroup: Regroup::default(),
             leads: Leads::default(),
-            members: Members::new(loses_data),
+            members: if options.liar().is_some() {
+                let all = (1..=options.nodes).map(|id| options.ground.node(id)).collect();
+                Members::of_pbft(loses_data, all, options.groups.clone())
+            } else {
+                Members::new(loses_data)
+            },
             losses: Losses::new(must_meet.collect()),
             groups: options.groups.clone(),
             large,

@@ -234,7 +234,7 @@ impl Fault {
     }
 
     /// The node whose process, disk or clock it is.
-    const fn node(&self) -> Option<u32> {
+    pub(super) const fn node(&self) -> Option<u32> {
         match self {
             Self::Kill(node)
             | Self::Pause(node)

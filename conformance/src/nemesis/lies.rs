@@ -7,7 +7,7 @@ use roadstead_spec::{
 };
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// What the liar sends on one connection that it has dialled.
+/// What the liar sends on one connection that it has dialled, or hears on one to it.
 #[derive(Clone)]
 pub(super) struct Lies {
     liar: Arc<Mutex<Liar>>,
@@ -28,9 +28,13 @@ impl Lies {
             (self.liar.lock().unwrap_or_else(PoisonError::into_inner), Vec::new());
         self.unfinished.extend_from_slice(bytes);
         while let Ok(Some(span)) = next_frame(self.version, &self.unfinished, &Limits::default()) {
-            let frame = self.unfinished.drain(..span.len()).collect();
+            let frame: Vec<u8> = self.unfinished.drain(..span.len()).collect();
             out.extend(match std::mem::replace(&mut self.version, Version::Extended) {
                 Version::Legacy => frame,
+                Version::Extended if self.to == liar.node => {
+                    liar.overhear(&frame);
+                    frame
+                }
                 Version::Extended => liar.twist(self.to, frame),
             });
         }

@@ -1,11 +1,12 @@
 //! The members of the clients' groups change, again and again. Who is removed deletes its data a
 //! second later. Afterwards all nodes are made voters again, as soon as other faults allow it.
 
-use super::admin;
+use super::{admin, epochs};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::api::types::{GroupStatus, MembersChange, Role};
 use std::{net::SocketAddr, time::Duration};
 use tokio::{
+    sync::watch,
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -21,21 +22,47 @@ const DEADLINE: Duration = Duration::from_secs(60);
 pub(super) struct Members {
     task: JoinSet<()>,
     voters_min: usize,
+    /// Of PBFT groups: what their operators want, and their task.
+    operators: Option<(watch::Sender<Option<u64>>, JoinSet<()>)>,
 }
 
 impl Members {
     /// Where nodes lose data, a quorum must be left that has not.
     pub(super) fn new(nodes_lose_data: bool) -> Self {
-        Self { task: JoinSet::new(), voters_min: if nodes_lose_data { 3 } else { 0 } }
+        Self {
+            task: JoinSet::new(),
+            voters_min: if nodes_lose_data { 3 } else { 0 },
+            operators: None,
+        }
+    }
+
+    /// The same for PBFT groups.
+    pub(super) fn of_pbft(
+        nodes_lose_data: bool,
+        addresses: Vec<SocketAddr>,
+        groups: Vec<i32>,
+    ) -> Self {
+        let (goal, goals) = watch::channel(None);
+        let task = JoinSet::from_iter([epochs::operate(addresses, groups, nodes_lose_data, goals)]);
+        Self { operators: Some((goal, task)), ..Self::new(nodes_lose_data) }
     }
 
     /// From now on.
     pub(super) fn begin(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>, seed: u64) {
+        if let Some((goal, _)) = &self.operators {
+            goal.send_replace(Some(seed));
+            return self.task.abort_all();
+        }
         self.task = JoinSet::from_iter([shuffle(addresses, groups, self.voters_min, seed)]);
     }
 
     /// Until now.
     pub(super) fn end(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>) {
+        if let Some((goal, _)) = &self.operators {
+            goal.send_replace(None);
+            self.task = JoinSet::from_iter([epochs::are_seated(addresses, groups)]);
+            return;
+        }
         self.task = JoinSet::from_iter([restore(addresses, groups)]);
     }
 

@@ -19,6 +19,7 @@ mod book;
 mod clients;
 mod cluster;
 mod counter;
+mod epochs;
 mod fault;
 mod faulty_disk;
 mod finish;
@@ -350,10 +351,10 @@ pub fn check(options: &Options) -> Result<(), Failed> {
 /// What a kind of fault needs and has not got; `None`: it is possible.
 pub fn needs(kind: Kind, nodes: u32, ground: Ground, protocol: Protocol) -> Option<&'static str> {
     match kind {
-        Kind::OldCopy | Kind::Wipe | Kind::Replace | Kind::Lead | Kind::Members
-            if protocol == Protocol::Pbft =>
-        {
-            Some("--protocol raft")
+        Kind::Lead if protocol == Protocol::Pbft => Some("--protocol raft"),
+        Kind::Members if protocol == Protocol::Pbft && nodes < 5 => Some("five nodes (--nodes 5)"),
+        _ if kind.loses_data() && protocol == Protocol::Pbft && nodes < 7 => {
+            Some("seven nodes (--nodes 7), since one lies already")
         }
         Kind::Ring if nodes < 5 => Some("five nodes (--nodes 5)"),
         Kind::FullDisk | Kind::LogGrowth if ground == Ground::Loopback => {
@@ -398,7 +399,10 @@ async fn disturb(
             let (fault, lasts) = Fault::draw(&mut rng, kind, options.nodes, seen.leader());
             next = now + Duration::from_millis(rng.random_range(200..2_500));
             let fits = active.iter().all(|span| span.fault.goes_with(&fault));
-            if fits && cluster.losses.may_begin(&fault) {
+            if fits && cluster.losses.may_begin(&fault)
+// Under a new key the liar could not sign its lies.
+&& !(fault.kind().loses_data() && fault.node() == options.liar())
+            {
                 tell(now, fault.to_string());
                 cluster.apply(&fault).await?;
                 active.push(Span { fault, from: now, to: begun.elapsed() + lasts });

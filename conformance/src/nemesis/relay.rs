@@ -80,7 +80,7 @@ impl Relay {
             let listener = TcpListener::bind(face).await?;
             let back =
                 faces.get(&(*target, *dialer)).map_or(*face, |face| SocketAddr::new(face.ip(), 0));
-            let liar = liar.clone().filter(|(node, _)| node == dialer);
+            let liar = liar.clone().filter(|(node, _)| node == dialer || node == target);
             let lies = liar.map(|(_, liar)| Lies::new(liar, NodeId(*target)));
             let wire = Wire {
                 ways: [(*dialer, *target), (*target, *dialer)],

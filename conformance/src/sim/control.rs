@@ -7,6 +7,7 @@ use super::{
 };
 use roadstead::{
     applier::GroupKey,
+    shard::Joining,
     store::{NewGroup, OpenedGroup, Protocol},
 };
 use roadstead_spec::{
@@ -20,6 +21,8 @@ use roadstead_spec::{
 pub(super) enum Awaited {
     /// A group that this node joins, or begins again without the data under `old`.
     Open { group: Box<OpenedGroup>, old: Option<GroupKey> },
+    /// This node has left a group.
+    Left(GroupKey),
     /// All peers are shown a new start.
     Forgot,
     /// This peer is shown this one.
@@ -43,6 +46,21 @@ impl Life {
         }
         let group = Box::new(empty(record, hard));
         self.awaited.insert(self.newest_ticket(), Awaited::Open { group, old: None });
+    }
+
+    /// A quorum of a PBFT group says the same.
+    pub(super) fn join_epoch(&mut self, joining: Joining) {
+        let Ok((change, group)) = joining.plan(&mut self.registry) else { return };
+        let ticket = self.submit_change(change);
+        self.awaited.insert(ticket, Awaited::Open { group: Box::new(group), old: None });
+    }
+
+    /// The shard has closed a group of which this node is no member any more.
+    pub(super) fn leave(&mut self, group: GroupId, hard: HardState) {
+        let Ok((record, change)) = self.registry.plan_leave(group, hard) else { return };
+        let ticket = self.submit_change(change);
+        let key = GroupKey { local: record.local, incarnation: record.incarnation };
+        self.awaited.insert(ticket, Awaited::Left(key));
     }
 
     /// A leader names the data folders of its members.
@@ -105,6 +123,7 @@ impl Life {
                 old.into_iter().for_each(|old| self.shard.destroy(old));
                 self.open(self.clock(now), *group);
             }
+            Some(Awaited::Left(key)) => self.shard.destroy(key),
             Some(Awaited::Forgot) => {
                 (self.local.boot, self.local.starts) = (boots.boot, boots.starts);
                 self.shown.clear();

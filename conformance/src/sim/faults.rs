@@ -41,6 +41,7 @@ impl Cluster {
             }
             FaultKind::HearsTwin => self.switch_twins(node),
             FaultKind::Members => self.shuffle(node),
+            FaultKind::Approvals { goal } => self.want_members(goal),
             FaultKind::Grow => drop(self.grow(node)),
             FaultKind::Loses(way) => self.begin_loss(number, node, way),
             FaultKind::Aimed(moment) => self.aim(node, moment),
@@ -99,6 +100,7 @@ impl Cluster {
             FaultKind::Aimed(_) => self.aim = None,
             FaultKind::Pause
             | FaultKind::Members
+            | FaultKind::Approvals { .. }
             | FaultKind::Grow
             | FaultKind::Burst { .. }
             | FaultKind::Compact(_)

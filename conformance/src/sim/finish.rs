@@ -127,20 +127,13 @@ fn late(cluster: &mut Cluster, group: GroupId, what: &str, bound: &mut Micros) {
     cluster.violated(None, why);
 }
 
-/// The two states in which the manual promises no progress beside or in a PBFT group.
+/// The state in which the manual promises no progress beside a PBFT group.
 fn is_at_a_documented_limit(cluster: &Cluster, group: GroupId) -> bool {
     let correct = cluster.plan.members().into_iter().filter(|id| Some(*id) != cluster.plan.liar);
     let all = correct.filter_map(|id| cluster.status(id, group));
-    let (running, stopped): (Vec<_>, Vec<_>) = all.partition(|it| it.state == GroupState::Running);
+    let running = Vec::from_iter(all.filter(|it| it.state == GroupState::Running));
     if cluster.plan.pbft_groups.contains(&group) {
-        // One member is lost, and another needs entries that the rest have discarded.
-        let is_far_behind = |member: &GroupStatus| {
-            running.iter().filter(|it| it.first > member.last + 1).count() + 1 == running.len()
-        };
-        // A liar helps as little as one that is lost, where the rest differ in what is committed.
-        let commits = running.iter().filter(|it| !is_far_behind(it)).map(|it| it.commit);
-        let needs_liar = cluster.plan.liar.is_some() && BTreeSet::from_iter(commits).len() > 1;
-        return (!stopped.is_empty() || needs_liar) && running.iter().any(is_far_behind);
+        return false;
     }
     // A member was away while its leader was added, and so does not trust it.
     let Some(leader) = running.iter().find(|it| it.role == Role::Leader).and_then(|it| it.leader)

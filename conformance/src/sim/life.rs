@@ -154,6 +154,7 @@ impl Life {
                     | FEATURE_HISTORY
                     | FEATURE_DIGESTS
                     | wire::body::FEATURE_USERS
+                    | wire::body::FEATURE_EPOCHS
                     | wire::body::FEATURE_QUIET,
                 policy: birth.policy,
             },
@@ -191,7 +192,8 @@ impl Life {
         let mut groups = recovered;
         for group in &plan.groups {
             let is_founder = plan.founders_of(*group).contains(&self.local.node);
-            if is_founder && self.registry.group(*group).is_none() {
+            let has_left = self.registry.has_left(*group, new_group(*group, plan).incarnation);
+            if is_founder && !has_left && self.registry.group(*group).is_none() {
                 let (record, change) = self.registry.plan_create(new_group(*group, plan))?;
                 self.submit_change(change);
                 let hard = HardState::default();
@@ -333,7 +335,10 @@ fn options(plan: &Plan, node: NodeId, boot: u64) -> ShardOptions {
     ShardOptions {
         node,
         boot,
-        timers: Timers { removed_keep: Duration::from_secs(3_600), ..Timers::fast() },
+        timers: Timers {
+            removed_keep: Duration::from_millis(if plan.has_epochs { 300 } else { 3_600_000 }),
+            ..Timers::fast()
+        },
         limits,
         addresses: plan
             .members()

@@ -22,9 +22,7 @@ use super::{
 };
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{
-    api::types::Configuration, applier::GroupKey, config::Protocol, port::Frame, store::Met,
-};
+use roadstead::{api::types::Configuration, applier::GroupKey, port::Frame, store::Met};
 use roadstead_spec::{
     GroupId, NodeId,
     fence::Fence,
@@ -360,12 +358,10 @@ impl Cluster {
         self.evidence.is_excused |= hears && self.is_unaware(id);
     }
 
-    /// Whether a group may have stopped on a node: a pbft member that forgot never signs again.
+    /// Whether a group may have stopped on a node.
     pub(super) fn may_stop(&self, id: NodeId, group: GroupId) -> bool {
         let life = self.nodes[id.0 as usize - 1].life.as_ref();
-        self.evidence.is_excused
-            || life.is_some_and(|life| life.yielding.contains(&group))
-            || (self.plan.protocol_of(group) == Protocol::Pbft && self.plan.forgets(id))
+        self.evidence.is_excused || life.is_some_and(|life| life.yielding.contains(&group))
     }
 
     /// Whether a group may wait for an operator.

@@ -51,6 +51,9 @@ impl Cluster {
 
     /// Asks for all nodes as voters of all Raft groups. Those of which they are not yet.
     pub(super) fn restore_members(&mut self) -> Vec<GroupId> {
+        if self.plan.has_epochs {
+            return self.seat_all();
+        }
         let changes = self.plan.faults.iter().any(|fault| fault.kind == FaultKind::Members);
         if !changes && self.plan.founder.is_none() {
             return Vec::new();

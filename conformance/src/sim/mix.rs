@@ -15,6 +15,9 @@ pub struct Mix {
     /// pbft groups, of which one member runs twice
     #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "aimed"])]
     pub twins: bool,
+    /// pbft groups whose members and keys change; with --twins, with --lose, or alone
+    #[arg(long, conflicts_with_all = ["protocol", "members", "founder", "beside_pbft", "vary"])]
+    pub epochs: bool,
     /// Raft groups whose members change
     #[arg(long)]
     pub members: bool,
@@ -55,9 +58,15 @@ impl Mix {
         let mix = self.of(seed);
         let mut plan = match mix.protocol {
             _ if mix.twins => Plan::twins(seed),
+            // The node that loses data is the faulty one.
+            _ if mix.epochs && !mix.lose.is_empty() => Plan { liar: None, ..Plan::pbft(seed) },
+            _ if mix.epochs => Plan::pbft(seed),
             Some(Protocol::Pbft) => Plan::pbft(seed),
             Some(Protocol::Raft) | None => Plan::new(seed),
         };
+        if mix.epochs {
+            plan.add_epochs();
+        }
         if mix.beside_pbft {
             plan.add_pbft_group();
         }
@@ -105,6 +114,7 @@ impl fmt::Display for Mix {
         }
         let flags = [
             (self.twins, "twins"),
+            (self.epochs, "epochs"),
             (self.members, "members"),
             (self.founder, "founder"),
             (self.beside_pbft, "beside-pbft"),

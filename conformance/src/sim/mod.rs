@@ -20,6 +20,7 @@ mod cluster;
 mod control;
 mod disk;
 mod engine;
+mod epochs;
 mod evidence;
 mod faults;
 mod finish;
@@ -77,6 +78,8 @@ pub struct Report {
     pub struck: u64,
     /// Data folders that were wiped, replaced, or exchanged for an older copy.
     pub lost: u64,
+    /// Changes of the members of PBFT groups.
+    pub epochs: u64,
     /// Histories that a member has set aside.
     pub set_aside: u64,
     /// Nobody could know of a loss, or it hit the only voter of a group; see [`losses`].
@@ -109,6 +112,7 @@ pub fn run(plan: &Plan, folder: Option<PathBuf>) -> Report {
         repeated: cluster.clients.repeated,
         struck: cluster.struck,
         lost: cluster.losses.count,
+        epochs: cluster.epochs(),
         set_aside: cluster.losses.set_aside,
         excused: cluster.evidence.is_excused,
         waiting: cluster.waiting.len(),

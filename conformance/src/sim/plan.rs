@@ -78,6 +78,11 @@ pub enum FaultKind {
     HearsTwin,
     /// The node is asked for other members of each group.
     Members,
+    /// Operators approve other members of each PBFT group.
+    Approvals {
+        /// The seed that draws them.
+        goal: u64,
+    },
     /// The node is asked to make all nodes voters of each group.
     Grow,
     /// The node loses its data folder.
@@ -148,6 +153,8 @@ pub struct Plan {
     pub pbft_groups: Vec<GroupId>,
     /// The node that founds the Raft groups alone. Without one, all nodes found them.
     pub founder: Option<NodeId>,
+    /// The members of the PBFT groups change, see `epochs.rs`.
+    pub has_epochs: bool,
     /// A node that lies, see `liar.rs`.
     pub liar: Option<NodeId>,
     /// A machine on which that node runs a second time, see `twins.rs`. Then that is all its lie.
@@ -203,6 +210,7 @@ impl Plan {
             tuning,
             pbft_groups: Vec::new(),
             founder: None,
+            has_epochs: false,
             liar: None,
             twin: None,
         }
@@ -269,6 +277,9 @@ impl Plan {
 
     /// The nodes whose files name a group.
     pub(super) fn founders_of(&self, group: GroupId) -> Vec<NodeId> {
+        if self.has_epochs {
+            return (1..=PBFT_NODES).map(NodeId).collect();
+        }
         let founder = self.founder.filter(|_| self.protocol_of(group) == Protocol::Raft);
         founder.map_or_else(|| self.members(), |founder| vec![founder])
     }

@@ -84,6 +84,10 @@ impl Cluster {
         for (way, frames) in outputs.peers {
             let frames = match &mut self.liar {
                 Some(liar) if liar.node == id => liar.twist(way.0, frames),
+                Some(liar) if liar.node == way.0 => {
+                    liar.overhear(&frames);
+                    frames
+                }
                 _ => frames,
             };
             self.send_to_peer(id, life, way, frames);
@@ -131,6 +135,23 @@ impl Cluster {
                 current.join(group, incarnation, invitation);
                 self.start_disk(id, life);
             }
+            Lifecycle::Joins(joining) => {
+                self.life(id, life).into_iter().for_each(|it| it.join_epoch((*joining).clone()));
+                self.start_disk(id, life);
+            }
+            Lifecycle::Signers(group, members) => {
+                let fence = self.life(id, life).and_then(|it| {
+                    it.registry.set_signers(group, members);
+                    it.witnesses.recount(|peer| it.registry.pbft_groups(peer))
+                });
+                if fence.is_some() {
+                    self.tell_of_loss(id, life, id, fence);
+                }
+            }
+            Lifecycle::Left(group, hard) => {
+                self.life(id, life).into_iter().for_each(|it| it.leave(group, hard));
+                self.start_disk(id, life);
+            }
             Lifecycle::Stores(stores) => {
                 self.life(id, life).into_iter().for_each(|it| it.learn_stores(&stores));
                 self.start_disk(id, life);
@@ -143,7 +164,6 @@ impl Cluster {
             Lifecycle::SnapshotTaken(..)
             | Lifecycle::Destroyed(_)
             | Lifecycle::Removed(_)
-            | Lifecycle::Left(..)
             | Lifecycle::Addresses(_) => {}
         }
     }

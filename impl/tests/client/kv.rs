@@ -38,7 +38,7 @@ fn client() -> (KvClient, Rc<Cell<u64>>) {
                         .expect("a frame")
                 };
                 match ClientRequest::decode(&header, &frame.body).expect("a request").operation {
-                    Operation::Numbered(_) | Operation::Floor => {
+                    Operation::Numbered(_) | Operation::Floor | Operation::Epochs => {
                         panic!("it has not offered numbers")
                     }
                     Operation::Write(bytes) => {

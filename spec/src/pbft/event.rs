@@ -44,7 +44,8 @@ pub enum Event {
         fork: Index,
     },
     /// The same, but it was away for longer than the logs reach: the state that the log through
-    /// `at` leads to is there, in the place of that log.
+    /// `at` leads to is there, in the place of that log. The own log must not have `at`: this
+    /// member would forget what it has signed for behind it.
     Restored {
         /// What is committed.
         at: Position,

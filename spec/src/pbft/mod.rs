@@ -18,6 +18,7 @@ mod agreement;
 mod answers;
 mod checkpoint;
 mod effect;
+pub mod epoch;
 mod event;
 mod log;
 mod message;
@@ -29,6 +30,7 @@ mod state;
 mod step;
 #[cfg(test)]
 mod tests;
+pub mod time;
 mod view_change;
 mod votes;
 

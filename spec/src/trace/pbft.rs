@@ -39,4 +39,13 @@ pub enum PbftFact {
     Applied(Content),
     /// The state machine goes on from the state behind this entry.
     Installed(EntryId),
+    /// [`crate::pbft::epoch::begin`] was called. Its write has the next ticket.
+    Began {
+        /// What `step` is given from now on.
+        params: Box<Params>,
+        /// The epoch.
+        epoch: u64,
+        /// The log with which it begins.
+        base: crate::pbft::Position,
+    },
 }

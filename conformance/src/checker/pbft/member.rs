@@ -49,6 +49,10 @@ impl Member {
         }
     }
 
+    pub(super) const fn view(&self) -> pbft::View {
+        self.state.hard.view
+    }
+
     pub(super) fn committed(&self) -> Position {
         self.state.log.committed()
     }
@@ -75,6 +79,12 @@ impl Member {
         match fact {
             PbftFact::Recovered { .. } => Ok(()),
             PbftFact::Stepped { event, effects, after } => self.stepped(&event, &effects, after),
+            PbftFact::Began { params, epoch, base } => {
+                let mut effects = Vec::new();
+                pbft::epoch::begin(&mut self.state, epoch, base, &mut effects);
+                self.params = *params;
+                self.follow(effects)
+            }
             PbftFact::Durable(through) => {
                 ensure(
                     Rule::Duty2,
@@ -113,6 +123,10 @@ impl Member {
                 self.state
             )
         })?;
+        self.follow(effects)
+    }
+
+    fn follow(&mut self, effects: Vec<Effect>) -> Result<(), Broken> {
         for effect in effects {
             let disk = self.pending.back().copied().unwrap_or(self.durable.1);
             let ending = |end: Position| Disk { last: end.index, digest: Some(end.digest), ..disk };

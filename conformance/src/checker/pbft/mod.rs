@@ -9,7 +9,7 @@ use crate::verdict::{Broken, Rule, ensure};
 use member::Member;
 use roadstead_spec::{
     Index, NodeId,
-    pbft::{ChainDigest, Event, Message},
+    pbft::{ChainDigest, Event, Message, Params, Position, epoch},
     trace::PbftFact,
 };
 use std::{
@@ -27,6 +27,8 @@ pub(super) struct Group {
     signed: HashSet<u64>,
     committed: BTreeMap<Index, ChainDigest>,
     applied: (History, Contents),
+    /// Where each epoch but the first begins, and its members.
+    epochs: BTreeMap<u64, (Position, Params)>,
 }
 
 /// Who must have signed what, before the core hears of it (DUTY-7).
@@ -74,13 +76,24 @@ impl Group {
                 self.applied.1.see(content)?;
             }
             PbftFact::Installed(at) => self.applied.0.installed(*at)?,
+            PbftFact::Began { params, epoch, base } => {
+                let begun = (*base, (**params).clone());
+                let first = self.epochs.entry(*epoch).or_insert_with(|| begun.clone());
+                ensure(Rule::Invariant, *first == begun, || {
+                    format!("I-E2 is violated: epoch {epoch} begins as {first:?} and as {begun:?}")
+                })?;
+            }
             PbftFact::Stepped { .. } | PbftFact::Durable(_) => {}
         }
         let why = || "a group acts that has not recovered".to_owned();
         let member =
             self.members.get_mut(&node).ok_or_else(|| Broken { rule: Rule::Stream, why: why() })?;
         member.hear(fact)?;
-        let at = member.committed();
+        let (at, epoch) = (member.committed(), epoch::of(member.view()));
+        let end = self.epochs.get(&(epoch + 1)).map(|(base, _)| base.index);
+        ensure(Rule::Invariant, end.is_none_or(|end| at.index <= end), || {
+            format!("I-E2 is violated: epoch {epoch} has committed {}, behind its end", at.index)
+        })?;
         let first = *self.committed.entry(at.index).or_insert(at.digest);
         if self.committed.len() > REMEMBERED_MAX {
             self.committed.pop_first();

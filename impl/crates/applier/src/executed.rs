@@ -36,6 +36,7 @@ pub(super) struct Executed {
     /// only the member whose copy was executed could give them, and that may be the liar. Not
     /// replicated.
     large: VecDeque<(EntryId, Bytes)>,
+    verifier: signing::Verifier,
 }
 
 /// Bytes of [`Executed::large`].
@@ -118,6 +119,14 @@ impl Executed {
         &mut self.restore
     }
 
+    /// A PBFT group has other members. No bundle of the epoch before is valid now, so a node under
+    /// a new key need not know the old one's numbers. Liars of several epochs must not add up.
+    pub(super) fn forget_members(&mut self) {
+        self.bundles.clear();
+        self.changed.insert(Record::Bundles);
+        self.restore_mut().consents.clear();
+    }
+
     /// Whether this bundle's commands are executed now; they are not a second time.
     pub(super) fn admits(&mut self, bundle: &Bundle) -> bool {
         let newest = self.bundles.entry(bundle.by).or_default();
@@ -136,13 +145,13 @@ impl Executed {
         answer: impl FnOnce(Receipt<'_>),
     ) -> Result<(), Failure> {
         // A member that lies can put anything into the log.
-        let Ok(numbered) = Numbered::from_bytes(payload) else {
+        let Ok((numbered, path)) = Numbered::split(payload) else {
             answer(Receipt::Expired);
             return Ok(());
         };
         let command = Sha256::digest(numbered.command).first_chunk().copied().unwrap_or_default();
         match self.clients.judge(&numbered.stamp, command, at.index) {
-            Verdict::New if signing::is_authentic(&numbered) => {
+            Verdict::New if self.verifier.is_authentic(&numbered, path) => {
                 let bytes = execute(payload.slice_ref(numbered.command))?;
                 self.clients
                     .record(&numbered.stamp, Execution { command, at, answer: kept(&bytes) });

@@ -35,7 +35,7 @@ const CLEARED_KEYS_MAX: usize = 10_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Restore {
     /// Which restore each member of a PBFT group has asked for.
-    consents: BTreeMap<NodeId, Hash>,
+    pub(super) consents: BTreeMap<NodeId, Hash>,
     /// The last one that has begun.
     last: Option<(Hash, Stage)>,
     pub(super) origin: Option<Origin>,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use roadstead_base::{restore, state_machine::Command};
 use roadstead_spec::{
     EntryId, Index, NodeId,
-    wire::body::{Bundle, Numbered, Receipt},
+    wire::body::{Bundle, Numbered, Receipt, Resolution},
 };
 use roadstead_store::entry::{Entry, EntryKind};
 
@@ -59,6 +59,9 @@ impl Run<'_> {
             let awaited = answers_from.is_some_and(|from| from <= self.last.index);
             let passed_over = &mut self.scratch.passed_over;
             match kind {
+                EntryKind::Config if Resolution::from_payload(&payload).is_some() => {
+                    self.executed.forget_members();
+                }
                 EntryKind::Noop | EntryKind::Config | EntryKind::Batch | EntryKind::Checkpoint => {}
                 EntryKind::Bundle => {
                     let bundle = Bundle::from_payload(&payload)

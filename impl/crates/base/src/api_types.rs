@@ -9,10 +9,12 @@
 //! field, and a request leaves that out while it has its default.
 
 mod alarms;
+mod approvals;
 mod members;
 mod nuraft;
 
 pub use alarms::NamedAlarm;
+pub use approvals::{Approval, Approvals, PendingChange};
 pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
 pub use nuraft::{NuRaftStatus, TakeOver};
 
@@ -216,7 +218,7 @@ pub struct GroupStatus {
     pub consensus_protocol: String,
     /// Who votes, ascending.
     pub members: Vec<u32>,
-    /// Of a Raft group that runs: its learners, and a change that is under way.
+    /// Of a group that runs: its learners, and a change that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configuration: Option<Configuration>,
     /// Whether it works here.
@@ -272,7 +274,7 @@ pub struct Equivocation {
 impl Equivocation {
     /// What it means, and what to do.
     pub const ADVICE: &'static str = "it has proposed two batches for one place, so it lies or its \
-        key is stolen; stop that node (docs/protocols.md, When a member lies)";
+        key is stolen; stop that node, and replace it (docs/protocols.md, When a member lies)";
 }
 
 /// Whether a group works on this node.

@@ -8,6 +8,7 @@ use crate::hex;
 use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 use rand::{TryRng, rngs::SysRng};
 use roadstead_spec::{NodeId, wire::body::Signature};
+use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
     fmt, fs,
@@ -141,6 +142,14 @@ impl SecretKey {
         PublicKey(self.0.verifying_key())
     }
 
+    /// Another key, which takes both this one and `salt` to compute.
+    #[doc(hidden)]
+    pub fn derive(&self, salt: u128) -> Self {
+        let hash = Sha256::new_with_prefix(b"roadstead derived key 1");
+        let hash = hash.chain_update(self.0.as_bytes()).chain_update(salt.to_le_bytes());
+        Self::from_bytes(hash.finalize().into())
+    }
+
     /// Signs bytes.
     pub fn sign(&self, bytes: &[u8]) -> Signature {
         let signature = self.0.sign(bytes);
@@ -214,10 +223,10 @@ impl Keyring {
         Self { verify, ..self }
     }
 
-    /// Whether this node is known, and signed these bytes.
+    /// How signatures are checked.
     #[doc(hidden)]
-    pub fn has_signed(&self, by: NodeId, bytes: &[u8], signature: &Signature) -> bool {
-        self.nodes.get(&by).is_some_and(|key| (self.verify)(key, bytes, signature))
+    pub fn verify(&self) -> Verify {
+        self.verify
     }
 }
 

@@ -96,6 +96,28 @@ pub type Tells = Predicate;
 /// Says in one line what a command does; `None` if it is malformed.
 pub type Describes = fn(&[u8]) -> Option<String>;
 
+/// A lease, and the index of its last renewal.
+#[doc(hidden)]
+pub type Expiry = (i64, u64);
+
+/// Reads the commands that rest on a member's clock, so that other PBFT members can check them.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Timed {
+    /// How far a command sets the time ahead of this machine's clock.
+    pub seconds_ahead: fn(&[u8]) -> u64,
+    /// What a command ends because its time has run out.
+    pub expiries: fn(&[u8]) -> Vec<Expiry>,
+    /// The command that ends these.
+    pub expire: fn(Vec<Expiry>) -> Bytes,
+}
+
+impl Default for Timed {
+    fn default() -> Self {
+        Self { seconds_ahead: |_| 0, expiries: |_| Vec::new(), expire: |_| Bytes::new() }
+    }
+}
+
 /// How much a state machine holds: the machine sets it, and the node reads it at any time. Clones
 /// are the same gauge.
 #[derive(Clone, Debug, Default)]
@@ -221,6 +243,12 @@ pub trait StateMachine: Send + 'static {
     /// entries to keep its time.
     #[doc(hidden)]
     fn clock(&self) -> Option<fn() -> Bytes> {
+        None
+    }
+
+    /// For the built-in services.
+    #[doc(hidden)]
+    fn timed(&self) -> Option<Timed> {
         None
     }
 

@@ -44,7 +44,7 @@ impl Login {
         }
         let nodes = match via {
             ServiceClient::OneNode(group) => std::slice::from_ref(group),
-            ServiceClient::Verified(group) => group.members(),
+            ServiceClient::Verified(group) => &group.members().await[..],
         };
         let asker = match &self.credentials {
             Some(credentials) => token(nodes, credentials, consistency).await?.map(Asker::Token),

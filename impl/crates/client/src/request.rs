@@ -16,7 +16,9 @@ use roadstead_spec::{
     GroupId, Index, Term,
     wire::{
         ExtendedHeader, Lane, LegacyResponse, WireError,
-        body::{ClientRequest, ClientResponse, FEATURE_LOGIN, Operation, Rejection},
+        body::{
+            ClientRequest, ClientResponse, FEATURE_EPOCHS, FEATURE_LOGIN, Operation, Rejection,
+        },
         legacy::{
             ResultCode,
             translate::{Asked, Heard, WriteOutcome},
@@ -276,6 +278,7 @@ impl<'a> Attempts<'a> {
             Operation::Write(bytes) | Operation::Query { bytes, .. } => {
                 link.require((self.request.required_features)(bytes))?;
             }
+            Operation::Epochs => link.require(FEATURE_EPOCHS)?,
             Operation::Numbered(_) | Operation::Floor => {}
         }
         let left = self.request.deadline.saturating_duration_since(Instant::now());
@@ -411,7 +414,9 @@ impl<'a> Attempts<'a> {
                 self.nodes.rotate(self.target, at);
                 Err(Verdict::InDoubt(why))
             }
-            Operation::Query { .. } | Operation::Floor => Err(self.leave(at, why.to_string())),
+            Operation::Query { .. } | Operation::Floor | Operation::Epochs => {
+                Err(self.leave(at, why.to_string()))
+            }
         }
     }
 

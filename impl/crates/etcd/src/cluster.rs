@@ -8,6 +8,7 @@ use roadstead_base::{
     input,
     settings::HostPort,
 };
+use roadstead_config::Protocol;
 use roadstead_kv::Published;
 use roadstead_node::{GroupError, Remembered};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
@@ -63,6 +64,8 @@ impl cluster_server::Cluster for Etcd {
         if known.is_some_and(|id| seen.ids().contains(&id)) {
             return Err(Status::failed_precondition(URLS_EXIST));
         }
+        let named = known.map_or("NODE".to_owned(), |id| id.to_string());
+        self.needs_no_approvals(&asked, &format!("add {named}")).await?;
         let id = match known {
             Some(id) if !self.is_gone(&seen, id).await => id,
             gone => {
@@ -91,6 +94,7 @@ impl cluster_server::Cluster for Etcd {
     ) -> Answer<pb::MemberRemoveResponse> {
         let (asked, seen) = self.look_to_change(&request).await?;
         let id = seen.find(request.get_ref().id)?;
+        self.needs_no_approvals(&asked, &format!("remove {id}")).await?;
         // It would keep its vote until the other one has caught up, and the caller would switch it
         // off.
         if seen.group.as_ref().is_some_and(|it| it.voters.contains(&id) && !it.joining.is_empty()) {
@@ -205,6 +209,24 @@ impl Etcd {
         self.is_root(&asked).await?;
         self.catch_up(&asked).await;
         Ok((asked, self.look(request).await?))
+    }
+
+    /// A call reaches one node, and has no room for a key. So for a PBFT group it changes nothing,
+    /// in no group, and names who must approve.
+    async fn needs_no_approvals(&self, asked: &Asked, change: &str) -> Result<(), Status> {
+        for group in self.0.groups_of(asked)? {
+            let Some(status) = self.0.handle.group(group).await else { continue };
+            if status.consensus_protocol == Protocol::Pbft.name() {
+                let quorum = Protocol::Pbft.quorum(status.members.len());
+                let members = status.configuration.unwrap_or_default().text;
+                return Err(Status::failed_precondition(format!(
+                    "roadstead: group {group} uses pbft, so a change needs the approval of \
+                     {quorum} of its members ({members}); ask them with `roadstead group members \
+                     {group} {change}`, or with `roadstead node replace OLD NEW`"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The default group comes last: a change that was made in part can be asked for again.

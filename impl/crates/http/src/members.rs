@@ -9,10 +9,13 @@ use axum::{
     extract::{Path, State, rejection::JsonRejection},
 };
 use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, MembersChange, NodeAddress, NodePriority},
+    api_types::{
+        Approval, Approvals, ErrorCode, GroupChanged, MembersChange, NodeAddress, NodePriority,
+    },
     settings::HostPort,
 };
-use roadstead_spec::{Index, NodeId};
+use roadstead_node::NotApproved;
+use roadstead_spec::{GroupId, Index, NodeId};
 
 fn bad(why: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::BadRequest, why.to_string())
@@ -27,6 +30,35 @@ pub(super) async fn change(
     let change = change.map_err(|rejection| bad(rejection.body_text()))?;
     admin.handle.change_members(group_id(&id)?, Index(change.on), &change.goal()).await?;
     Ok(change)
+}
+
+pub(super) async fn approvals(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+) -> Answer<Approvals> {
+    let id = group_id(&id)?;
+    admin.handle.approvals(id).await.map(Json).map_err(|why| not_approved(id, &why))
+}
+
+/// Answers when this node's approval is durable.
+pub(super) async fn approve(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    asked: Result<Json<Approval>, JsonRejection>,
+) -> Answer<Approvals> {
+    let (id, Json(asked)) =
+        (group_id(&id)?, asked.map_err(|rejection| bad(rejection.body_text()))?);
+    admin.handle.approve_members(id, asked).await.map(Json).map_err(|why| not_approved(id, &why))
+}
+
+fn not_approved(group: GroupId, why: &NotApproved) -> ApiError {
+    let code = match why {
+        NotApproved::NotHere => ErrorCode::Unavailable,
+        NotApproved::AnotherChange(_) | NotApproved::Released(_) => ErrorCode::Busy,
+        NotApproved::NotStored => ErrorCode::OutcomeUnknown,
+        _ => ErrorCode::BadRequest,
+    };
+    ApiError::new(code, format!("group {group}: {why}"))
 }
 
 pub(super) async fn recover(

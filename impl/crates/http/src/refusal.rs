@@ -35,6 +35,8 @@ pub enum Refusal {
     NotRoot(AuthError),
     /// The admin token is missing or wrong.
     NoToken,
+    /// The caller shows only what another member may have, too.
+    NotOwner,
     /// The caller has shown no certificate.
     NoCertificate,
     /// It comes from another machine, and proves nothing.
@@ -97,6 +99,12 @@ impl From<Refusal> for ApiError {
                 "this node has an admin token, and the request does not show it",
                 "send `Authorization: Bearer TOKEN` with the token of [admin] (--token), or show a \
                  node's certificate (--cert and --key)",
+            ),
+            Refusal::NotOwner => forbidden(
+                "only this node's own operator approves for it, and other members can show a \
+                 node's certificate or root's password, too",
+                "send this node's token of [admin] (--token), or show its own certificate; if it \
+                 has no token, show a client's certificate, or ask from its machine",
             ),
             Refusal::NoCertificate => forbidden(
                 "requests that change something need a client certificate, or the token",

@@ -66,6 +66,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/restore", post(backup::restore))
         .route("/v1/groups/{id}/lead", post(lead))
         .route("/v1/groups/{id}/members", post(members::change))
+        .route("/v1/groups/{id}/approvals", get(members::approvals).post(members::approve))
         .route("/v1/groups/{id}/recover", post(members::recover))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))

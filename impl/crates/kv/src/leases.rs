@@ -22,7 +22,7 @@ use super::{
     auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, internal::HeldLease, item::corrupt,
     response::KvError,
 };
-use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
+use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite, Timed};
 
 /// What begins the keys of leases' records; they sort before all items.
 const RECORDS: &[u8] = b"\0lease";
@@ -370,6 +370,14 @@ impl Leases {
 pub(super) fn is_renewal(command: &[u8]) -> bool {
     let decoded = super::codec::decode_request(command);
     matches!(decoded, Ok((_, Request::Lease(LeaseRequest::Renew { .. }))))
+}
+
+pub(super) fn timed() -> Timed {
+    let expiries = |command: &[u8]| match super::codec::decode_request(command) {
+        Ok((_, Request::Lease(LeaseRequest::Expire { leases }))) => leases,
+        _ => Vec::new(),
+    };
+    Timed { expiries, expire: |mut leases| expire(&mut leases), ..Timed::default() }
 }
 
 fn expire(leases: &mut Vec<(i64, u64)>) -> Bytes {

@@ -5,8 +5,11 @@ use super::{
     members::Remembered,
     options::GroupError,
 };
-use roadstead_base::settings::HostPort;
-use roadstead_shard::NotChanged;
+use roadstead_base::{
+    api_types::{Approval, Approvals},
+    settings::HostPort,
+};
+use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     priority::Priorities,
@@ -72,6 +75,36 @@ impl Handle {
     ) -> Result<(), NotChanged> {
         let answer = self.ask(|reply| Command::Change { group, on, goal, reply }).await;
         answer.unwrap_or(Err(NotChanged::NotHere))
+    }
+
+    /// The members of a PBFT group, and the changes that wait. A node that lacks the group gives
+    /// only the key with which it would join.
+    ///
+    /// # Errors
+    /// When the node has no key, or the group is Raft's or has stopped.
+    pub async fn approvals(&self, group: GroupId) -> Result<Approvals, NotApproved> {
+        let answer = self.ask(|reply| Command::Approvals { group, asked: None, reply }).await;
+        answer.unwrap_or(Err(NotApproved::NotHere))
+    }
+
+    /// This node approves a change of a PBFT group's members. Returns when that is durable. Once a
+    /// quorum of the members has approved the same, the group changes by itself.
+    ///
+    /// # Errors
+    /// When it is refused here.
+    pub async fn approve_members(
+        &self,
+        group: GroupId,
+        approval: Approval,
+    ) -> Result<Approvals, NotApproved> {
+        let (begun, asked) = (Instant::now(), Some(approval));
+        let answer = self.ask(|reply| Command::Approvals { group, asked, reply }).await;
+        let mut seen = answer.unwrap_or(Err(NotApproved::NotHere))?;
+        while !seen.stored && begun.elapsed() < CHANGE_TIMEOUT {
+            sleep(ASK_AGAIN).await;
+            seen = self.approvals(group).await?;
+        }
+        seen.stored.then_some(seen).ok_or(NotApproved::NotStored)
     }
 
     /// Makes this node the only member of a group whose quorum is lost. **Writes that only the lost

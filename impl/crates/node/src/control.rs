@@ -119,6 +119,9 @@ impl EventLoop {
             Command::Change { group, on, goal, reply } => {
                 let _ = reply.send(self.parts.shard.change(self.now(), group, on, goal));
             }
+            Command::Approvals { group, asked, reply } => {
+                drop(reply.send(self.approvals(group, asked.as_ref())))
+            }
             Command::Recover { group, reply } => self.recover(group, reply),
             Command::Address { node, address, reply } => self.set_address(node, address, reply),
             Command::SetPriority { group, priority, reply } => {

@@ -74,6 +74,15 @@ impl EventLoop {
         }
     }
 
+    /// A PBFT group has other members, whose word counts from now on.
+    pub(super) fn signers_changed(&mut self, group: GroupId, members: Vec<NodeId>) {
+        let registry = &mut self.parts.registry;
+        registry.set_signers(group, members);
+        if let Some(fence) = self.told.witnesses.recount(|peer| registry.pbft_groups(peer)) {
+            self.fence(self.parts.options.node, fence);
+        }
+    }
+
     /// Groups stop at once. Peers are shown a later start when that is durable.
     fn fence(&mut self, peer: NodeId, fence: Fence) {
         let seats = self.parts.registry.plan_forgotten_seats();

@@ -9,12 +9,12 @@ use super::{
 use roadstead_applier::database::Export;
 use roadstead_backup::Fault;
 use roadstead_base::{
-    api_types::{GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
+    api_types::{Approval, Approvals, GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
     response::{Rejection, Response},
     state_machine::StateMachine,
 };
 use roadstead_net::port::PortStatus;
-use roadstead_shard::{Counters, Latencies, NotChanged, NotPassedOn, Operation};
+use roadstead_shard::{Counters, Latencies, NotApproved, NotChanged, NotPassedOn, Operation};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, raft::Goal};
 use roadstead_store::stats::StorageStats;
 use std::{sync::Arc, time::Duration};
@@ -126,6 +126,11 @@ pub(crate) enum Command {
         on: Index,
         goal: Goal,
         reply: oneshot::Sender<Result<(), NotChanged>>,
+    },
+    Approvals {
+        group: GroupId,
+        asked: Option<Approval>,
+        reply: oneshot::Sender<Result<Approvals, NotApproved>>,
     },
     Recover {
         group: GroupId,

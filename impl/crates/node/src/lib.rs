@@ -54,6 +54,7 @@ pub use open::{Resources, open};
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
 #[doc(hidden)]
 pub use roadstead_applier::lower_priority;
+pub use roadstead_shard::NotApproved;
 #[doc(hidden)]
 pub use survey::{AlarmReport, MemberReport, NoReport, NodeReport};
 pub use typed::{Typed, TypedGroup, TypedMachine};

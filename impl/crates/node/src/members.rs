@@ -8,13 +8,14 @@ use super::{
     options::GroupError,
 };
 use roadstead_applier::GroupKey;
-use roadstead_shard::NotPassedOn;
+use roadstead_base::api_types::{Approval, Approvals};
+use roadstead_shard::{Joining, NotApproved, NotPassedOn};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     raft::HardState,
     wire::{
         StoreId,
-        body::{Address, Invitation},
+        body::{Address, Founding, Invitation},
     },
 };
 use roadstead_store::{NewGroup, Protocol};
@@ -94,11 +95,7 @@ impl EventLoop {
         let Invitation { generation, founders: members, service, genesis, floor, mut stores } =
             invitation;
         stores.retain(|(node, _)| *node != self.parts.options.node);
-        self.check_service(group, &service)?;
-        let limit = self.parts.options.limits.max_groups;
-        if self.parts.registry.groups().len() >= limit {
-            return Err(GroupError::TooMany { group, limit });
-        }
+        self.check_room(group, &service)?;
         let protocol = Protocol::Raft;
         let new = NewGroup { group, generation, incarnation, service, protocol, members, genesis };
         let planned = self.parts.registry.plan_join(new, floor, &stores);
@@ -114,6 +111,47 @@ impl EventLoop {
         }
         self.waiting.changes.insert(ticket, Change::Open(Box::new(open::empty(record, hard))));
         Ok(())
+    }
+
+    /// A quorum of a PBFT group says that this node is a member, or is to become one.
+    pub(super) fn join_epoch(&mut self, joining: Joining) {
+        let &Founding { group, incarnation, ref service, .. } = joining.founding();
+        if self.parts.registry.group(group).is_some_and(|it| it.incarnation == incarnation) {
+            return;
+        }
+        let planned = self.check_room(group, service).and_then(|()| {
+            joining
+                .plan(&mut self.parts.registry)
+                .map_err(|reason| GroupError::Registry { group, reason })
+        });
+        match planned {
+            Ok((change, opened)) => {
+                tracing::info!(%group, "this node joins the group");
+                self.waiting.opening.insert(group);
+                let ticket = self.submit_change(change);
+                self.waiting.changes.insert(ticket, Change::Open(Box::new(opened)));
+            }
+            Err(error) => tracing::warn!(%error, "this node is invited, and cannot join"),
+        }
+    }
+
+    /// See [`crate::Handle::approve_members`].
+    pub(super) fn approvals(
+        &mut self,
+        group: GroupId,
+        asked: Option<&Approval>,
+    ) -> Result<Approvals, NotApproved> {
+        let now = self.now();
+        asked.map_or(Ok(()), |asked| self.parts.shard.approve(now, group, asked))?;
+        self.parts.shard.approvals(group, self.parts.registry.boots().has_lost_data())
+    }
+
+    fn check_room(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
+        self.check_service(group, service)?;
+        let limit = self.parts.options.limits.max_groups;
+        (self.parts.registry.groups().len() < limit)
+            .then_some(())
+            .ok_or(GroupError::TooMany { group, limit })
     }
 
     /// Remembers the data folders of nodes of which none is known yet.

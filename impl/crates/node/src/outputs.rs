@@ -121,6 +121,8 @@ impl EventLoop {
             }
             Lifecycle::SnapshotTaken(group, through) => self.snapshot_over(group, &Ok(through)),
             Lifecycle::Invited(id, incarnation, invite) => self.invited(id, incarnation, invite),
+            Lifecycle::Joins(joining) => self.join_epoch(*joining),
+            Lifecycle::Signers(group, members) => self.signers_changed(group, members),
             Lifecycle::Removed(group) => drop(self.followed.remove(&group)),
             Lifecycle::Left(group, hard) => self.left(group, hard),
             Lifecycle::Diverged(key, group) => self.waiting.set_aside.push((key, group)),

@@ -197,7 +197,12 @@ impl Front {
         let browsers = extras.browsers;
         Self {
             node: handle.clone(),
-            access: Arc::new(Access { token: options.admin_token.take(), browsers, users }),
+            access: Arc::new(Access {
+                node: options.node,
+                token: options.admin_token.take(),
+                browsers,
+                users,
+            }),
             routes: TowerToHyperService::new(routes),
             memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
             #[cfg(feature = "etcd")]

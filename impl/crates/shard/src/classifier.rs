@@ -2,7 +2,7 @@
 
 use roadstead_base::{
     restore,
-    state_machine::{Predicate, StateMachine},
+    state_machine::{Predicate, StateMachine, Timed},
 };
 use roadstead_spec::wire::body::FEATURE_RESTORE;
 use std::panic::catch_unwind;
@@ -16,6 +16,7 @@ pub(crate) struct Classifier {
     is_for_nodes: Predicate,
     required_features: fn(&[u8]) -> u64,
     pub(crate) clock: Option<fn() -> bytes::Bytes>,
+    pub(crate) timed: Option<Timed>,
 }
 
 impl Classifier {
@@ -26,6 +27,7 @@ impl Classifier {
             is_for_nodes: machine.is_for_nodes(),
             required_features: machine.required_features(),
             clock: machine.clock(),
+            timed: machine.timed(),
         }
     }
 

@@ -145,6 +145,8 @@ pub(crate) struct Context {
     pub(crate) boots: BTreeMap<NodeId, u64>,
     /// Members of groups here that tolerate liars.
     pub(crate) may_lie: BTreeSet<NodeId>,
+    /// For the keys of PBFT members that have lost data. It differs with each start and each loss.
+    pub(crate) salt: u128,
     /// The data folders of other nodes, for invitations.
     pub(crate) stores: BTreeMap<NodeId, StoreId>,
     /// Peers that have answered an append of this node.
@@ -208,6 +210,7 @@ impl Context {
             links: BTreeSet::new(),
             boots: BTreeMap::new(),
             may_lie: BTreeSet::new(),
+            salt: 0,
             stores: BTreeMap::new(),
             counted: BTreeSet::new(),
             legacy: Links::default(),

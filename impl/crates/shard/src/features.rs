@@ -9,7 +9,9 @@ use crate::{
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,
-    wire::body::{FEATURE_CONTRACTS, FEATURE_EXACT_LIMITS, FEATURE_RESTORE},
+    wire::body::{
+        FEATURE_CONTRACTS, FEATURE_EPOCHS, FEATURE_EXACT_LIMITS, FEATURE_RESTORE, Numbered,
+    },
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,6 +57,11 @@ impl Intake {
     ) -> Option<Rejection> {
         let required = match &request.operation {
             Operation::Query { .. } => 0,
+            write @ Operation::Numbered(bytes)
+                if Numbered::split(bytes).is_ok_and(|it| it.1.is_some()) =>
+            {
+                FEATURE_EPOCHS | self.classifier.required_features(write.for_machine())
+            }
             write => self.classifier.required_features(write.for_machine()),
         };
         if required == 0 {

@@ -230,6 +230,10 @@ impl Shard {
                 let floor = self.floor(group).unwrap_or_else(Response::Rejected);
                 return self.ctx.reply(group, reply, floor);
             }
+            body::Operation::Epochs => {
+                let epochs = self.epochs(group);
+                return self.ctx.reply(group, reply, epochs);
+            }
             body::Operation::Query { bytes, consistency } => {
                 Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
             }
@@ -253,6 +257,8 @@ impl Shard {
         let slot = slot.filter(|slot| !slot.is_removed()).ok_or(Rejection::NoSuchGroup)?;
         let commit = slot.running().map(|running| running.member().extent().commit);
         let applied = commit.ok_or_else(|| slot.rejection())?;
-        Ok(Response::Answered { applied, term: Term(0), answer: Default::default() })
+        let answer =
+            self.pbft(group).and_then(|it| postcard::to_allocvec(&it.for_clients(&self.ctx)).ok());
+        Ok(Response::Answered { applied, term: Term(0), answer: answer.unwrap_or_default().into() })
     }
 }

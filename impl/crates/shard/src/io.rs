@@ -298,6 +298,10 @@ pub enum Lifecycle {
     Destroyed(GroupKey),
     /// Its leader asks this node to create it.
     Invited(GroupId, Incarnation, Invitation),
+    /// A quorum of a PBFT group asks the same.
+    Joins(Box<crate::Joining>),
+    /// The members of a PBFT group, which are not its founders any more.
+    Signers(GroupId, Vec<NodeId>),
     /// This node serves it no more: it is no member, or its history is disputed.
     Removed(GroupId),
     /// That was long ago: it is closed, and all of it but this may be deleted.

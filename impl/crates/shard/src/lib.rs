@@ -9,6 +9,7 @@
 //! nothing. With the same inputs, moments and seed it gives the same outputs.
 
 mod answers;
+mod approvals;
 mod certified;
 mod checkpoints;
 mod classifier;
@@ -58,6 +59,7 @@ pub use io::{
 };
 pub use member::Extent;
 pub use meter::Load;
+pub use pbft::epochs::{Joining, NotApproved};
 pub use raft::{leadership::NotPassedOn, membership::NotChanged};
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
@@ -122,8 +124,10 @@ pub struct Shard {
 impl Shard {
     /// A shard without groups. `seed` decides all its random choices.
     pub fn new(options: ShardOptions, seed: u64) -> Self {
+        let mut ctx = Context::new(options, StdRng::seed_from_u64(seed));
+        ctx.salt = u128::from(seed) << 64 | u128::from(ctx.options.boot) << 32;
         Self {
-            ctx: Context::new(options, StdRng::seed_from_u64(seed)),
+            ctx,
             registry: Registry::new(),
             slots: Vec::new(),
             dirty: Vec::new(),
@@ -185,13 +189,15 @@ impl Shard {
     }
 
     /// The data folder may hold less than the groups of these protocols have acknowledged: each of
-    /// them takes part in nothing until it has asked its other members.
+    /// them takes part in nothing until it has asked its other members, or they have approved its
+    /// new key.
     pub fn fence(&mut self, now: Millis, is_fenced: impl Fn(Protocol) -> bool) {
         self.ctx.now = now;
+        self.ctx.salt = self.ctx.salt.wrapping_add(1);
         for slot in self.slots.iter_mut().flatten().filter(|it| is_fenced(it.record.protocol)) {
             slot.fence(&mut self.ctx);
         }
-        // Stops those that cannot recover.
+        // Reports their conditions.
         self.for_each(|_, _| {});
     }
 

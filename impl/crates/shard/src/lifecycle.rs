@@ -151,6 +151,11 @@ impl Shard {
             Ok((incarnation, Members::Invite(invitation))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));
             }
+            Ok((incarnation, Members::InviteToEpoch(invitation))) => {
+                if let Err(why) = self.on_invitation(group, incarnation, *invitation) {
+                    tracing::warn!(%group, peer = %from, "this node is invited, and does not join: {why}");
+                }
+            }
             Ok((incarnation, message)) => {
                 match self.registry.route(group, incarnation, self.ctx.now.0) {
                     Ok(&local) => {
@@ -198,11 +203,10 @@ impl Shard {
         let keep = self.ctx.options.timers.removed_keep.as_millis() as u64;
         for local in awake {
             let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { continue };
-            let Some(replica) = slot.running().and_then(Running::raft) else { continue };
-            let is_due =
-                replica.membership.removed_since().is_some_and(|at| self.ctx.now.since(at) >= keep);
-            if is_due && replica.outbox.pending() == 0 {
-                let hard = replica.core.state.hard.without_log(replica.core.state.log.last_id());
+            let Some((since, hard)) = slot.running().and_then(|it| it.deletable()) else {
+                continue;
+            };
+            if self.ctx.now.since(since) >= keep {
                 let (group, incarnation) = (slot.record.group, slot.key.incarnation);
                 slot.remove(&mut self.ctx);
                 let _ = self.registry.deregister(group);

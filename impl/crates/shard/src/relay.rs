@@ -129,7 +129,7 @@ impl Shard {
             body::Operation::Query { bytes, consistency } => {
                 Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
             }
-            body::Operation::Numbered(_) | body::Operation::Floor => {
+            body::Operation::Numbered(_) | body::Operation::Floor | body::Operation::Epochs => {
                 self.ctx.reject(header.group, reply, Rejection::Unnumbered);
                 return Ok(());
             }

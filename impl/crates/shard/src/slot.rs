@@ -10,6 +10,7 @@ use super::{
     pbft,
     quiet::Sleep,
     raft,
+    timers::Millis,
 };
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work, database};
 use roadstead_base::restore::Closure;
@@ -17,7 +18,7 @@ use roadstead_base::{
     response::Rejection,
     state_machine::{SizeGauge, StateMachine},
 };
-use roadstead_spec::{EntryId, NodeId};
+use roadstead_spec::{EntryId, NodeId, raft::HardState};
 use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
@@ -95,6 +96,17 @@ impl Running {
         match self {
             Self::Raft(replica) => &mut **replica,
             Self::Pbft(replica) => &mut **replica,
+        }
+    }
+
+    /// Since when it is no member, and what must stay of it, if its data may be deleted.
+    pub(crate) fn deletable(&self) -> Option<(Millis, HardState)> {
+        match self {
+            Self::Raft(it) => {
+                let since = it.membership.removed_since().filter(|_| it.outbox.pending() == 0)?;
+                Some((since, it.core.state.hard.without_log(it.core.state.log.last_id())))
+            }
+            Self::Pbft(it) => it.deletable(),
         }
     }
 
@@ -265,7 +277,11 @@ impl Slot {
 
     /// Whether this node only keeps the data of a group that it was taken out of.
     pub(crate) fn is_removed(&self) -> bool {
-        matches!(&self.phase, Phase::Running(Running::Raft(it)) if it.membership.is_removed())
+        match &self.phase {
+            Phase::Running(Running::Raft(it)) => it.membership.is_removed(),
+            Phase::Running(Running::Pbft(it)) => it.is_removed(),
+            _ => false,
+        }
     }
 
     /// The running group, if it runs.

@@ -167,11 +167,28 @@ pub(crate) fn get_kept(read: &dyn Read, record: &GroupRecord) -> Result<Option<K
     }
 }
 
+fn members_key(local: Local) -> Bytes {
+    prefix::kept(local).key(b"members")
+}
+
+pub(crate) fn put_members(batch: &mut Batch, local: Local, it: &Bytes) -> Result<(), RecordError> {
+    put(batch, members_key(local), it)
+}
+
+/// See [`super::submission::Write::KeepMembers`].
+pub(crate) fn get_members(read: &dyn Read, of: &GroupRecord) -> Result<Option<Bytes>, MetaError> {
+    match get(read, &members_key(of.local), || format!("the members of group {}", of.group)) {
+        Err(MetaError::Missing { .. }) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
 fn delete_group(batch: &mut Batch, local: Local) {
     batch.delete(Space::Meta, record_key(local));
     batch.delete(Space::Meta, key_of(prefix::hard_state(local)));
     batch.delete(Space::Meta, key_of(prefix::snapshot_meta(local)));
     batch.delete(Space::Meta, key_of(prefix::kept(local)));
+    batch.delete(Space::Meta, members_key(local));
 }
 
 /// Writes a change of the registry.
@@ -190,6 +207,11 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
                     history: History::default(),
                 },
             )
+        }
+        Change::JoinEpoch { record, kept, members, .. } => {
+            put_kept(batch, record.local, &Kept { record: kept.clone(), since: Index(0) })?;
+            put_members(batch, record.local, members)?;
+            put_change(batch, &Change::Create(record.clone()))
         }
         Change::Reset { old, record } => {
             delete_group(batch, *old);

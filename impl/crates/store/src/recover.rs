@@ -86,6 +86,8 @@ pub struct Kept {
     pub since: Index,
     /// All entries behind that.
     pub entries: Vec<Entry>,
+    /// See [`super::submission::Write::KeepMembers`].
+    pub members: Option<Bytes>,
 }
 
 impl Kept {
@@ -108,7 +110,8 @@ impl Kept {
         let entries = LogReader::new(Arc::clone(engine))
             .read(record.local, since.next(), usize::MAX, usize::MAX)
             .map_err(|error| error.to_string())?;
-        Ok(Self { record: kept.map(|kept| kept.record), since, entries })
+        let members = meta::get_members(&**engine, record).map_err(|error| error.to_string())?;
+        Ok(Self { record: kept.map(|kept| kept.record), since, entries, members })
     }
 }
 

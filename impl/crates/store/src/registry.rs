@@ -14,6 +14,7 @@ use super::{
     prefix::Local,
     record,
 };
+use bytes::Bytes;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     fence::Pbft,
@@ -126,6 +127,17 @@ pub enum Change {
         /// What this member has promised before.
         hard: HardState,
     },
+    /// The same for PBFT. Without its records the member would take itself for a founder.
+    JoinEpoch {
+        /// The group.
+        record: GroupRecord,
+        /// Its first view.
+        hard: HardState,
+        /// See [`super::submission::Write::Keep`].
+        kept: Bytes,
+        /// See [`super::submission::Write::KeepMembers`].
+        members: Bytes,
+    },
     /// What is kept of a member that has left is replaced.
     Seat {
         /// The group.
@@ -201,6 +213,11 @@ impl Boots {
     /// Whether the folder may have held a group of this protocol that it does not know of.
     pub fn may_have_held(&self, protocol: Protocol) -> bool {
         self.forgot || (self.fenced && protocol == Protocol::Raft)
+    }
+
+    /// Whether anybody has ever said that the folder lost data.
+    pub const fn has_lost_data(&self) -> bool {
+        self.forgot || self.fenced
     }
 
     /// The next start, behind all that anybody has seen of this folder. `start` is random.
@@ -303,6 +320,8 @@ pub struct Registry {
     boots: Boots,
     last_local: u32,
     prefixes: Prefixes,
+    /// The members of PBFT groups, where those have changed. The groups store them.
+    signers: BTreeMap<GroupId, Vec<NodeId>>,
 }
 
 impl Registry {
@@ -321,6 +340,7 @@ impl Registry {
             boots: stored.boots,
             last_local: stored.last_local,
             prefixes,
+            signers: BTreeMap::new(),
         })
     }
 
@@ -383,6 +403,7 @@ impl Registry {
     ) -> Result<(GroupRecord, Change), RegistryError> {
         let record = self.groups.remove(&group).ok_or(RegistryError::Unknown(group))?;
         self.tombstones.insert((group, record.incarnation), ended);
+        self.signers.remove(&group);
         self.prefixes.release_group(record.local);
         let change =
             Change::Remove { local: record.local, group, incarnation: record.incarnation, ended };
@@ -440,9 +461,17 @@ impl Registry {
 
     /// The PBFT groups, as they see a peer; `None` if there are none.
     pub fn pbft_groups(&self, peer: NodeId) -> Option<Pbft> {
-        let groups = || self.groups().filter(|it| it.protocol == Protocol::Pbft);
-        let liars = groups().map(|it| it.protocol.liars(it.members.len())).max()?;
-        Some(Pbft { liars, has_peer: groups().any(|it| it.members.contains(&peer)) })
+        let groups = || {
+            let pbft = self.groups().filter(|it| it.protocol == Protocol::Pbft);
+            pbft.map(|it| self.signers.get(&it.group).unwrap_or(&it.members))
+        };
+        let liars = groups().map(|members| Protocol::Pbft.liars(members.len())).max()?;
+        Some(Pbft { liars, has_peer: groups().any(|members| members.contains(&peer)) })
+    }
+
+    /// A PBFT group has these members now.
+    pub fn set_signers(&mut self, group: GroupId, members: Vec<NodeId>) {
+        self.signers.insert(group, members);
     }
 
     /// What the folder knows of its own starts.
@@ -498,6 +527,7 @@ impl Change {
             | Self::Begin(record)
             | Self::Reset { record, .. }
             | Self::Join { record, .. }
+            | Self::JoinEpoch { record, .. }
             | Self::NewLife { record, .. } => record.local,
             Self::Remove { local, .. } => *local,
             Self::Peer { .. } | Self::Forgot { .. } | Self::Seat { .. } | Self::Addresses(_) => {

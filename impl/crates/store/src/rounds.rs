@@ -203,6 +203,7 @@ impl Rounds {
             Write::Keep { record, since } => {
                 meta::put_kept(batch, local, &meta::Kept { record, since })?;
             }
+            Write::KeepMembers(members) => meta::put_members(batch, local, &members)?,
             Write::Registry(_) => {}
         }
         self.mark.digest = self.mark.digest.wrapping_add(fingerprint_change(
@@ -222,7 +223,9 @@ impl Rounds {
                 self.begin(&record, new.forgotten(), batch)?
             }
             Change::Create(record) | Change::Begin(record) => self.begin(&record, new, batch)?,
-            Change::Join { record, hard } => self.begin(&record, hard, batch)?,
+            Change::Join { record, hard } | Change::JoinEpoch { record, hard, .. } => {
+                self.begin(&record, hard, batch)?
+            }
             Change::NewLife { old, record: GroupRecord { local, incarnation, .. } } => {
                 if let Some(group) = self.groups.get_mut(&local) {
                     let [was, is] =

@@ -64,6 +64,8 @@ pub enum Write {
         /// At the next start it wants to see the entries behind this one.
         since: Index,
     },
+    /// What a PBFT group keeps about its members. It is too large to be written with each lock.
+    KeepMembers(Bytes),
     /// A change of the group registry, planned by [`super::registry::Registry`].
     Registry(Change),
 }

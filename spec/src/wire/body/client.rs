@@ -46,6 +46,8 @@ pub enum Operation<'a> {
     Numbered(#[serde(borrow, serialize_with = "as_bytes")] &'a [u8]),
     /// Name a committed index, as the answer to a query does: a floor for numbered commands.
     Floor,
+    /// Name a PBFT group's members. The answer's bytes are a [`super::EpochsAnswer`].
+    Epochs,
 }
 
 impl<'a> Operation<'a> {
@@ -53,7 +55,7 @@ impl<'a> Operation<'a> {
     pub const fn bytes(&self) -> &'a [u8] {
         match *self {
             Self::Write(bytes) | Self::Numbered(bytes) | Self::Query { bytes, .. } => bytes,
-            Self::Floor => &[],
+            Self::Floor | Self::Epochs => &[],
         }
     }
 

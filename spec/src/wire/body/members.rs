@@ -7,7 +7,7 @@ use crate::{
     raft::{Config, Goal},
     wire::{error::WireError, header::ExtendedHeader, hello::StoreId, message_type::MessageType},
 };
-use alloc::{string::String, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 /// Feature bit of a hello: this end knows configuration entries and [`MessageType::Members`].
@@ -41,6 +41,9 @@ pub enum Members {
     Leader(NodeId),
     /// A member tells its leader its priority. Only for nodes with [`super::FEATURE_DISCOVERY`].
     Priority(Offer),
+    /// A PBFT group has or wants the receiver as a member. Only for nodes with
+    /// [`super::FEATURE_EPOCHS`].
+    InviteToEpoch(Box<super::EpochInvitation>),
 }
 
 /// All that a node needs to create a group that runs elsewhere.

@@ -7,6 +7,7 @@
 
 mod client;
 mod comparison;
+mod epochs;
 mod history;
 mod members;
 mod node;
@@ -22,10 +23,13 @@ pub use client::{
     FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
 };
 pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
+pub use epochs::{
+    Ballot, EpochBody, EpochInvitation, Epochs, EpochsAnswer, FEATURE_EPOCHS, Founding, Resolution,
+};
 pub use history::FEATURE_HISTORY;
 pub use members::{Address, FEATURE_MEMBERS, Invitation, Members};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
-pub use numbered::{FEATURE_NUMBERS, Numbered, Receipt};
+pub use numbered::{FEATURE_NUMBERS, Numbered, PATH_MAX, Path, Receipt, split_path};
 pub use pbft::{
     Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Proposal, Signature, Signed,
     Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,

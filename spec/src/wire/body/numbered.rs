@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// Feature bit of a hello: this node knows [`Numbered`] commands.
 pub const FEATURE_NUMBERS: u64 = 16;
+/// Hashes of a path at most.
+pub const PATH_MAX: u8 = 8;
 /// Room for what stands beside a command or an answer.
 const HEAD_BYTES_MAX: usize = 128;
 
@@ -45,7 +47,21 @@ impl<'a> Numbered<'a> {
     /// # Errors
     /// When the bytes are something else.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, BodyError> {
-        get(bytes)
+        Self::split(bytes).map(|(numbered, _)| numbered)
+    }
+
+    /// The same, with the path that follows a command whose signature is for the root of a Merkle
+    /// tree: its hashes, and their number in one byte.
+    ///
+    /// # Errors
+    /// When the bytes are something else.
+    pub fn split(bytes: &'a [u8]) -> Result<(Self, Option<&'a Path>), BodyError> {
+        let (numbered, rest): (Self, _) = postcard::take_from_bytes(bytes)?;
+        match split_path(rest) {
+            _ if rest.is_empty() => Ok((numbered, None)),
+            Some(([], path)) if numbered.signature.is_some() => Ok((numbered, Some(path))),
+            _ => Err(BodyError::Trailing(rest.len())),
+        }
     }
 }
 
@@ -62,6 +78,16 @@ impl<'a> Receipt<'a> {
     pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, BodyError> {
         get(bytes)
     }
+}
+
+/// The hashes beside the way from a leaf to the root.
+pub type Path = [[u8; 32]];
+
+/// What stands before the path with which these bytes end, and that path.
+pub fn split_path(bytes: &[u8]) -> Option<(&[u8], &Path)> {
+    let (&hashes, rest) = bytes.split_last().filter(|(hashes, _)| **hashes <= PATH_MAX)?;
+    let (before, path) = rest.split_at(rest.len().checked_sub(32 * usize::from(hashes))?);
+    Some((before, path.as_chunks().0))
 }
 
 fn encode(value: &impl Serialize, bytes: usize) -> Vec<u8> {

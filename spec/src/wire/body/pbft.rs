@@ -208,6 +208,8 @@ pub enum PbftBody<'a> {
     State(#[serde(borrow)] StateTransfer<'a>),
     /// A proposal that the sender took and gave up, or two that contradict each other.
     Proposals(Proposal, Option<Box<Proposal>>),
+    /// About a change of the members.
+    Epoch(super::EpochBody),
 }
 
 impl<'a> PbftBody<'a> {

@@ -7,7 +7,7 @@ use roadstead_spec::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The newest configuration of a Raft group that a member holds.
+/// The newest configuration of a group that a member holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
     /// Index of its entry; 0: the founders. It is committed when the group's `commit` has reached

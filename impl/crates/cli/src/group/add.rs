@@ -95,7 +95,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &spec.members)?;
         let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
-        // The members of a pbft group never change, so it cannot have moved to a silent node.
+        // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
         let is_new = (is_nowhere || !is_raft(&spec)) && is_new(&admin, &members, spec.id).await;
         Ok(add(&admin, &members, &GroupSpec { is_new, ..spec.clone() }).await)
     })?;

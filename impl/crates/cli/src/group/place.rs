@@ -107,7 +107,7 @@ fn plan(
                 format!("--replicas {replicas} needs as many nodes; {}", layout.explain_targets());
             Failure::unavailable(error, "nothing was added; ask for fewer replicas, or add nodes")
         })?;
-        // The members of a pbft group never change, so it cannot have moved to a silent node.
+        // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
         let is_new = all_answer || !add::is_raft(&spec);
         Ok((GroupSpec { members: members.clone(), is_new, ..spec }, members))
     };

@@ -1,21 +1,31 @@
 //! `roadstead group members`: show and change the members of one group.
 
-use super::{Nodes, Seen};
+use super::{Nodes, Seen, approvals};
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
 use clap::{Args as ClapArgs, ValueEnum};
-use roadstead_base::api_types::MembersChange;
+use roadstead_base::{
+    api_types::{Approval, MembersChange},
+    keys::PublicKey,
+};
+use roadstead_command::terminal::report;
 
 const AFTER_HELP: &str = "\
 Clients go on writing. A new member gets the data first, and its vote when it has caught up. The \
 command ends when the
-change is committed; the group then finishes it by itself, whoever leads. Raft groups only.
+change is committed; the group then finishes it by itself, whoever leads.
+
+In a pbft group a quorum of the members must approve, and the command asks each of them. If they \
+have different owners, one
+adds --own, and the others look at the change and `approve` it.
 
 Examples:
   roadstead group members 7
   roadstead group members 7 add 4 --wait
   roadstead group members 7 add 4 --learner
   roadstead group members 7 replace 3 5 --wait
-  roadstead group members 7 cancel                 (node 5 never came)";
+  roadstead group members 7 cancel                 (node 5 never came)
+  roadstead group members 7 replace 3 5 --own --member-key 5=ed25519:…
+  roadstead group members 7 approve";
 
 /// Show or change the members of a group
 #[derive(ClapArgs, Debug)]
@@ -35,6 +45,15 @@ pub(crate) struct Args {
     /// End when the change is over
     #[arg(long)]
     wait: bool,
+    /// pbft: ask only the nodes of --endpoints, as `approve` does
+    #[arg(long)]
+    own: bool,
+    /// pbft: the public key of a new member, or with `rekey` [default: the one that it names]
+    #[arg(long, value_name = "NODE=KEY", value_parser = member_key)]
+    member_key: Vec<(u32, String)>,
+    /// With `approve`: only the change with this code [default: the only one that waits]
+    #[arg(long, value_name = "CODE")]
+    change: Option<String>,
     #[command(flatten)]
     writer: Writer,
 }
@@ -53,24 +72,122 @@ pub(super) enum Verb {
     Demote,
     /// Give up a change that waits for nodes to catch up; those are removed
     Cancel,
+    /// pbft: give members their vote back under the keys that they have now
+    Rekey,
+    /// pbft: approve the change that another member has approved, on the nodes of --endpoints
+    Approve,
+}
+
+fn member_key(text: &str) -> Result<(u32, String), String> {
+    let parts = text.split_once('=').and_then(|(node, key)| Some((node.trim().parse().ok()?, key)));
+    let (node, key) = parts.ok_or("write the node's id and its key, such as 5=ed25519:…")?;
+    let key = key.trim().trim_matches('"').parse::<PublicKey>().map_err(|why| why.to_string())?;
+    Ok((node, key.to_string()))
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let seen = block_on(async {
-        let nodes = Nodes::find(&args.writer).await?;
-        let seen = nodes.group(args.id).await?;
-        let mut change = seen.configuration()?.unchanged();
-        if let Some(verb) = args.verb {
-            change = edit(&seen, verb, &crate::endpoints::items(&args.nodes), args.learner)?;
-            nodes.post(&seen, "members", &change).await?;
-        }
-        if args.wait {
-            nodes.wait(args.id, &change, &roadstead_command::terminal::report).await
+    let approves = args.verb == Some(Verb::Approve);
+    let takes_keys = matches!(args.verb, Some(Verb::Add | Verb::Replace | Verb::Rekey));
+    if approves && (!args.nodes.is_empty() || args.learner) {
+        return Err(Failure::Usage("approve takes no nodes; --endpoints names yours".into()));
+    } else if args.change.is_some() && !approves {
+        return Err(Failure::Usage("--change goes with approve".into()));
+    } else if !args.member_key.is_empty() && !takes_keys {
+        return Err(Failure::Usage("--member-key goes with add, replace or rekey".into()));
+    }
+    let (seen, text) = block_on(async {
+        let nodes = if args.own || approves {
+            Nodes::own(&args.writer).await?
         } else {
-            nodes.group(args.id).await
+            Nodes::find(&args.writer).await?
+        };
+        let seen = match nodes.group(args.id).await {
+            Err(failure) if args.own && args.verb.is_none() => {
+                return Err(with_own_key(&nodes, args.id, failure).await);
+            }
+            seen => seen?,
+        };
+        if seen.is_raft() {
+            return raft(args, &nodes, &seen).await.map(|seen| (seen.clone(), seen.progress()));
         }
+        let seen = pbft(args, &nodes, &seen).await?;
+        let mut text = seen.progress();
+        if args.verb.is_none() || nodes.are_own {
+            text = format!(
+                "{text}\n{}",
+                approvals::describe(&nodes.approvals(seen.node, args.id).await?)
+            );
+        }
+        Ok((seen, text))
     })?;
-    output.value(&seen.status, |_| seen.progress())
+    output.value(&seen.status, |_| text.clone())
+}
+
+/// The owner of a node that is to join must tell the others its key.
+async fn with_own_key(nodes: &Nodes, id: i32, failure: Failure) -> Failure {
+    let Some(&node) = nodes.addresses.keys().next() else { return failure };
+    let Ok(own) = nodes.approvals(node, id).await else { return failure };
+    let hint = format!("it would join a pbft group with `--member-key {node}={}`", own.key);
+    Failure::unavailable(format!("node {node} does not have group {id}"), hint)
+}
+
+async fn raft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> {
+    if matches!(args.verb, Some(Verb::Rekey | Verb::Approve)) || !args.member_key.is_empty() {
+        return Err(Failure::refused(format!(
+            "group {} uses raft, which has neither keys nor approvals",
+            args.id
+        )));
+    }
+    let mut change = seen.configuration()?.unchanged();
+    if let Some(verb) = args.verb {
+        change = edit(seen, verb, &crate::endpoints::items(&args.nodes), args.learner)?;
+        nodes.post(seen, "members", &change).await?;
+    }
+    if args.wait { nodes.wait(args.id, &change, &report).await } else { nodes.group(args.id).await }
+}
+
+async fn pbft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> {
+    let (now, named) = (seen.configuration()?, crate::endpoints::items(&args.nodes));
+    let approval = match args.verb {
+        None => Approval::new(now.index, now.voters.clone(), Default::default()),
+        Some(Verb::Approve) => {
+            let said = nodes.approvals(seen.node, args.id).await?;
+            approvals::pending(args.id, &said, args.change.as_deref())?
+        }
+        Some(verb) => {
+            let change = edit(seen, verb, &named, args.learner)?;
+            let keys = approvals::Keys::from_iter(args.member_key.clone());
+            if let Some(node) = keys.keys().find(|it| !named.contains(it)) {
+                return Err(Failure::Usage(format!(
+                    "--member-key names node {node}, and the command does not"
+                )));
+            }
+            nodes
+                .approval(seen, &change, if verb == Verb::Rekey { &named } else { &[] }, keys)
+                .await?
+        }
+    };
+    // What is so already must not be asked for: that would cancel another change.
+    if args.verb == Some(Verb::Cancel) || (args.verb.is_some() && !nodes.has(seen, &approval).await)
+    {
+        nodes.approve(seen, &approval).await?;
+    }
+    let after = if args.wait {
+        nodes.wait_for_epoch(args.id, &approval, &report).await
+    } else {
+        nodes.group(args.id).await
+    };
+    // With --own, all nodes that are asked may have left by now.
+    match after {
+        Err(_)
+            if nodes.are_own
+                && nodes.addresses.keys().all(|it| !approval.voters.contains(it))
+                && nodes.views(args.id).await.is_empty() =>
+        {
+            Ok(seen.clone())
+        }
+        after => after,
+    }
 }
 
 /// The request for a verb. What is done already, or under way, may be asked for again.
@@ -117,6 +234,9 @@ pub(super) fn edit(
         (Verb::Add, _) if learner => each(MembersChange::with_learner),
         (Verb::Add | Verb::Promote, _) => each(MembersChange::with_voter),
         (Verb::Demote, _) => each(MembersChange::with_learner),
+        (Verb::Rekey | Verb::Approve, _) => {
+            MembersChange { voters: seen.status.members.clone(), ..now.unchanged() }
+        }
         (Verb::Remove, _) => each(MembersChange::without),
     };
     if let Some(node) = nodes.iter().find(|node| !is_member(node))

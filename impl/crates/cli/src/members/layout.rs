@@ -5,7 +5,7 @@ use crate::{
     copies::ask_each,
     placement::{Group, Planner},
 };
-use roadstead_base::api_types::{GroupState, NodeStatus, PeerState, Role, StatusAnswer};
+use roadstead_base::api_types::{Approvals, GroupState, NodeStatus, PeerState, Role, StatusAnswer};
 use roadstead_config::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +17,8 @@ pub(crate) struct Layout {
     pub(crate) seen: Vec<Seen>,
     /// The same for the planner. A change that is under way counts as done.
     pub(crate) groups: Vec<Group>,
+    /// The nodes that have a key, if there are PBFT groups.
+    signers: BTreeSet<u32>,
 }
 
 impl Layout {
@@ -26,12 +28,21 @@ impl Layout {
         let targets = statuses.values().filter(|it| may_get_members(it, &statuses));
         let (targets, seen) = (targets.map(|it| it.node).collect(), Vec::from_iter(nodes.all()));
         let groups = seen.iter().map(|seen| group(nodes, seen)).collect();
-        Self { statuses, targets, seen, groups }
+        let mut signers = BTreeSet::new();
+        if let Some(pbft) = seen.iter().find(|it| !it.is_raft()) {
+            let path = super::approvals::path(pbft.status.id);
+            signers.extend(
+                ask_each::<Approvals>(&nodes.admin, &nodes.addresses, &path).await.said.keys(),
+            );
+        }
+        Self { statuses, targets, seen, groups, signers }
     }
 
     pub(crate) fn planner(&self) -> Planner {
         let zones = self.statuses.iter().filter_map(|(node, it)| Some((*node, it.zone.clone()?)));
+        let pbft = self.seen.iter().filter(|it| !it.is_raft()).map(|it| it.status.id);
         Planner::new(&self.targets, zones.collect(), &self.groups)
+            .confining(pbft.collect(), self.signers.clone())
     }
 
     /// Nodes that some node knows of, and that have not answered.
@@ -50,7 +61,12 @@ impl Layout {
     pub(crate) fn explain_targets(&self) -> String {
         let targets = crate::output::list(&self.targets);
         let count = self.targets.len();
-        format!("{count} nodes ({targets}) answer, are connected with the others, and have room")
+        let lacks_key =
+            !self.signers.is_empty() && self.targets.iter().any(|it| !self.signers.contains(it));
+        let keys = if lacks_key { ", but not all have the `key` that pbft needs" } else { "" };
+        format!(
+            "{count} nodes ({targets}) answer, are connected with the others, and have room{keys}"
+        )
     }
 }
 
@@ -93,11 +109,12 @@ impl Nodes {
         })
     }
 
-    /// Whether a quorum of these voters takes part in a Raft group, or is about to join it.
+    /// Whether a quorum of these voters takes part in a group, or is about to join it.
     pub(super) fn has_quorum(&self, seen: &Seen, voters: &[u32]) -> bool {
         let joins =
             |node: &u32| !seen.status.members.contains(node) && self.groups.contains_key(node);
         let alive = voters.iter().filter(|it| self.runs(**it, seen) || joins(it));
-        alive.count() >= Protocol::Raft.quorum(voters.len())
+        let protocol = if seen.is_raft() { Protocol::Raft } else { Protocol::Pbft };
+        alive.count() >= protocol.quorum(voters.len())
     }
 }

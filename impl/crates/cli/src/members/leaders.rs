@@ -77,7 +77,9 @@ fn led(nodes: &Nodes, these: impl Fn(u32) -> bool) -> Result<Vec<Seen>, Failure>
 /// The voters that can take over, by priority and then by preference. A PBFT group has none.
 fn candidates(nodes: &Nodes, priorities: &Priorities, seen: &Seen) -> Vec<u32> {
     let status = &seen.status;
-    let Some((group, it)) = GroupId::new(status.id).zip(status.configuration.as_ref()) else {
+    let Some((group, it)) =
+        GroupId::new(status.id).zip(status.configuration.as_ref()).filter(|_| seen.is_raft())
+    else {
         return Vec::new();
     };
     let order = preference(group, &it.goal().voters).into_iter().map(|id| id.0);

@@ -1,5 +1,6 @@
 //! Commands that change a group's membership or transfer its leadership.
 
+mod approvals;
 pub(super) mod batch;
 pub(super) mod group;
 pub(super) mod layout;
@@ -44,6 +45,8 @@ pub(super) struct Nodes {
     groups: BTreeMap<u32, GroupList>,
     /// The nodes that did not answer, ascending.
     silent: Vec<u32>,
+    /// They are only the endpoints: other nodes may have other owners.
+    are_own: bool,
 }
 
 /// A group as the member with the newest knowledge sees it: its leader, if it has one.
@@ -61,10 +64,25 @@ impl Seen {
         all
     }
 
+    /// In a PBFT group it is one of the most that name the same members: any single one may lie.
     fn newest(all: impl Iterator<Item = Self>) -> Option<Self> {
-        all.max_by_key(|Self { status, .. }| {
-            (status.last_epoch, status.role == Role::Leader, status.last)
-        })
+        let all = Vec::from_iter(all);
+        let is_raft = all.iter().all(Self::is_raft);
+        let rank = |it: &&Self| {
+            let (status, epoch) = (&it.status, it.epoch().filter(|_| !is_raft));
+            let backing = epoch
+                .map(|epoch| (all.iter().filter(|it| it.epoch() == Some(epoch)).count(), epoch.0));
+            (backing, status.last_epoch, status.role == Role::Leader, status.last)
+        };
+        all.iter().max_by_key(rank).cloned()
+    }
+
+    /// The last change, the members, and those that are wanted.
+    fn epoch(&self) -> Option<(u64, &[u32], &[u32])> {
+        self.status
+            .configuration
+            .as_ref()
+            .map(|it| (it.index, &self.status.members[..], &it.voters[..]))
     }
 
     fn is_raft(&self) -> bool {
@@ -73,18 +91,15 @@ impl Seen {
 
     fn configuration(&self) -> Result<&Configuration, Failure> {
         self.status.configuration.as_ref().ok_or_else(|| {
-            // Since release 0.2 whoever takes part in a Raft group reports its configuration.
-            if self.is_raft() && self.status.role != Role::None {
+            // Whoever takes part reports it: in Raft since release 0.2, in PBFT since 0.3.
+            if self.status.role != Role::None {
                 return Failure::refused(format!(
                     "group {}: node {} runs an earlier release, which neither changes members nor \
                      moves leaders; {UPGRADE}",
                     self.status.id, self.node
                 ));
             }
-            let why = self.status.unavailable.as_deref().unwrap_or(
-                "only raft groups change their members; for other members, save a backup of \
-                     it and restore that into a new group",
-            );
+            let why = self.status.unavailable.as_deref().unwrap_or("it does not run");
             Failure::refused(format!("group {}: {why}", self.status.id))
         })
     }
@@ -110,7 +125,19 @@ impl Nodes {
         // A new node may have the address of the one that it replaces.
         groups.retain(|node, list| list.node == *node);
         addresses.retain(|node, _| groups.contains_key(node));
-        Ok(Self { admin, addresses, groups, silent })
+        Ok(Self { admin, addresses, groups, silent, are_own: false })
+    }
+
+    /// The endpoints alone. No other node gets a request, and so none sees the credentials.
+    async fn own(writer: &Writer) -> Result<Self, Failure> {
+        let (admin, mut addresses, mut groups) =
+            (Admin::writer(writer)?, BTreeMap::new(), BTreeMap::new());
+        for endpoint in writer.endpoints.nodes() {
+            let list: GroupList = admin.get(&endpoint, "/v1/groups").await?;
+            addresses.insert(list.node, endpoint);
+            groups.insert(list.node, list);
+        }
+        Ok(Self { admin, addresses, groups, silent: Vec::new(), are_own: true })
     }
 
     /// The same once `these` groups have leaders, or no further one has got one within the timeout.
@@ -228,6 +255,11 @@ impl Nodes {
         change: &MembersChange,
         report: &dyn Fn(&str),
     ) -> Result<Seen, Failure> {
+        if !planned.is_raft() {
+            let approval = self.approval(planned, change, &[], BTreeMap::new()).await?;
+            self.approve(planned, &approval).await?;
+            return self.wait_for_epoch(planned.status.id, &approval, report).await;
+        }
         let (id, begun, mut seen) = (planned.status.id, Instant::now(), planned.clone());
         let is_begun = |it: &Seen| {
             it.status.configuration.as_ref().is_some_and(|it| it.goal() == change.goal())

@@ -13,7 +13,7 @@ use serde::Serialize;
 use std::{cell::RefCell, collections::BTreeSet};
 
 const BALANCE_HELP: &str = "\
-Members of Raft groups move until each group is spread over the zones, and nodes have equally many. \
+Members move until each group is spread over the zones, and nodes have equally many. \
 Then leaders move until
 nodes lead equally many groups. Clients write on. A group that lacks a member keeps its members. If \
 the command is
@@ -113,7 +113,7 @@ pub(super) async fn empty(
     let all = layout.seen.iter().zip(layout.groups.iter().cloned());
     for (seen, mut group) in all.filter(|(seen, _)| seen.status.everybody().contains(&node)) {
         group.learners.retain(|it| *it != node);
-        let needs_node = seen.is_raft() && group.voters.contains(&node);
+        let needs_node = group.voters.contains(&node);
         if needs_node && planner.evacuate(&mut group, node).is_none() {
             let Group { id, voters, .. } = group;
             return Err(Failure::unavailable(

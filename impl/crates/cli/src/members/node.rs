@@ -1,5 +1,5 @@
-//! `roadstead node replace`, `remove`, `address`, `forget`, `drain` and `priority`: operations on
-//! one node across all its groups.
+//! `roadstead node replace`, `remove`, `rekey`, `address`, `forget`, `drain` and `priority`:
+//! operations on one node across all its groups.
 
 use super::{
     COPIES_MAX, LOOK_AGAIN, Nodes, Seen, all_done,
@@ -17,7 +17,7 @@ use crate::{
 };
 use clap::Subcommand;
 use roadstead_base::{
-    api_types::{GroupList, NodeAddress, NodePriority},
+    api_types::{GroupList, NodeAddress, NodePriority, NodeStatus, PeerState},
     settings::HostPort,
 };
 use roadstead_config::Protocol;
@@ -43,6 +43,14 @@ interrupted, run it again.
 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
+
+const REKEY_HELP: &str = "\
+A member of a pbft group has no vote after it has lost its disk, got an older one, or was started \
+with another key. This
+has the other members approve the key that it has now. It must run. Clients write on.
+
+Example:
+  roadstead node rekey 3";
 
 const FORGET_HELP: &str = "\
 Nothing is sent to a forgotten node any more. If it returns, it keeps its copies, and lost members \
@@ -84,6 +92,14 @@ pub(crate) enum Command {
         node: u32,
         #[command(flatten)]
         moving: Moving,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// Give a node its votes in pbft groups back, under a new key
+    #[command(after_help = REKEY_HELP)]
+    Rekey {
+        /// The node
+        node: u32,
         #[command(flatten)]
         writer: Writer,
     },
@@ -138,6 +154,7 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             Command::Remove { node, moving, writer } => {
                 remove(writer, *node, *moving, output).await
             }
+            Command::Rekey { node, writer } => rekey(writer, *node, output).await,
             Command::Forget { node, writer } => set_address(writer, *node, None, output).await,
             Command::Drain { node, writer } => {
                 leaders::drain(&Nodes::find(writer).await?, *node, output).await
@@ -243,12 +260,63 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     let work = async |id: &i32| {
         let seen = nodes.group(*id).await?;
         let change = edit(&seen, Verb::Replace, &[old, new], false)?;
-        nodes.post(&seen, "members", &change).await?;
-        nodes.wait(*id, &change, &|line| batch.note(line)).await
+        nodes.change(&seen, &change, &|line| batch.note(line)).await
     };
     let show = |seen: Seen| output.value(&seen.status, |_| seen.progress());
     let failed = batch.run(ids.iter(), work, show).await?;
     all_done(failed, || format!("node {old} is still a member of {failed} of {} groups", ids.len()))
+}
+
+async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
+    let nodes = &Nodes::find(writer).await?;
+    let ids = nodes.all().filter(|it| !it.is_raft() && it.status.members.contains(&node));
+    let ids = Vec::from_iter(ids.map(|it| it.status.id));
+    if ids.is_empty() {
+        return Err(Failure::refused(format!(
+            "no node that answers has a pbft group with node {node}"
+        )));
+    }
+    wait_until_admitted(nodes, node).await?;
+    let batch = Batch::new(output, "approving keys", COPIES_MAX);
+    let work = async |id: &i32| {
+        let seen = nodes.group(*id).await?;
+        let change = edit(&seen, Verb::Rekey, &[node], false)?;
+        let approval = nodes.approval(&seen, &change, &[node], Default::default()).await?;
+        if nodes.has(&seen, &approval).await {
+            return Ok((seen, "has its vote already".to_owned()));
+        }
+        nodes.approve(&seen, &approval).await?;
+        let seen = nodes.wait_for_epoch(*id, &approval, &|line| batch.note(line)).await?;
+        Ok((seen, format!("votes with {}", approval.keys[&node])))
+    };
+    let show = |(seen, how): (Seen, String)| {
+        output.value(&seen.status, |it| format!("group {}: node {node} {how}", it.id))
+    };
+    let failed = batch.run(ids.iter(), work, show).await?;
+    all_done(failed, || {
+        format!("node {node} still has no vote in {failed} of {} groups", ids.len())
+    })
+}
+
+/// A node learns from its peers that it has lost data, and takes its new key then.
+async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
+    let hint = "start it; an empty folder needs `--replaces ID`, which `roadstead status` names";
+    let Some(address) = nodes.addresses.get(&node) else {
+        return Err(Failure::unavailable(format!("node {node} does not answer"), hint));
+    };
+    let begun = Instant::now();
+    loop {
+        let mut peers = nodes.admin.get::<NodeStatus>(address, "/v1/status").await?.peers;
+        peers.retain(|it| nodes.addresses.contains_key(&it.id));
+        let connected = peers.iter().filter(|it| it.state == PeerState::Connected).count();
+        match (connected, begun.elapsed() >= super::JOIN / 3) {
+            (0, true) => {
+                return Err(Failure::unavailable(format!("no peer admits node {node}"), hint));
+            }
+            (_, is_late) if is_late || connected == peers.len() => return Ok(()),
+            _ => sleep(LOOK_AGAIN).await,
+        }
+    }
 }
 
 async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> Result<(), Failure> {

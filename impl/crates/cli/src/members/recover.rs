@@ -56,7 +56,15 @@ struct Plan {
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let plan = block_on(async {
         let nodes = Nodes::find(&args.writer).await?;
-        nodes.group(args.id).await?.configuration()?;
+        let seen = nodes.group(args.id).await?;
+        if !seen.is_raft() {
+            return Err(Failure::refused(format!(
+                "group {}: only raft groups go on from one member; if a pbft group has lost its \
+                 quorum, restore a backup into a new group",
+                args.id
+            )));
+        }
+        seen.configuration()?;
         let (best, plan) = plan(args, nodes.views(args.id).await)?;
         if args.yes {
             nodes.post(&best, "recover", &()).await?;

@@ -14,7 +14,7 @@ pub(crate) mod leaders;
 mod tests;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash, Hasher},
 };
 
@@ -42,6 +42,7 @@ pub(crate) struct Planner {
     /// Of all nodes that name one. Any other node is a zone of its own.
     zones: BTreeMap<u32, String>,
     load: BTreeMap<u32, usize>,
+    confined: (BTreeSet<i32>, BTreeSet<u32>),
 }
 
 impl Planner {
@@ -50,7 +51,12 @@ impl Planner {
         for node in groups.iter().flat_map(|it| it.voters.iter().chain(&it.learners)) {
             load.entry(*node).and_modify(|load| *load += 1);
         }
-        Self { zones, load }
+        Self { zones, load, confined: Default::default() }
+    }
+
+    /// Members of these groups move only to these nodes.
+    pub(crate) fn confining(self, groups: BTreeSet<i32>, nodes: BTreeSet<u32>) -> Self {
+        Self { confined: (groups, nodes), ..self }
     }
 
     /// The voters of a new group, ascending; `None` if there are fewer nodes.
@@ -101,7 +107,12 @@ impl Planner {
     /// Among equals a hash decides, so that groups have many different sets of members: those of a
     /// node that fails then fall to all others.
     fn best_target(&self, group: &Group, leaving: Option<u32>) -> Option<u32> {
-        let is_free = |node: &u32| !group.voters.contains(node) && !group.learners.contains(node);
+        let allowed = Some(&self.confined.1).filter(|_| self.confined.0.contains(&group.id));
+        let is_free = |node: &u32| {
+            allowed.is_none_or(|it| it.contains(node))
+                && !group.voters.contains(node)
+                && !group.learners.contains(node)
+        };
         let rank = |(&node, &load): (&u32, &usize)| {
             let mut hasher = DefaultHasher::new();
             (group.id, node).hash(&mut hasher);

@@ -5,26 +5,38 @@
 //! have signed the same (I-B6). When one is silent or disagrees, the next one is asked. The client
 //! never needs to know the primary.
 
+mod epoch;
 mod members;
 mod tally;
 
 pub use members::{BadMembers, Members};
 
 use super::{
-    Client, ClientOptions, GroupClient, Outcome, Rejected, request::End, sessions::Sessions,
+    ClientOptions, GroupClient, Outcome, Rejected, Unknown, request::End, sessions::Sessions,
     target::Target,
 };
 use bytes::Bytes;
-use roadstead_spec::{GroupId, Index, wire::body::Operation};
-use std::{sync::Arc, time::Duration};
+use epoch::Known;
+use roadstead_base::signing::Verifier;
+use roadstead_spec::{GroupId, Index, pbft, wire::body::Operation};
+use std::{
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 use tally::Tally;
 use tokio::{
-    task::JoinSet,
-    time::{Instant, timeout},
+    sync::watch,
+    task::{JoinSet, yield_now},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 /// After each wait of `timeout / HEDGE_PARTS`, the request is sent to one more member.
 const HEDGE_PARTS: u32 = 8;
+/// A request that takes this long, or such a part, asks whether the members have changed.
+const DOUBT: Duration = Duration::from_millis(500);
 
 /// One PBFT group, for commands whose answers are verified. Clones share their connections.
 ///
@@ -45,32 +57,32 @@ pub struct VerifyingClient(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     group: GroupId,
-    timeout: Duration,
-    members: Members,
-    /// One for each member, in their order.
-    clients: Vec<GroupClient>,
+    options: ClientOptions,
+    known: watch::Sender<Arc<Known>>,
+    /// When later members were last looked for. Whoever looks holds the lock.
+    looked: tokio::sync::Mutex<Option<Instant>>,
     /// Who is asked first.
     first: Target,
     sessions: Sessions,
+    /// Whether the group takes requests that share a signature.
+    shares: AtomicBool,
+    verifier: Mutex<Verifier>,
 }
 
 impl VerifyingClient {
-    /// It connects when a request needs it to. The endpoints of `options` are not used.
+    /// It connects when a request needs it to, and follows changes of the members. The endpoints of
+    /// `options` are only asked about those, and are not trusted: they help when none of `members`
+    /// is left.
     pub fn new(group: GroupId, members: Members, options: &ClientOptions) -> Self {
-        let client = |(address, _): &(String, _)| {
-            Client::with(
-                ClientOptions { endpoints: vec![address.clone()], ..options.clone() },
-                None,
-            )
-            .group(group)
-        };
         Self(Arc::new(Shared {
             group,
-            timeout: options.timeout,
-            clients: members.all().iter().map(client).collect(),
-            members,
+            options: options.clone(),
+            known: watch::Sender::new(Arc::new(Known::new(group, options, 0, members))),
+            looked: Default::default(),
             first: Target::new(),
             sessions: Sessions::signing(),
+            shares: AtomicBool::new(false),
+            verifier: Mutex::default(),
         }))
     }
 
@@ -80,22 +92,41 @@ impl VerifyingClient {
     }
 
     /// A client of each member.
-    pub(super) fn members(&self) -> &[GroupClient] {
-        &self.0.clients
+    pub(super) async fn members(&self) -> Vec<GroupClient> {
+        // That finds later members. A group without a quorum keeps those that are known.
+        let _ = self.0.floor(Instant::now() + self.0.options.timeout / 2).await;
+        self.0.known().clients.clone()
     }
 
     /// Has a command executed once. There are no verified queries: members would answer them from
     /// different states. To read, send a command that changes nothing.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Outcome {
-        let (shared, deadline) = (&*self.0, Instant::now() + self.0.timeout);
+        let (shared, deadline) = (&*self.0, Instant::now() + self.0.options.timeout);
         let floor = match shared.floor(deadline).await {
             Ok(floor) => floor,
             Err(reason) => return Outcome::Rejected { reason },
         };
-        let (slot, request) = shared.sessions.number(floor, command.as_ref());
-        let outcome = shared.ask(request.into(), deadline).await;
+        let command = command.as_ref();
+        let (slot, request) = if shared.shares.load(Relaxed) {
+            let unsigned = shared.sessions.gather(floor, command);
+            yield_now().await; // for the other writes that are ready
+            unsigned.sign()
+        } else {
+            shared.sessions.number(floor, command)
+        };
+        let request = Bytes::from(request);
+        let is_verified =
+            |it: &Outcome| !matches!(it, Outcome::Unknown { why: Unknown::Unverified(_) });
+        let ask = |known| shared.ask(known, request.clone(), deadline);
+        let outcome = shared.following(deadline, ask, is_verified).await;
         match outcome {
-            Outcome::Committed { index, .. } => shared.sessions.executed(slot, index),
+            Outcome::Committed { index, term, .. } => {
+                shared.sessions.executed(slot, index);
+                if pbft::epoch::of(term) > shared.known().epoch {
+                    let shared = Arc::clone(&self.0);
+                    tokio::spawn(async move { shared.look(DOUBT).await });
+                }
+            }
             Outcome::Rejected { .. } | Outcome::Unknown { .. } => shared.sessions.set_floor(None),
         }
         outcome
@@ -103,47 +134,117 @@ impl VerifyingClient {
 }
 
 impl Shared {
-    /// The median of what 2f + 1 members say lies between the words of two that do not lie.
+    fn known(&self) -> Arc<Known> {
+        Arc::clone(&self.known.borrow())
+    }
+
+    /// Looks for later members, unless somebody does so, or has within `pause`.
+    async fn look(&self, pause: Duration) {
+        let asked = Instant::now();
+        let mut looked = self.looked.lock().await;
+        if looked.is_none_or(|at| at + pause < asked) {
+            let (known, wait) = (self.known(), (self.options.timeout / HEDGE_PARTS).min(4 * DOUBT));
+            if let Some(next) = Box::pin(known.next(self.group, &self.options, wait)).await {
+                self.known.send_replace(Arc::new(next));
+            }
+            *looked = Some(Instant::now());
+        }
+    }
+
+    /// Makes an attempt with the known members. If it fails or is slow, and they turn out to have
+    /// changed, makes it with the new ones.
+    async fn following<T, F: Future<Output = T>>(
+        &self,
+        deadline: Instant,
+        attempt: impl Fn(Arc<Known>) -> F,
+        is_good: impl Fn(&T) -> bool,
+    ) -> T {
+        loop {
+            let known = self.known();
+            let has_changed = || !Arc::ptr_eq(&known, &self.known());
+            let changes = async {
+                while !has_changed() {
+                    sleep(DOUBT.min(self.options.timeout / HEDGE_PARTS)).await;
+                    self.look(DOUBT).await;
+                }
+            };
+            let result = tokio::select! {
+                biased;
+                result = attempt(Arc::clone(&known)) => result,
+                () = changes => continue,
+            };
+            if is_good(&result)
+                || timeout_at(deadline, self.look(Duration::ZERO)).await.is_err()
+                || !has_changed()
+            {
+                return result;
+            }
+        }
+    }
+
     async fn floor(&self, deadline: Instant) -> Result<Index, Rejected> {
         if let Some(floor) = self.sessions.floor() {
             return Ok(floor);
         }
+        let ask = |known| self.ask_floor(known, deadline);
+        let (floor, epoch) = Box::pin(self.following(deadline, ask, Result::is_ok)).await?;
+        if epoch > self.known().epoch {
+            let _ = timeout_at(deadline, self.look(DOUBT)).await;
+        }
+        Ok(floor)
+    }
+
+    /// A floor and the epoch. The median of what 2f + 1 members say lies between the words of two
+    /// that do not lie.
+    async fn ask_floor(
+        &self,
+        known: Arc<Known>,
+        deadline: Instant,
+    ) -> Result<(Index, u64), Rejected> {
         let mut asked = JoinSet::new();
-        for client in self.clients.clone() {
+        for client in known.clients.clone() {
             asked.spawn(async move { client.request(Operation::Floor, deadline).await });
         }
-        let (faults, mut floors) = (self.members.faults(), Vec::new());
+        let (faults, mut floors) = (known.members.faults(), Vec::new());
         let mut failure = Rejected::unnumbered(self.group);
         while floors.len() <= 2 * faults {
             match asked.join_next().await {
-                Some(Ok(End::Answered(answer))) => floors.push(answer.applied),
+                Some(Ok(End::Answered(answer))) => floors.push(answer),
                 Some(Ok(End::Rejected(reason))) => failure = reason,
                 Some(_) => {}
                 None => return Err(failure),
             }
         }
-        floors.sort_unstable();
-        Ok(floors[faults])
+        // Release 0.2 says neither.
+        let more = floors
+            .iter()
+            .map(|it| postcard::from_bytes::<(u64, bool)>(&it.bytes).unwrap_or_default());
+        let (epochs, shares): (Vec<u64>, Vec<bool>) = more.unzip();
+        self.shares.store(median(shares), Relaxed);
+        Ok((median(floors.iter().map(|it| it.applied).collect()), median(epochs)))
     }
 
     /// No refusal is believed from here on: a member that lies can keep the request for later.
-    async fn ask(&self, request: Bytes, deadline: Instant) -> Outcome {
-        let first = self.first.position(self.clients.len()).unwrap_or_default();
-        let mut unasked = (first..self.clients.len()).chain(0..first);
-        let mut tally = Tally::new(self.group, &self.members, request.clone());
+    async fn ask(&self, known: Arc<Known>, request: Bytes, deadline: Instant) -> Outcome {
+        let first = self.first.position(known.clients.len()).unwrap_or_default();
+        let mut unasked = (first..known.clients.len()).chain(0..first);
+        let mut tally = Tally::new(self.group, &known.members, request.clone());
         let (mut asked, mut silent) = (JoinSet::new(), 0);
         loop {
             for member in
                 unasked.by_ref().take((tally.missing() + silent).saturating_sub(asked.len()))
             {
-                let (client, request) = (self.clients[member].clone(), request.clone());
+                let (client, request) = (known.clients[member].clone(), request.clone());
                 asked.spawn(async move {
                     (member, client.request(Operation::Numbered(&request), deadline).await)
                 });
             }
             let missing = tally.missing();
-            match timeout(self.timeout / HEDGE_PARTS, asked.join_next()).await {
-                Ok(Some(Ok((member, end)))) => tally.hear(member, end.into()),
+            match timeout(self.options.timeout / HEDGE_PARTS, asked.join_next()).await {
+                Ok(Some(Ok((member, end)))) => {
+                    let mut verifier = self.verifier.lock().unwrap_or_else(PoisonError::into_inner);
+                    tally.hear(&mut verifier, member, end.into());
+                }
                 Err(_) if missing > 0 => silent += 1,
                 Ok(_) | Err(_) => return tally.outcome(),
             }
@@ -151,8 +252,13 @@ impl Shared {
                 return tally.outcome();
             }
             if tally.missing() == missing {
-                self.first.rotate(first, self.clients.len());
+                self.first.rotate(first, known.clients.len());
             }
         }
     }
+}
+
+fn median<T: Copy + Ord>(mut all: Vec<T>) -> T {
+    all.sort_unstable();
+    all[all.len() / 2]
 }

@@ -3,7 +3,7 @@
 use super::Members;
 use crate::{Outcome, Unknown};
 use bytes::Bytes;
-use roadstead_base::signing::{check_receipt, in_short};
+use roadstead_base::signing::{Verifier, in_short};
 use roadstead_spec::{GroupId, pbft::AnswerVotes, wire::body::Receipt};
 
 pub(super) struct Tally<'a> {
@@ -28,11 +28,11 @@ impl<'a> Tally<'a> {
     }
 
     /// What the member at this position says.
-    pub(super) fn hear(&mut self, member: usize, said: Outcome) {
+    pub(super) fn hear(&mut self, verifier: &mut Verifier, member: usize, said: Outcome) {
         let (address, key) = &self.members.all()[member];
         let why = match said {
             Outcome::Committed { answer, .. } => {
-                if let Some(receipt) = check_receipt(key, self.group, &self.request, &answer) {
+                if let Some(receipt) = verifier.receipt(key, self.group, &self.request, &answer) {
                     let whole = match receipt {
                         Receipt::Answer(_, bytes) => Some(answer.slice_ref(bytes)),
                         Receipt::Digest(..) | Receipt::Expired => None,
@@ -77,7 +77,7 @@ impl<'a> Tally<'a> {
 mod tests {
     use super::*;
     use crate::sessions::Sessions;
-    use roadstead_base::{keys::SecretKey, signing::sign_receipt};
+    use roadstead_base::{keys::SecretKey, signing::sign_receipts};
     use roadstead_spec::{EntryId, Index, Term};
 
     const GROUP: GroupId = GroupId::DEFAULT;
@@ -87,6 +87,11 @@ mod tests {
 
     fn key(member: usize) -> SecretKey {
         SecretKey::from_bytes([member as u8; 32])
+    }
+
+    fn sign_receipt(key: &SecretKey, group: GroupId, request: &[u8], mut it: Bytes) -> Bytes {
+        sign_receipts(key, group, [(request, &mut it)]);
+        it
     }
 
     fn request() -> Vec<u8> {
@@ -100,7 +105,11 @@ mod tests {
         let mut tally = Tally::new(GROUP, &members, request.clone().into());
         for (member, signer, receipt) in answers {
             let answer = sign_receipt(&key(*signer), GROUP, &request, receipt.to_bytes().into());
-            tally.hear(*member, Outcome::Committed { index: Index(9), term: Term(9), answer });
+            tally.hear(
+                &mut Verifier::default(),
+                *member,
+                Outcome::Committed { index: Index(9), term: Term(9), answer },
+            );
         }
         tally.outcome()
     }
@@ -126,8 +135,11 @@ mod tests {
     fn a_signature_holds_for_one_request_to_one_group() {
         let (asked, public) = (request(), key(0).public());
         let answer = sign_receipt(&key(0), GROUP, &asked, TRUE.to_bytes().into());
-        assert_eq!(check_receipt(&public, GROUP, &asked, &answer), Some(TRUE));
-        assert_eq!(check_receipt(&public, GROUP, &request(), &answer), None);
-        assert_eq!(check_receipt(&public, GroupId::new(1).unwrap(), &asked, &answer), None);
+        assert_eq!(Verifier::default().receipt(&public, GROUP, &asked, &answer), Some(TRUE));
+        assert_eq!(Verifier::default().receipt(&public, GROUP, &request(), &answer), None);
+        assert_eq!(
+            Verifier::default().receipt(&public, GroupId::new(1).unwrap(), &asked, &answer),
+            None
+        );
     }
 }

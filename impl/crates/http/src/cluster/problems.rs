@@ -165,7 +165,7 @@ fn of_silence(Heard { id, addr, state, reason, .. }: &Heard) -> Option<Problem> 
             format!("node {id} at {addr} is down"),
             format!(
                 "start it; if it is lost, `roadstead node remove {id}` moves its members to other \
-                 nodes, and `roadstead node replace {id} NEW` to a new one (Raft groups only)"
+                 nodes, and `roadstead node replace {id} NEW` to a new one"
             ),
         ),
         NodeState::Unknown => {

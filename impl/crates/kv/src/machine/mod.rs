@@ -26,7 +26,7 @@ use super::{
 };
 use roadstead_base::state_machine::{
     Command, Describes, Predicate, SizeGauge, StateMachine, StateMachineError, StateRead,
-    StateWrite,
+    StateWrite, Timed,
 };
 
 /// Revision of a store to which nothing was ever written. Source: etcd.
@@ -104,6 +104,10 @@ impl StateMachine for Kv {
 
     fn is_renewal(&self) -> Predicate {
         super::leases::is_renewal
+    }
+
+    fn timed(&self) -> Option<Timed> {
+        Some(super::leases::timed())
     }
 
     fn is_for_nodes(&self) -> Predicate {

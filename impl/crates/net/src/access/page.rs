@@ -5,11 +5,12 @@ use roadstead_spec::wire::MessageType;
 
 /// Each rule with its name, the key of `[tls]` that its connection must satisfy, and who passes
 /// while users are off and on.
-const RULES: [(Rule, &str, &str, &str, &str); 10] = [
+const RULES: [(Rule, &str, &str, &str, &str); 11] = [
     (Rule::Probe, "probe", "none", "anybody", "anybody"),
     (Rule::Status, "status", "`admin`", "anybody", "anybody"),
     (Rule::Log, "log", "`admin` and `clients`", "anybody", "an operator"),
     (Rule::Operator, "operator", "`admin`", "an operator", "an operator"),
+    (Rule::Owner, "owner", "`admin`", "the node's owner", "the node's owner"),
     (Rule::Backup, "backup", "`admin` and `clients`", "an operator", "an operator"),
     (Rule::Members, "members", "`clients`", "an operator", "the role `root`"),
     (Rule::Client, "client", "`clients`", "anybody", "anybody"),

@@ -2,7 +2,7 @@
 
 use super::{Group, LONGEST_PAUSE};
 use crate::GroupError;
-use roadstead_base::api_types::{GroupState, MembersChange};
+use roadstead_base::api_types::MembersChange;
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
 use tokio::time::sleep;
@@ -46,16 +46,11 @@ impl Group {
     /// The members, as this one knows them.
     ///
     /// # Errors
-    /// When the group does not run here, or is one of PBFT.
+    /// When the group does not run here.
     pub async fn members(&self) -> Result<Members, GroupError> {
         let status = self.status().await.ok_or(GroupError::NoSuchGroup(self.id))?;
-        let why = if status.state == GroupState::Running {
-            NotChanged::Fixed
-        } else {
-            NotChanged::NotHere
-        };
         let members = status.configuration.map(|it| Members(it.unchanged()));
-        members.ok_or(GroupError::NotChanged { group: self.id, why })
+        members.ok_or(GroupError::NotChanged { group: self.id, why: NotChanged::NotHere })
     }
 
     /// Changes the members, and waits, however long, until the change is over or this node is no
@@ -63,6 +58,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NotChanged`], also if somebody else has changed them since they were read.
+    /// The members of a PBFT group each call [`crate::Handle::approve_members`] instead.
     pub async fn change_members(&self, members: Members) -> Result<(), GroupError> {
         let goal = members.0.goal();
         self.handle.change_members(self.id, Index(members.0.on), &goal).await?;

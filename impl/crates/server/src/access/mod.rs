@@ -16,7 +16,7 @@ use roadstead_net::{
     port::Terms,
     tls::{Demands, Proof, Protection},
 };
-use roadstead_spec::GroupId;
+use roadstead_spec::{GroupId, NodeId};
 use std::{net::SocketAddr, sync::Arc};
 
 /// Where a connection comes from, and what it has proven.
@@ -36,6 +36,7 @@ impl Remote {
 
 /// What a node asks of callers.
 pub(super) struct Access {
+    pub(super) node: NodeId,
     pub(super) token: Option<Token>,
     pub(super) browsers: Browsers,
     pub(super) users: Arc<Users>,
@@ -49,6 +50,9 @@ pub(super) struct Claim {
     identity: Identity,
     /// The admin token, or a node's certificate.
     is_admin: bool,
+    /// It shows something that other members of a PBFT group lack. They have certificates of
+    /// nodes, and can set root's password.
+    is_owner: bool,
     /// From this machine, to a node that asks for no TLS.
     is_near: bool,
     has_certificate: bool,
@@ -89,7 +93,7 @@ impl Access {
         let (admin, clients) = (("admin", admin), ("clients", clients));
         let (key, demanded) = match rule {
             Rule::Probe => return Ok(None),
-            Rule::Status | Rule::Operator => admin,
+            Rule::Status | Rule::Operator | Rule::Owner => admin,
             Rule::Log | Rule::Backup if admin.1 >= clients.1 => admin,
             Rule::Log
             | Rule::Backup
@@ -103,7 +107,8 @@ impl Access {
         if given < demanded {
             return Err(Refusal::Unprotected { key, given });
         }
-        if !matches!(rule, Rule::Log | Rule::Operator | Rule::Backup | Rule::Members) {
+        if !matches!(rule, Rule::Log | Rule::Operator | Rule::Owner | Rule::Backup | Rule::Members)
+        {
             return Ok(None);
         }
         // Also what a handler would decode to a number: both must mean the same group.
@@ -131,13 +136,19 @@ impl Access {
             && !browser::is_for_this_node(&self.browsers, remote.proof.protection, request);
         let certificate = || proof.client.clone().map(Identity::Certificate);
         let needs_tls = remote.terms.demands.admin > Protection::Plain;
+        let is_local = remote.is_loopback() && !is_rebound && !is_page;
+        let is_client =
+            proof.nodes.is_empty() && (is_local || proof.protection == Protection::Certificate);
         Claim {
             rule,
             needs_tls,
             group,
             identity: identity(headers).or_else(certificate).unwrap_or(Identity::Nobody),
             is_admin: has_token || !proof.nodes.is_empty(),
-            is_near: remote.is_loopback() && !needs_tls && !is_rebound && !is_page,
+            is_owner: has_token
+                || proof.nodes.contains(&self.node)
+                || (is_client && self.token.is_none()),
+            is_near: is_local && !needs_tls,
             has_certificate: proof.protection == Protection::Certificate,
             is_rebound,
         }
@@ -145,6 +156,9 @@ impl Access {
 
     /// Whether the caller is an operator; for the log, also whether its data is open to all.
     pub(super) async fn authorize(&self, claim: &Claim) -> Result<(), Refusal> {
+        if claim.rule == Rule::Owner && !claim.is_owner {
+            return Err(Refusal::NotOwner);
+        }
         if claim.is_admin {
             return Ok(());
         }

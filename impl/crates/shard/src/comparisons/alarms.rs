@@ -134,8 +134,8 @@ fn way_back(group: GroupId, protocol: Protocol) -> String {
     match protocol {
         Protocol::Raft => format!("to bring it back, stop its node, {} ({PAGE})", repair(group)),
         Protocol::Pbft => format!(
-            "to have all members again, make a new group and copy the data from another member \
-             ({PAGE})"
+            "to bring it back, stop its node, {}; then run `roadstead node rekey NODE` ({PAGE})",
+            repair(group)
         ),
     }
 }

@@ -1,8 +1,8 @@
 //! Builds, packs and validates the batches of which a log consists:
 //!
 //! ```text
-//! batch  = the digest of the log before it, then bundles or a checkpoint      agreed on as a whole
-//! bundle = a header with a signature, then its commands                      of one node's clients
+//! batch  = the digest of the log before it, then bundles, a checkpoint or a change of the members
+//! bundle = a header with a signature, then commands of one node's clients
 //! ```
 //!
 //! Whether a batch is valid depends on its bytes alone, not on a clock and not on a state: members
@@ -15,7 +15,7 @@ use roadstead_spec::{
     pbft::{ChainDigest, Position, View},
     wire::{
         BodyError,
-        body::{Bundle, pack_entries, packed_bytes, unpack_entries},
+        body::{Bundle, Resolution, pack_entries, packed_bytes, unpack_entries},
     },
 };
 use roadstead_store::{EntryKind, entry::Entry};
@@ -91,6 +91,16 @@ fn first_bundle(entries: &[Entry]) -> Option<(Bundle, &[Entry], &[Entry])> {
     is_right.then_some((header, commands, rest))
 }
 
+/// Header and commands of each bundle.
+pub(super) fn bundles(entries: &[Entry]) -> impl Iterator<Item = (Bundle, &[Entry])> {
+    (0..entries.len()).filter_map(|at| first_bundle(&entries[at..])).map(|it| (it.0, it.1))
+}
+
+/// The change of the members, if this entry is one.
+pub(super) fn change(entry: &Entry) -> Option<Resolution> {
+    (entry.kind == EntryKind::Config).then(|| Resolution::from_payload(&entry.payload))?
+}
+
 /// The header, if these entries are exactly one bundle and its node has signed it.
 pub(super) fn check_bundle(signer: &Signer, entries: &[Entry]) -> Option<Bundle> {
     let (header, commands, rest) = first_bundle(entries)?;
@@ -125,6 +135,11 @@ pub(super) fn is_batch(signer: &Signer, prev: Position, view: View, entries: &[E
     if let [Entry { kind: EntryKind::Checkpoint, payload, .. }] = rest {
         return payload.is_empty();
     }
+    if let [entry] = rest
+        && let Some(change) = change(entry)
+    {
+        return signer.epoch().is_change(&change);
+    }
     while let Some((_, commands, behind)) = first_bundle(rest) {
         if check_bundle(signer, &rest[..=commands.len()]).is_none() {
             return false;
@@ -147,7 +162,9 @@ pub(super) fn whole(entries: &[Entry]) -> usize {
     let mut rest = entries;
     loop {
         rest = match (rest.first(), first_bundle(rest)) {
-            (Some(entry), _) if entry.kind == EntryKind::Batch => &rest[1..],
+            (Some(entry), _) if matches!(entry.kind, EntryKind::Batch | EntryKind::Config) => {
+                &rest[1..]
+            }
             (Some(entry), _) if entry.kind == EntryKind::Checkpoint => {
                 return entries.len() - rest.len() + 1;
             }

@@ -4,15 +4,16 @@ use super::{
     batch::{BATCH_ENTRIES_MAX, batch, bytes_of, check_bundle, checkpoint, header},
     core::Core,
     step::Payload,
+    time,
 };
 use crate::context::Context;
 use roadstead_spec::{
     Index, NodeId,
     outbox::{Outbox, Ticket},
-    pbft::{Hard, Message, Paper, Rules},
-    wire::body::Bundle,
+    pbft::{Hard, Message, Paper, Rules, time::Duty},
+    wire::body::{Bundle, Resolution},
 };
-use roadstead_store::entry::Entry;
+use roadstead_store::{EntryKind, entry::Entry};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Batches that a primary keeps in flight: one that is being agreed on, and one on its way. More
@@ -37,9 +38,10 @@ pub(super) struct Batcher {
 }
 
 impl Batcher {
-    pub(super) fn new(log: &[Entry]) -> Self {
+    pub(super) fn new(core: &Core, log: &[Entry]) -> Self {
         let mut batcher = Self { entered_by: Ticket::NONE.next(), ..Self::default() };
-        log.iter().filter_map(header).for_each(|header| batcher.on_append(&header));
+        let headers = log.iter().filter(|it| core.counts(it.term)).filter_map(header);
+        headers.for_each(|header| batcher.on_append(&header));
         batcher
     }
 
@@ -67,24 +69,40 @@ impl Batcher {
         }
     }
 
-    /// Admission: the header of a bundle, if its node has signed it and it is no duplicate.
+    /// Admission: the header of a bundle, if its node has signed it, it is no duplicate, and its
+    /// times are plausible.
     pub(super) fn admit(&self, ctx: &mut Context, core: &Core, bundle: &[Entry]) -> Option<Bundle> {
         let header = check_bundle(&core.signer, bundle);
         ctx.counters.malformed += u64::from(header.is_none());
-        header.filter(|&Bundle { by, boot, number, .. }| {
-            !self.is_logged(by, (boot, number)) && self.queued.get(&by) < Some(&(boot, number))
+        let duty = if core.leads() { Duty::Order } else { Duty::Relay };
+        header.filter(|it| {
+            !self.has(it.by, (it.boot, it.number)) && time::accepts(ctx, core, duty, bundle)
         })
+    }
+
+    /// Whether this bundle of a member, or a later one, is in the log or in the queue.
+    pub(super) fn has(&self, by: NodeId, bundle: BundleId) -> bool {
+        self.is_logged(by, bundle) || self.queued.get(&by) >= Some(&bundle)
     }
 
     /// Queues a bundle at the primary, unless it is invalid or the queue is over its quota.
     pub(super) fn push(&mut self, ctx: &mut Context, core: &Core, bundle: Vec<Entry>) {
         if let Some(header) = self.admit(ctx, core, &bundle)
-            && self.queue_bytes <= ctx.options.limits.group_write_bytes
+            && self.has_room(ctx)
         {
-            self.queued.insert(header.by, (header.boot, header.number));
-            self.queue_bytes += bytes_of(&bundle);
-            self.queue.push_back(bundle);
+            self.enqueue(header.by, (header.boot, header.number), bundle);
         }
+    }
+
+    pub(super) const fn has_room(&self, ctx: &Context) -> bool {
+        self.queue_bytes <= ctx.options.limits.group_write_bytes
+    }
+
+    /// Queues entries that end with this bundle. They stay in one batch.
+    pub(super) fn enqueue(&mut self, by: NodeId, bundle: BundleId, entries: Vec<Entry>) {
+        self.queued.insert(by, bundle);
+        self.queue_bytes += bytes_of(&entries);
+        self.queue.push_back(entries);
     }
 
     /// The next batch, if there is something to propose and this member may do so now.
@@ -94,8 +112,10 @@ impl Batcher {
         core: &Core,
         outbox: &Outbox<Message>,
         is_checkpoint_due: bool,
+        change: Option<&Resolution>,
     ) -> Option<Payload> {
-        if (self.queue.is_empty() && !is_checkpoint_due)
+        if (self.queue.is_empty() && !is_checkpoint_due && change.is_none())
+            || !core.votes()
             || core.state.log.open().len() >= IN_FLIGHT_MAX
             || !Paper::may_propose(&core.params, &core.state)
             || self.may_equivocate(core, outbox)
@@ -104,7 +124,10 @@ impl Batcher {
             return None;
         }
         let prev = core.state.log.last();
-        let entries = if is_checkpoint_due {
+        let entries = if let Some(change) = change {
+            let (term, payload) = (core.view(), change.to_payload().into());
+            batch(prev, term, vec![Entry { term, kind: EntryKind::Config, payload }])
+        } else if is_checkpoint_due {
             checkpoint(prev, core.view())
         } else {
             batch(prev, core.view(), self.take(ctx.options.limits.max_frame_bytes))

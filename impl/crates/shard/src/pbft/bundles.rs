@@ -91,6 +91,11 @@ impl PendingBundles {
         self.newest
     }
 
+    /// The number of the newest one that waits.
+    pub(super) fn last(&self) -> Option<u64> {
+        self.open.keys().next_back().copied()
+    }
+
     /// Adds the bundle with the newest number.
     pub(super) fn push(&mut self, own: PendingBundle) {
         self.open.insert(self.newest, own);
@@ -155,9 +160,14 @@ impl PendingBundles {
         }
         // No primary takes a bundle after a later one, and no member executes it.
         let newest = applied.bundles.last().map_or(0, |(number, _)| *number);
-        let overtaken = self.open.extract_if(..newest, |_, _| true).flat_map(|it| it.1.commands());
-        applied.skipped.extend(overtaken.filter_map(|(it, command)| Some(it?.retry(command))));
+        applied.skipped.extend(self.take_before(newest));
         applied
+    }
+
+    /// The requests in the bundles before this number, which will never be executed.
+    pub(super) fn take_before(&mut self, number: u64) -> Vec<Request> {
+        let commands = self.open.extract_if(..number, |_, _| true).flat_map(|it| it.1.commands());
+        commands.filter_map(|(waiter, command)| Some(waiter?.retry(command))).collect()
     }
 
     /// Removes the clients whose deadline has passed.

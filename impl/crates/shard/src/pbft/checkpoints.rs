@@ -60,6 +60,8 @@ pub(super) struct Checkpoints {
     stable: Option<Proof>,
     /// When this member last saw a checkpoint ordered, or took an unordered one.
     last: Millis,
+    /// Where that was.
+    pub(super) newest: Index,
     /// Size of the state at the last checkpoint.
     state_bytes: u64,
     /// The state machine's data is durable through here.
@@ -75,6 +77,11 @@ pub(super) struct Checkpoints {
 impl Checkpoints {
     pub(super) fn new(durable: EntryId) -> Self {
         Self { durable, ..Self::default() }
+    }
+
+    /// They were signed in another epoch, or with another key.
+    pub(super) fn forget_votes(&mut self) {
+        self.votes = StateVotes::default();
     }
 
     /// Whether none is under way, or overdue.
@@ -131,11 +138,11 @@ impl Checkpoints {
     /// Perhaps no view can begin without the member that needs the state. Then nothing new is
     /// committed either, so all members choose the same point.
     pub(super) fn add_unordered(&mut self, ctx: &Context, log: &Log, given: Index) -> bool {
-        let (at, view) = (log.chain.committed(), log.chain.committed_view());
+        let Point { at, view } = log.commit_point();
         let has_waited = ctx.now.since(self.last) >= UNORDERED_TIMEOUTS * timeout_ms(ctx);
         let is_due = has_waited && self.hashing.is_none() && given == at.index;
         if is_due {
-            self.last = ctx.now;
+            (self.last, self.newest) = (ctx.now, at.index);
             self.ordered.push_front(Point { at, view });
         }
         is_due
@@ -144,6 +151,7 @@ impl Checkpoints {
     /// A checkpoint entry was appended to the log.
     pub(super) fn on_append(&mut self, now: Millis, point: Point) {
         self.ordered.push_back(point);
+        self.newest = point.at.index;
         (self.last, self.requested, self.has_lost_member) = (now, false, false);
         // A checkpoint that interrupts the digest of another brings compaction no nearer.
         if self.hashing.is_none() {
@@ -155,6 +163,8 @@ impl Checkpoints {
     pub(super) fn take(&mut self, ctx: &mut Context, core: &Core, given: Index) -> Option<Point> {
         self.ordered.retain(|ordered| ordered.at.index >= given);
         let of = self.ordered.pop_front_if(|ordered| ordered.at.index == given)?;
+        // A learner signs no digest, and needs its time to catch up.
+        core.has_seat().then_some(())?;
         if let Some(before) = self.hashing.take() {
             before.snapshot.close(ctx, core);
         }
@@ -189,10 +199,13 @@ impl Checkpoints {
         let Hashing { snapshot, of: Point { at, view }, hash, bytes } = self.hashing.take()?;
         snapshot.close(ctx, core);
         self.state_bytes = bytes;
+        if !core.has_seat() {
+            return None;
+        }
         let state = StateDigest { bytes, hash: hash.finalize().into() };
         let signature = core.signer.sign(&Statement::checkpoint(at, view, state));
         let vote = Checkpoint { at, view, state, signature };
-        core.multicast(ctx, &PbftBody::Checkpoint(vote));
+        core.announce(ctx, &PbftBody::Checkpoint(vote));
         Some(vote)
     }
 

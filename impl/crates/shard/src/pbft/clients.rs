@@ -7,6 +7,7 @@ use super::{
     bundles::{Answered, PendingBundle, PendingBundles, Waiter},
     core::Core,
     send::retransmit_to,
+    time::Expiries,
 };
 use crate::{
     context::Context,
@@ -18,7 +19,7 @@ use crate::{
 use bytes::Bytes;
 use roadstead_base::{
     response::{Rejection, Response},
-    restore,
+    restore, signing,
 };
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -35,9 +36,52 @@ const BUNDLE_COMMANDS_MAX: usize = 1_024;
 pub(super) struct Clients {
     pub(super) intake: Intake,
     pub(super) bundles: PendingBundles,
+    /// The epoch in which they were signed. `None` until this member has applied its beginning.
+    pub(super) epoch: Option<u64>,
 }
 
 impl Clients {
+    /// Whether bundles can be signed and sent now.
+    fn is_current(&self, core: &Core) -> bool {
+        self.epoch == Some(core.epoch().number) && core.has_seat()
+    }
+
+    /// Once all of the epoch before is applied, its other bundles are void: their commands get new
+    /// ones. Returns whether that has happened just now.
+    pub(super) fn enter_epoch(&mut self, core: &Core, applied: Index) -> bool {
+        let is_due = self.epoch != Some(core.epoch().number) && applied >= core.epoch().base.index;
+        if is_due {
+            self.epoch = Some(core.epoch().number);
+            self.intake.reads.forget_questions();
+            self.intake.arrived.splice(0..0, self.bundles.take_before(u64::MAX));
+        }
+        is_due
+    }
+
+    /// A primary orders the expiries that are confirmed. Nobody waits for those bundles, and they
+    /// must not overtake one that somebody waits for.
+    pub(super) fn order_expiries(
+        &mut self,
+        ctx: &Context,
+        core: &Core,
+        batcher: &mut Batcher,
+        expiries: &mut Expiries,
+    ) {
+        let (node, boot) = (core.state.id, ctx.options.boot);
+        while let Some((command, mut entries)) = expiries.poll(ctx, core) {
+            if core.leads()
+                && self.is_current(core)
+                && self.intake.outage.is_known()
+                && self.bundles.last().is_none_or(|number| batcher.has(node, (boot, number)))
+                && batcher.has_room(ctx)
+            {
+                let id = (boot, self.bundles.next());
+                entries.extend(bundle(&core.signer, node, id, [(EntryKind::Command, command)]));
+                batcher.enqueue(node, id, entries);
+            }
+        }
+    }
+
     /// Admission: queues a request, or rejects it.
     pub(super) fn admit(
         &mut self,
@@ -62,6 +106,15 @@ impl Clients {
             {
                 Some(Rejection::Malformed("each member begins a restore by itself".to_owned()))
             }
+            _ if intake
+                .classifier
+                .timed
+                .is_some_and(|it| !(it.expiries)(operation.for_machine()).is_empty()) =>
+            {
+                Some(Rejection::Malformed(
+                    "only the members' timers let a lease expire; revoke it".to_owned(),
+                ))
+            }
             _ if is_cut_off && !is_stale => Some(Rejection::NotLeader { leader: None }),
             Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
             _ if is_disk_full() => Some(Rejection::NoSpace { node: ctx.options.node }),
@@ -77,6 +130,7 @@ impl Clients {
     pub(super) fn flush(&mut self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
         let (node, boot, since) = (core.state.id, ctx.options.boot, ctx.now);
         while self.bundles.has_room()
+            && self.is_current(core)
             && (!self.intake.arrived.is_empty() || self.intake.reads.has_arrived())
         {
             let (arrived, mut bytes) = (&mut self.intake.arrived, 0);
@@ -117,12 +171,13 @@ impl Clients {
 
     /// The primary is new, or newly connected: it gets the bundles that are not in the log.
     pub(super) fn resubmit(&self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
-        self.bundles.unlogged().for_each(|bundle| self.submit(ctx, core, batcher, bundle.to_vec()));
+        let unlogged = self.bundles.unlogged().filter(|_| self.is_current(core));
+        unlogged.for_each(|bundle| self.submit(ctx, core, batcher, bundle.to_vec()));
     }
 
     /// The primary may not hear this node: asks all others to relay its bundles.
     pub(super) fn multicast(&self, ctx: &mut Context, core: &Core) {
-        for bundle in self.bundles.unlogged() {
+        for bundle in self.bundles.unlogged().filter(|_| self.is_current(core)) {
             let bytes = bundle.iter().map(|entry| entry.payload.len()).sum();
             self.send_bundle(ctx, core, &retransmit_to(ctx, core, bytes), bundle);
         }
@@ -137,14 +192,16 @@ impl Clients {
         through: EntryId,
         answers: Vec<(Index, Bytes)>,
     ) {
-        let applied = self.bundles.on_applied(through.index, answers);
-        for Answered { index, waiter, command, mut answer } in applied.answered {
+        let mut applied = self.bundles.on_applied(through.index, answers);
+        let receipts = applied.answered.iter_mut().filter(|it| {
+            it.command.kind == EntryKind::Numbered
+                && restore::Closure::of_answer(&it.answer).is_none()
+        });
+        let receipts = receipts.map(|it| (&it.command.payload[..], &mut it.answer));
+        signing::sign_receipts(core.signer.secret(), core.group, receipts);
+        for Answered { index, waiter, answer, .. } in applied.answered {
             let entry = tail.range(index, index).into_iter().flatten().next();
             let term = entry.map_or(through.term, |entry| entry.term);
-            if command.kind == EntryKind::Numbered && restore::Closure::of_answer(&answer).is_none()
-            {
-                answer = core.signer.sign_receipt(core.group, &command.payload, answer);
-            }
             let response = Response::Committed { index, term, answer };
             self.intake.committed(ctx, waiter.reply, waiter.bytes, waiter.since, response);
         }

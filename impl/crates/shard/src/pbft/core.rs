@@ -1,12 +1,13 @@
 //! The protocol's state and this member's identity: what every part of a replica may read. Only
-//! [`Core::step`] changes it.
+//! [`Core::step`] and a [change of the members](super::epochs) change it.
 
 use super::signer::Signer;
 use crate::context::{Context, encoded};
 use roadstead_applier::GroupKey;
+use roadstead_base::{epochs::Epoch, state_machine::Timed};
 use roadstead_spec::{
     GroupId, Index, NodeId,
-    pbft::{self, Effect, Event, Paper, Params, Rules, State, View},
+    pbft::{self, Effect, Event, Paper, Params, Rules, State, View, epoch::Rules as _},
     trace::{Digest, PbftFact},
     wire::{
         Lane,
@@ -21,6 +22,9 @@ pub(super) struct Core {
     pub(super) params: Params,
     pub(super) state: State,
     pub(super) signer: Arc<Signer>,
+    /// Nodes that a quorum wants as members. They get what is committed.
+    pub(super) learners: Vec<NodeId>,
+    pub(super) timed: Option<Timed>,
 }
 
 impl Core {
@@ -38,6 +42,34 @@ impl Core {
     /// Adds a record to the trace, if the run is traced.
     pub(super) fn trace(&self, ctx: &mut Context, fact: impl FnOnce() -> PbftFact) {
         ctx.records.pbft(self.group, self.key.incarnation, fact);
+    }
+
+    pub(super) fn epoch(&self) -> &Epoch {
+        self.signer.epoch()
+    }
+
+    /// Whether a view is one of this epoch.
+    pub(super) fn counts(&self, view: View) -> bool {
+        Paper::counts(self.epoch().number, view)
+    }
+
+    /// Whether this node is a member, under whatever key.
+    pub(super) fn is_member(&self) -> bool {
+        self.params.members().contains(self.state.id)
+    }
+
+    /// Whether its signatures count.
+    pub(super) fn has_seat(&self) -> bool {
+        self.epoch().members.has(&self.signer.seat())
+    }
+
+    /// Whether it takes part in agreements and view changes.
+    pub(super) fn votes(&self) -> bool {
+        Paper::votes(self.has_seat(), self.committed(), self.epoch().base.index)
+    }
+
+    pub(super) fn route(&self, to: NodeId) -> Route {
+        Route { from: self.state.id, to, group: self.group, incarnation: self.key.incarnation }
     }
 
     pub(super) fn view(&self) -> View {
@@ -58,7 +90,7 @@ impl Core {
 
     /// Whether this member is the primary, and has entered its view.
     pub(super) fn leads(&self) -> bool {
-        self.state.hard.entered && self.primary() == self.state.id
+        self.state.hard.entered && self.primary() == self.state.id && self.has_seat()
     }
 
     pub(super) fn quorum(&self) -> usize {
@@ -83,11 +115,15 @@ impl Core {
     /// Sends a frame, or drops it if there is no connection: retransmission covers the loss.
     pub(super) fn send(&self, ctx: &mut Context, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
         if ctx.links.contains(&to) {
-            let (from, incarnation) = (self.state.id, self.key.incarnation);
-            let route = Route { from, to, group: self.group, incarnation };
             ctx.counters.messages_sent += 1;
-            encoded(body.encode(&route, ctx.out.peer(to, lane)));
+            encoded(body.encode(&self.route(to), ctx.out.peer(to, lane)));
         }
+    }
+
+    /// Sends a small frame to all other members, and to the learners.
+    pub(super) fn announce(&self, ctx: &mut Context, body: &PbftBody<'_>) {
+        self.multicast(ctx, body);
+        self.learners.iter().for_each(|to| self.send(ctx, *to, Lane::Control, body));
     }
 
     /// Sends a small frame to all other members.

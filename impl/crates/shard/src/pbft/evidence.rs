@@ -2,17 +2,17 @@
 //!
 //! Each backup sees one of them. At most one is committed, so some member has to truncate its log,
 //! and then multicasts the proposal that it had accepted. A member that has both stores them and
-//! multicasts the pair. The faulty primary stays a member; it is one of the f.
+//! multicasts the pair. The faulty primary stays a member until operators replace it.
 
-use super::{core::Core, log::Log, signer::Statement};
+use super::{core::Core, epochs::Membership, log::Log, params, signer::Statement};
 use crate::context::Context;
 use roadstead_base::{api_types::Equivocation, hex};
 use roadstead_spec::{
     Index,
-    pbft::{ChainDigest, Hard, Paper, Rules},
+    pbft::{ChainDigest, Hard, Paper, Rules, epoch},
     wire::body::{PbftBody, Proposal},
 };
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 const PROPOSALS_MAX: usize = 128;
 
@@ -49,7 +49,8 @@ impl Evidence {
             core.signer.has_signed(by, &Statement::of(&it.message()), &it.signature)
         };
         if let Some(&other) = other.into_iter().chain(&self.0).find(|it| conflict(&one, it))
-            && log.record.evidence.iter().all(|[known, _]| proposer(known) != by)
+            && log.record.evidence.iter().all(|[it, _]| !core.counts(it.view) || proposer(it) != by)
+            && core.counts(one.view)
             && [one, other].iter().all(is_signed)
         {
             let advice = Equivocation::ADVICE;
@@ -70,13 +71,25 @@ fn conflict(one: &Proposal, other: &Proposal) -> bool {
         && place != (Hard::FIRST.view, ChainDigest::default())
 }
 
-/// Two conflicting proposals, as the group's status shows them.
-pub(super) fn equivocation(core: &Core, both: &[Proposal; 2]) -> Equivocation {
-    let by = Paper::primary(&core.params, both[0].view);
-    Equivocation {
+/// Two conflicting proposals, as the group's status shows them, while their key has a seat.
+pub(super) fn equivocation(
+    core: &Core,
+    of: &Membership,
+    both: &[Proposal; 2],
+) -> Option<Equivocation> {
+    let then = of.signer(core.signer.keys(), core.state.id, epoch::of(both[0].view));
+    let by = Paper::primary(&params(&then.epoch().members).ok()?, both[0].view);
+    core.epoch().members.has(then.epoch().members.seat(by)?).then(|| Equivocation {
         member: by.0,
         view: both[0].view.0,
-        signed: both.map(|it| hex::encode(&core.signer.bytes(by, &Statement::of(&it.message())))),
+        signed: both.map(|it| hex::encode(&then.bytes(by, &Statement::of(&it.message())))),
         signatures: both.map(|it| hex::encode(it.signature.0.as_flattened())),
-    }
+    })
+}
+
+/// Keeps one piece of evidence against each of the present members.
+pub(super) fn prune(core: &Core, of: &Membership, log: &mut Log) {
+    let mut accused = BTreeSet::new();
+    let is_first = |it: &_| equivocation(core, of, it).is_some_and(|it| accused.insert(it.member));
+    log.record.evidence.retain(is_first);
 }

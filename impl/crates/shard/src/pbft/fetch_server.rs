@@ -81,13 +81,20 @@ impl FetchServer {
         });
     }
 
-    pub(super) fn on_read(&mut self, ctx: &mut Context, core: &Core, to: NodeId, read: &[Entry]) {
+    pub(super) fn on_read(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        log: &Log,
+        to: NodeId,
+        read: &[Entry],
+    ) {
         let Some(job) = self.0.remove(&to) else { return };
         let through = |end: Position| end.index.0.saturating_sub(job.fetch.after.0) as usize;
         if let Some(wanted) = job.fetch.wanted {
             return job.reply(ctx, core, None, read.iter().take(through(wanted)));
         }
-        match job.segment_end(core.state.log.committed(), read) {
+        match job.segment_end(log.proved, read) {
             Some(end) if job.fetch.signature_only => job.reply(ctx, core, Some(end), []),
             Some(end) => job.reply(ctx, core, Some(end), &read[..through(end)]),
             None if job.first_only || read.is_empty() => {}

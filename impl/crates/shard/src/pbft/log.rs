@@ -2,18 +2,20 @@
 //! to the store.
 
 use super::{
-    batch::pack,
+    batch::{change, pack},
     chain::Chain,
+    checkpoints::Point,
     record::{Record, Truncated},
 };
 use crate::{context::Context, progress::weight, tail::Tail};
+use bytes::Bytes;
 use roadstead_applier::GroupKey;
 use roadstead_spec::{
     Index, Term,
     outbox::Ticket,
-    pbft::{Certificate, Position},
+    pbft::{Certificate, Paper, Position, epoch::Rules},
     raft::HardState,
-    wire::body::Vote,
+    wire::body::{Resolution, Vote},
 };
 use roadstead_store::{
     Kept, LogSize, Recovered,
@@ -26,6 +28,17 @@ use std::{collections::VecDeque, iter::once};
 const UNRECORDED_MAX: u64 = 10_000;
 /// Applied entries that stay in memory while the group is busy, for members that lag.
 const RECENT_ENTRIES: u64 = 1_000;
+
+/// Tickets from here on are this module's, and not the outbox's.
+const SAVES: u64 = 1 << 62;
+
+/// A change of the members in the present epoch. It is the last entry.
+pub(super) struct Change {
+    pub(super) resolution: Resolution,
+    pub(super) at: Position,
+    /// The entry before it.
+    before: Point,
+}
 
 pub(super) struct Log {
     key: GroupKey,
@@ -40,6 +53,14 @@ pub(super) struct Log {
     hard: HardState,
     /// For each write in the outbox, its lock if that is new: the outbox carries only Raft's state.
     pub(super) locks: VecDeque<Option<Certificate>>,
+    pub(super) change: Option<Box<Change>>,
+    /// Committed entries are durable through here.
+    pub(super) durable: Index,
+    /// Through here they wait for no [proof](Self::commit) to become durable.
+    pub(super) proved: Position,
+    /// The ticket of each write that is awaited: of a proof for this position, or of the members.
+    saves: VecDeque<(Ticket, Option<Position>)>,
+    last_save: Ticket,
 }
 
 impl Log {
@@ -49,8 +70,9 @@ impl Log {
         recovered: &Recovered,
         size: LogSize,
         applied: Index,
+        epoch: u64,
     ) -> Result<Self, String> {
-        let Recovered { hard, base, runs, last, kept: Kept { record, since, entries }, .. } =
+        let Recovered { hard, base, runs, last, kept: Kept { record, since, entries, .. }, .. } =
             recovered;
         let record = record.as_deref().map_or_else(|| Ok(Record::default()), Record::from_bytes)?;
         let start = once(record.committed).chain(record.restored).find(|at| at.index == *since);
@@ -59,15 +81,114 @@ impl Log {
         let view = runs.iter().rfind(|run| run.first <= *since).map_or(base.term, |run| run.term);
         let (chain, tail) = (Chain::behind(start, view), Tail::behind(*since));
         let (first, locks) = (base.index.next(), VecDeque::new());
-        let mut log = Self { key, chain, tail, size, first, record, hard: *hard, locks };
-        entries.iter().for_each(|entry| log.chain.push(entry));
+        let (change, saves, last_save) = (None, VecDeque::new(), Ticket(SAVES));
+        let (hard, durable, proved) = (*hard, applied, start);
+        let mut log = Self {
+            key,
+            chain,
+            tail,
+            size,
+            first,
+            record,
+            hard,
+            locks,
+            change,
+            durable,
+            proved,
+            saves,
+            last_save,
+        };
+        log.push(entries, epoch);
         log.tail.extend(since.next(), entries);
-        let committed = applied.max(*since);
+        let committed = applied.max(*since).max(log.record.ended.unwrap_or_default().index);
         if log.chain.at(committed).is_none() || log.chain.last().index != *last {
             return Err("the log ends before what its state machine has applied".to_owned());
         }
         log.chain.commit(committed);
+        log.proved = log.chain.committed();
         Ok(log)
+    }
+
+    fn push(&mut self, entries: &[Entry], epoch: u64) {
+        for entry in entries {
+            let before = Point { at: self.chain.last(), view: self.chain.last_view() };
+            self.chain.push(entry);
+            if let Some(resolution) = change(entry).filter(|_| Paper::counts(epoch, entry.term)) {
+                self.change = Some(Box::new(Change { resolution, at: self.chain.last(), before }));
+            }
+        }
+    }
+
+    pub(super) fn change_index(&self) -> Option<Index> {
+        self.change.as_ref().map(|change| change.at.index)
+    }
+
+    /// Whether it may get another batch in this epoch.
+    pub(super) fn is_open(&self) -> bool {
+        Paper::extends(self.change_index())
+    }
+
+    /// How far it is committed, and waits for no write.
+    pub(super) fn settled(&self) -> Index {
+        self.durable.min(self.proved.index)
+    }
+
+    /// How far the state machine may go.
+    pub(super) fn executable(&self) -> Index {
+        Paper::executes(self.settled(), self.change_index())
+    }
+
+    /// The last committed entry, but not the change: a restart must find that behind this one.
+    pub(super) fn commit_point(&self) -> Point {
+        let (at, view) = (self.chain.committed(), self.chain.committed_view());
+        self.change.as_ref().filter(|it| it.at == at).map_or(Point { at, view }, |it| it.before)
+    }
+
+    fn save(&mut self, ctx: &mut Context, proves: Option<Position>, write: Write) {
+        self.last_save = self.last_save.next();
+        self.saves.push_back((self.last_save, proves));
+        self.submit(ctx, self.last_save, write);
+    }
+
+    pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) {
+        self.save(ctx, None, Write::KeepMembers(members));
+    }
+
+    pub(super) fn is_saved(&self) -> bool {
+        self.saves.is_empty()
+    }
+
+    pub(super) fn are_members_saved(&self) -> bool {
+        self.saves.iter().all(|(_, proves)| proves.is_some())
+    }
+
+    /// A write is durable; whether it was one of this module.
+    pub(super) fn on_durable(&mut self, ticket: Ticket) -> bool {
+        while let Some((_, proves)) = self.saves.pop_front_if(|(of, _)| *of <= ticket) {
+            self.proved = self.proved.max(proves.unwrap_or_default());
+        }
+        ticket.0 > SAVES
+    }
+
+    /// See [`Record::bars_0_2`].
+    pub(super) fn bar_0_2(&mut self, ctx: &mut Context) {
+        if !std::mem::replace(&mut self.record.bars_0_2, true) {
+            self.save_record(ctx);
+        }
+    }
+
+    /// Takes the store's mark of lost data away. The new key must have been submitted before.
+    pub(super) fn unfence(&mut self, ctx: &mut Context, hard: HardState) {
+        self.hard = hard;
+        self.save(
+            ctx,
+            None,
+            Write::Persist { hard: Some(hard), truncate_from: None, append: None },
+        );
+    }
+
+    fn keep(&self) -> Write {
+        Write::Keep { record: self.record.to_bytes(), since: self.record.committed.index }
     }
 
     pub(super) fn submit(&self, ctx: &mut Context, ticket: Ticket, write: Write) {
@@ -78,8 +199,7 @@ impl Log {
     /// Writes the record. It needs no ticket: whatever depends on it waits for a later write, and
     /// writes become durable in order.
     pub(super) fn save_record(&self, ctx: &mut Context) {
-        let (record, since) = (self.record.to_bytes(), self.record.committed.index);
-        self.submit(ctx, Ticket::NONE, Write::Keep { record, since });
+        self.submit(ctx, Ticket::NONE, self.keep());
     }
 
     /// View and vote, if they must be written. A new lock alone changes neither, and is no reason
@@ -98,20 +218,38 @@ impl Log {
     pub(super) fn lock(&mut self, ctx: &mut Context, lock: Certificate, votes: Vec<Vote>) {
         (self.record.lock, self.record.votes) = (lock, votes);
         self.record.truncated = Truncated::default();
-        (self.record.committed, self.record.restored) = (self.chain.committed(), None);
+        (self.record.committed, self.record.restored) = (self.commit_point().at, None);
         self.save_record(ctx);
     }
 
-    pub(super) fn commit(&mut self, ctx: &mut Context, committed: Position) {
+    /// The record's COMMITs are written with the next lock. With `saves_proof` they are written
+    /// now, and before the state machine gets the entries.
+    pub(super) fn commit(&mut self, ctx: &mut Context, committed: Position, saves_proof: bool) {
         self.chain.commit(committed.index);
         if committed.index.0 - self.record.committed.index.0 > UNRECORDED_MAX {
-            (self.record.committed, self.record.restored) = (committed, None);
+            (self.record.committed, self.record.restored) = (self.commit_point().at, None);
             self.save_record(ctx);
+        }
+        let ends = self.change_index() == Some(committed.index);
+        self.record.ended = ends.then_some(committed).or(self.record.ended);
+        if saves_proof || ends {
+            self.save(ctx, Some(committed), self.keep());
+        } else {
+            self.proved = committed;
         }
     }
 
-    pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
-        entries.iter().for_each(|entry| self.chain.push(entry));
+    pub(super) fn append(
+        &mut self,
+        ctx: &mut Context,
+        first: Index,
+        entries: &[Entry],
+        epoch: u64,
+    ) {
+        self.push(entries, epoch);
+        if self.change.is_some() {
+            self.bar_0_2(ctx);
+        }
         self.tail.change(ctx, |tail| tail.extend(first, entries));
         self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
     }
@@ -127,6 +265,7 @@ impl Log {
         self.tail.change(ctx, |tail| tail.truncate_from(from));
         self.size.truncate(from);
         self.chain.truncate_from(from);
+        self.change.take_if(|change| change.at.index >= from);
     }
 
     /// Empties the log: it goes on behind a transferred state, whose last entry is of `view`.
@@ -134,6 +273,7 @@ impl Log {
         self.tail.change(ctx, |tail| *tail = Tail::behind(at.index));
         (self.chain, self.size) = (Chain::behind(at, view), LogSize::default());
         (self.first, self.record.restored) = (at.index.next(), Some(at));
+        (self.change, self.proved) = (None, at);
         self.save_record(ctx);
     }
 
@@ -141,7 +281,7 @@ impl Log {
     pub(super) fn compact(&mut self, ctx: &mut Context, through: Index, last: Index) {
         if self.record.committed.index < through {
             // A restart computes the digests from the recorded position on.
-            self.record.committed = self.chain.committed();
+            self.record.committed = self.commit_point().at;
             self.save_record(ctx);
         }
         self.first = through.next();

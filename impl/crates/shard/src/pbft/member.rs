@@ -1,13 +1,11 @@
 //! The shard's calls into a PBFT group: each is passed on to the parts that it concerns.
 
-use super::{
-    FORGOTTEN, Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD,
-};
+use super::{Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD};
 use crate::{
-    condition::Condition,
+    condition::{Condition, Trouble},
     context::Context,
     intake::{Intake, STOPPED, machine_request},
-    io::{LogRead, ReadFor, Request},
+    io::{LogRead, Operation, ReadFor, ReplyTo, Request},
     member::{Extent, Member, Origin},
 };
 use roadstead_applier::Outcome;
@@ -24,14 +22,15 @@ use roadstead_spec::{
     trace::PbftFact,
     wire::{
         ExtendedHeader, WireError,
-        body::{PbftBody, Standing},
+        body::{Consistency, FEATURE_EPOCHS, PbftBody, Standing},
     },
 };
 use roadstead_store::entry::Entry;
 
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, _: Origin, request: Request) {
-        if let Some(rejection) = self.clients.intake.too_new(ctx, &request, self.core.others()) {
+        let too_new = || self.clients.intake.too_new(ctx, &request, self.core.others());
+        if let Some(rejection) = self.without_vote(&request).or_else(too_new) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
         let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
@@ -67,6 +66,10 @@ impl Member for Replica {
     }
 
     fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
+        if self.log.on_durable(ticket) {
+            self.release_entries(ctx);
+            return self.settle(ctx);
+        }
         self.core.trace(ctx, || PbftFact::Durable(ticket));
         let mut actions = Vec::new();
         self.outbox.durable(ticket, &mut actions);
@@ -91,16 +94,22 @@ impl Member for Replica {
                 self.log.evict(ctx, self.apply.applied.index, self.is_busy());
             }
             // Of the commands that time brings about, only the primary's are proposed.
-            Outcome::Proposes { commands, .. }
-                if core.leads() && self.clients.intake.outage.is_known() =>
-            {
+            Outcome::Proposes { commands, .. } if self.clients.intake.outage.is_known() => {
                 for command in commands {
-                    let request = machine_request(ctx, command);
-                    self.request(ctx, Origin::Node, request);
+                    if let Some(command) = self.expiries.take(ctx, &self.core, command)
+                        && self.core.leads()
+                    {
+                        let request = machine_request(ctx, command);
+                        self.request(ctx, Origin::Node, request);
+                    }
                 }
                 self.clients.flush(ctx, &self.core, &mut self.batcher);
+                self.clients.order_expiries(ctx, &self.core, &mut self.batcher, &mut self.expiries);
             }
-            Outcome::OutageNoted => self.clients.intake.outage.noted(),
+            Outcome::OutageNoted => {
+                self.clients.intake.outage.noted();
+                self.expiries.on_outage();
+            }
             Outcome::Installed { applied, .. } => {
                 core.trace(ctx, || PbftFact::Installed(applied));
                 self.apply.done(ctx, applied);
@@ -128,7 +137,8 @@ impl Member for Replica {
                 self.state_receiver.pull(ctx, core, transfer, sequence);
             }
             Outcome::Staged { transfer, epoch, .. } => {
-                if let Some(event) = self.state_receiver.on_staged(transfer, epoch) {
+                if let Some(event) = self.state_receiver.on_staged(&self.log.chain, transfer, epoch)
+                {
                     self.step(ctx, event, &NO_PAYLOAD);
                     // If the step has not taken the state, it is not needed any more.
                     self.state_receiver.abort(ctx, &self.core);
@@ -152,7 +162,7 @@ impl Member for Replica {
 
     fn log_read(&mut self, ctx: &mut Context, read: &LogRead, entries: Vec<Entry>) {
         if let ReadFor::Send(to) = read.purpose {
-            self.fetch_server.on_read(ctx, &self.core, to, &entries);
+            self.fetch_server.on_read(ctx, &self.core, &self.log, to, &entries);
         } else if let Some(entries) =
             apply::on_log_read(ctx, self.core.key, &mut self.apply, read.from, entries)
         {
@@ -170,16 +180,18 @@ impl Member for Replica {
     }
 
     fn on_tick(&mut self, ctx: &mut Context) {
+        self.tick_handover(ctx);
         let core = &self.core;
         self.timer.ticks_since_commit += 1;
         if ctx.pace.beats(core.key.local.0) || self.is_busy() {
-            core.multicast(ctx, &PbftBody::Standing(self.standing()));
+            self.multicast_standing(ctx);
         }
         self.clients.expire(ctx);
         self.clients.flush(ctx, core, &mut self.batcher);
 
-        let needs_state =
-            self.timer.is_stalled() && self.catch_up.needs_state(ctx, core, &self.peers);
+        let needs_state = !self.is_removed()
+            && self.timer.is_stalled()
+            && self.catch_up.needs_state(ctx, core, &self.peers);
         self.state_sender.tick(ctx, core);
         self.state_receiver.tick(ctx, core, needs_state);
         if self.is_checkpoint_wanted()
@@ -195,7 +207,8 @@ impl Member for Replica {
         if self.timer.poll_retransmit(ctx, core) {
             self.sender.retransmit(ctx, core, &self.log);
         }
-        let oldest = self.clients.bundles.oldest(core.committed());
+        let change = self.handover.unordered(&self.log).map(|(_, since)| *since);
+        let oldest = self.clients.bundles.oldest(core.committed()).into_iter().chain(change).min();
         // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.
         if core.leads() && (self.timer.is_cut_off || self.timer.is_stuck(ctx, core)) {
             self.clients.intake.report_outage(ctx);
@@ -203,7 +216,9 @@ impl Member for Replica {
         let committed = core.committed().max(self.peers.committed(core));
         self.lag.tick(ctx, &self.apply, committed, self.timer.disk_wait.is_some());
         self.timer.is_slow = self.slow_primary.is_proved(ctx, self.timer.disk_wait);
-        if self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue) {
+        if core.votes()
+            && self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue)
+        {
             self.clients.multicast(ctx, core);
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);
         }
@@ -236,7 +251,9 @@ impl Member for Replica {
     fn bulk_lost(&mut self, _: &mut Context, _: NodeId) {}
 
     fn absent_at(&mut self, peer: NodeId) {
-        if self.peers.absent.insert(peer) {
+        // The others are invited.
+        let is_founder = self.core.epoch().number == 0 && self.core.params.members().contains(peer);
+        if self.peers.absent.insert(peer) && is_founder {
             tracing::warn!(
                 group = %self.core.group,
                 %peer,
@@ -246,8 +263,9 @@ impl Member for Replica {
         }
     }
 
-    fn recover(&mut self, _: &mut Context) {
-        self.halt(FORGOTTEN);
+    fn recover(&mut self, ctx: &mut Context) {
+        self.give_up_key(ctx);
+        self.settle(ctx);
     }
 
     fn state_durable(&mut self, at: EntryId) {
@@ -274,14 +292,17 @@ impl Member for Replica {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        let is_served = !self.timer.is_cut_off && !self.timer.is_unserved;
+        let is_served = self.core.has_seat() && !self.timer.is_cut_off && !self.timer.is_unserved;
         (self.core.state.hard.entered && is_served).then(|| self.core.primary())
     }
 
     fn condition(&self) -> Condition {
         Condition {
             leader: self.leader(),
-            trouble: self.lag.trouble(),
+            trouble: (self.is_removed().then_some(Trouble::Removed))
+                .or((!self.core.has_seat()).then_some(Trouble::Recovering))
+                .or(self.lag.trouble()),
+            configured_at: self.core.epoch().base.index,
             term: self.core.view(),
             ..Condition::default()
         }
@@ -291,7 +312,8 @@ impl Member for Replica {
         !self.clients.intake.is_empty()
             || !self.clients.bundles.is_empty()
             || self.outbox.pending() > 0
-            || self.core.has_uncommitted()
+            || !self.log.is_saved()
+            || (self.core.has_uncommitted() && self.core.has_seat())
     }
 
     fn rest(&self, ctx: &Context) -> Option<Rest> {
@@ -334,8 +356,11 @@ impl Member for Replica {
 
     fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
         let (Extent { first, last, commit }, core) = (self.extent(), &self.core);
-        status.state = GroupState::Running;
+        status.state = if core.has_seat() { GroupState::Running } else { GroupState::Recovering };
+        status.members = core.params.members().iter().map(|it| it.0).collect();
+        status.configuration = Some(self.configuration());
         status.role = match self.leader() {
+            None if !core.has_seat() => Role::Follower,
             None => Role::Candidate,
             Some(_) if core.leads() => Role::Leader,
             Some(_) => Role::Follower,
@@ -352,11 +377,15 @@ impl Member for Replica {
             ..self.clients.intake.queues(self.clients.bundles.len())
         };
         let evidence = self.log.record.evidence.iter();
-        status.equivocations = evidence.map(|both| equivocation(core, both)).collect();
-        status.unavailable = self.unavailable(ctx).map(|why| format!("no leader: {why}"));
+        status.equivocations =
+            evidence.filter_map(|it| equivocation(core, &self.membership, it)).collect();
+        let leaderless = || self.unavailable(ctx).map(|why| format!("no leader: {why}"));
+        status.unavailable = self.without_seat().or_else(leaderless);
     }
 
     fn summarize(&self, summary: &mut crate::Summary, ctx: &Context) {
+        summary.voters = self.core.params.members().iter().map(|it| it.0).collect();
+        summary.learners = self.core.learners.iter().map(|it| it.0).collect();
         summary.epoch = self.core.view().0;
         summary.applied = self.apply.applied.index.0;
         summary.has_liar = !self.log.record.evidence.is_empty();
@@ -374,6 +403,35 @@ impl Member for Replica {
 }
 
 impl Replica {
+    /// Its epoch, and whether all members execute requests that share a signature.
+    pub(crate) fn for_clients(&self, ctx: &Context) -> (u64, bool) {
+        (
+            self.core.epoch().number,
+            self.core.others().all(|it| ctx.features.has(it, FEATURE_EPOCHS)),
+        )
+    }
+
+    /// Why a node that does not vote refuses a request. A member that is only behind queues it.
+    fn without_vote(&self, request: &Request) -> Option<Rejection> {
+        match request.operation {
+            _ if self.core.votes() => None,
+            _ if self.is_removed() && !matches!(request.reply, ReplyTo::Peer { .. }) => {
+                Some(Rejection::NoSuchGroup)
+            }
+            // A state that is empty or old has no users yet, and would let everybody read.
+            Operation::Query { consistency: Consistency::Stale, .. } => {
+                Some(Rejection::CATCHING_UP)
+            }
+            _ => (!self.core.has_seat()).then_some(Rejection::NotLeader { leader: None }),
+        }
+    }
+
+    pub(super) fn multicast_standing(&self, ctx: &mut Context) {
+        if self.core.has_seat() {
+            self.core.announce(ctx, &PbftBody::Standing(self.standing()));
+        }
+    }
+
     /// This member's status message.
     pub(super) fn standing(&self) -> Standing {
         let Hard { view, entered, .. } = self.core.state.hard;
@@ -394,10 +452,12 @@ impl Replica {
             Some(format!("{quorum} of {members} members are needed; not reachable: {away}"))
         } else if self.timer.is_cut_off {
             Some(format!("{quorum} members are needed, and fewer are heard"))
+        } else if !self.log.is_open() && self.leader().is_none() {
+            Some(format!("the members change: {}", self.configuration().text))
         } else if !core.state.hard.entered {
             Some(format!("view {} is about to begin", core.view()))
         } else {
-            let why = "this node's requests are not committed; check the disks and the network";
+            let why = "this node's requests are not committed; check disks, network and clocks";
             self.timer.is_unserved.then(|| why.to_owned())
         }
     }

@@ -19,6 +19,7 @@ pub mod check;
 mod checkpoints;
 mod clients;
 mod core;
+pub mod epochs;
 mod evidence;
 mod fetch_server;
 mod log;
@@ -34,6 +35,7 @@ mod state_transfer;
 mod step;
 #[cfg(test)]
 mod tests;
+mod time;
 mod view_change_timer;
 mod votes;
 
@@ -42,13 +44,17 @@ pub mod seal {
     pub use super::signer::{Signer as Seal, Statement};
 }
 
-use self::{core::Core, log::Log, signer::Signer};
+use self::{core::Core, epochs::Membership, log::Log, signer::Statement};
 use crate::{condition::Lag, context::Context, intake::Intake, progress::Progress, slot::Opening};
 use roadstead_applier::{GroupKey, StateEpoch};
+use roadstead_base::epochs::Epoch;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     outbox::Outbox,
-    pbft::{self, Hard, Limits, Message, Paper, Params, Position, Rules, State},
+    pbft::{
+        self, Hard, Limits, Message, Paper, Params, Position, Rules, State,
+        epoch::{self, Roster},
+    },
     raft::{Effect, HardState},
     trace::PbftFact,
 };
@@ -57,12 +63,6 @@ use std::sync::Arc;
 
 /// Batches that may be uncommitted at once: the paper's high water mark. Part of the protocol.
 const OPEN_BATCHES_MAX: u16 = 8;
-
-/// A member that forgot what it signed may sign something else: it would count as faulty.
-const FORGOTTEN: &str = "this node's data folder is an older copy of itself, or replaces a lost \
-                         one: a member of a pbft group that forgot what it signed must not sign \
-                         again, and the others go on without it. To have all members again, make a \
-                         new group (raise `generation` on all members) and copy the data";
 
 /// This node's member of a running PBFT group.
 pub(crate) struct Replica {
@@ -86,6 +86,11 @@ pub(crate) struct Replica {
     state_sender: state_transfer::StateSender,
     state_receiver: state_transfer::StateReceiver,
     evidence: evidence::Evidence,
+    expiries: time::Expiries,
+    membership: Membership,
+    handover: epochs::Handover,
+    /// What the state machine begins with, for invitations.
+    genesis: String,
     /// Messages whose signatures other threads check.
     lent_checks: usize,
     /// Why the group must stop.
@@ -107,17 +112,24 @@ impl Replica {
             "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, \
              and write `key = \"n1.key\"` into the configuration",
         )?;
-        if hard != HardState::new(hard.term, hard.vote) {
-            return Err(FORGOTTEN.to_owned());
-        }
-        let limits = Limits { open_batches_max: OPEN_BATCHES_MAX };
-        let params = Params::new(&record.members, limits).map_err(|error| error.to_string())?;
-        let signer = Arc::new(Signer::new(keys, node, record)?);
-        let log = Log::recover(key, &recovered, size, applied.index)?;
-        let state = recover(node, hard, &log)?;
+        let new_salt = (hard != HardState::new(hard.term, hard.vote)).then_some(ctx.salt);
+        let membership =
+            Membership::recover(recovered.kept.members.as_deref(), keys, record, new_salt)?;
+        let signer = Arc::new(membership.signer(keys, node, u64::MAX));
+        let params = params(&signer.epoch().members)?;
+        let log = Log::recover(key, &recovered, size, applied.index, signer.epoch().number)?;
+        let state = recover(node, hard, &log, signer.epoch())?;
         // Only after the last error: a group that fails to start releases nothing.
         ctx.tail_bytes += log.tail.bytes();
-        let core = Core { group, key, params, state, signer };
+        let core = Core {
+            group,
+            key,
+            params,
+            state,
+            signer,
+            learners: Vec::new(),
+            timed: classifier.timed,
+        };
         core.trace(ctx, || PbftFact::Recovered {
             params: Box::new(core.params.clone()),
             state: Box::new(core.state.clone()),
@@ -128,13 +140,13 @@ impl Replica {
             timer: view_change_timer::ViewChangeTimer::new(ctx.now),
             slow_primary: Default::default(),
             lag: Lag::default(),
+            batcher: batcher::Batcher::new(&core, &recovered.kept.entries),
             core,
             outbox: Outbox::new(applied.index),
             log,
             apply: Progress::from(applied),
             epoch,
-            clients: clients::Clients { intake, bundles: Default::default() },
-            batcher: batcher::Batcher::new(&recovered.kept.entries),
+            clients: clients::Clients { intake, bundles: Default::default(), epoch: None },
             sender: Default::default(),
             votes: Default::default(),
             peers: Default::default(),
@@ -144,20 +156,50 @@ impl Replica {
             state_sender: Default::default(),
             state_receiver: Default::default(),
             evidence: Default::default(),
+            expiries: Default::default(),
+            membership,
+            handover: Default::default(),
+            genesis: record.genesis.clone(),
             lent_checks: 0,
             broken: None,
         };
-        // What was committed before the restart need not be agreed on again.
-        let (through, mut actions) = (replica.log.chain.committed().index, Vec::new());
-        replica.outbox.accept([Effect::Apply { through }], &mut actions);
-        replica.execute(ctx, actions, &step::NO_PAYLOAD);
-        let state = &replica.core.state;
+        if new_salt.is_some() {
+            replica.give_up_key(ctx);
+        }
+        replica.resume(ctx);
+        Ok(replica)
+    }
+
+    /// Takes up what was under way before the restart.
+    fn resume(&mut self, ctx: &mut Context) {
+        let (core, record) = (&self.core, &self.log.record);
+        if let Some(proof) = record.commits.clone().filter(|(it, _)| core.counts(it.view)) {
+            self.catch_up.want_committed(core, proof.0.at);
+            self.votes.recover(proof);
+        }
+        let prepare =
+            Statement::of(&Message::Prepare { view: record.lock.view, at: record.lock.at });
+        if !self.membership.is_confirmed
+            && core.signer.count(&prepare, &record.votes) >= core.quorum()
+        {
+            self.confirm_founders(ctx);
+        }
+        evidence::prune(&self.core, &self.membership, &mut self.log);
+        self.clients.enter_epoch(&self.core, self.apply.applied.index);
+        // What was committed need not be agreed on again.
+        let (through, mut actions) = (self.log.chain.committed().index, Vec::new());
+        self.outbox.accept([Effect::Apply { through }], &mut actions);
+        self.execute(ctx, actions, &step::NO_PAYLOAD);
+        let state = &self.core.state;
         if !state.hard.entered {
             // It stopped during a view change, and not everybody may have its VIEW-CHANGE.
             let (view, lock) = (state.hard.view, Paper::reports(state));
-            replica.send(ctx, node, Message::ViewChange { view, lock }, &[]);
+            self.send(ctx, state.id, Message::ViewChange { view, lock }, &[]);
         }
-        Ok(replica)
+        self.start_handover(ctx);
+        if let Some(why) = self.without_seat().filter(|_| self.core.is_member()) {
+            tracing::warn!(group = %self.core.group, "{why}");
+        }
     }
 
     /// See [`checkpoints::Checkpoints::contradicted_by`].
@@ -181,13 +223,18 @@ fn stored(params: &Params, hard: Hard) -> HardState {
     HardState::new(hard.view, hard.entered.then(|| Paper::primary(params, hard.view)))
 }
 
-fn recover(node: NodeId, stored: HardState, log: &Log) -> Result<State, String> {
+fn params(members: &Roster) -> Result<Params, String> {
+    let limits = Limits { open_batches_max: OPEN_BATCHES_MAX };
+    Params::new(&members.nodes(), limits).map_err(|error| error.to_string())
+}
+
+fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<State, String> {
     let (lock, committed, last) = (log.record.lock, log.chain.committed(), log.chain.last());
-    let hard = match stored.term {
-        Term(0) if last == Position::default() => return Ok(pbft::found(node)),
-        Term(0) => Hard { lock, ..Hard::FIRST },
-        view => Hard { view, entered: stored.vote.is_some(), lock },
-    };
+    if (stored.term, last, of.number) == (Term(0), Position::default(), 0) {
+        return Ok(pbft::found(node));
+    }
+    let hard = Hard { view: stored.term, entered: stored.vote.is_some(), lock };
+    let hard = epoch::recover(hard, of.number, of.base);
     let ends = if last == committed { Vec::new() } else { vec![last] };
     let state =
         pbft::recover(node, hard, pbft::Log::new(committed, ends), log.chain.committed_view());

@@ -28,6 +28,15 @@ impl Peers {
         connected.filter(|(_, it)| (it.first..=it.committed).contains(&index)).count()
     }
 
+    /// Whether a member may need entries that the others have discarded, or discard through
+    /// `checkpoint`.
+    pub(super) fn may_need_state(&self, core: &Core, checkpoint: Index) -> bool {
+        let discarded =
+            self.standings.values().map(|it| it.first.prev()).fold(checkpoint, Index::max);
+        let committed = |node| self.standings.get(&node).map_or(Index(0), |it| it.committed);
+        core.others().any(|node| committed(node) < discarded)
+    }
+
     pub(super) fn want_checkpoint(&self) -> bool {
         self.standings.values().any(|standing| standing.wants_checkpoint)
     }

@@ -12,6 +12,9 @@ use roadstead_spec::{NodeId, pbft::Phase, quiet::Rest, wire::body::Standing};
 pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
     let Replica { core, checkpoints, log, .. } = replica;
     let is_idle = !replica.is_busy()
+        && core.votes()
+        && replica.handover.is_idle()
+        && replica.uninformed(ctx).is_empty()
         && replica.apply.applied.index == core.committed()
         && replica.batcher.queue.is_empty()
         && replica.timer.is_idle()

@@ -11,6 +11,7 @@ use super::{
     send::forward,
     state_transfer::Snapshot,
     step::{NO_PAYLOAD, Payload},
+    time,
     votes::Votes,
 };
 use crate::context::Context;
@@ -18,7 +19,9 @@ use bytes::Bytes;
 use roadstead_applier::{Chunk, TransferId};
 use roadstead_spec::{
     NodeId,
-    pbft::{Certificate, Event, Message, Paper, Phase, Rules, Stage, View, Vote},
+    pbft::{
+        Certificate, Event, Message, Paper, Phase, Rules, Stage, View, Vote, epoch, time::Duty,
+    },
     wire::{
         BodyError,
         body::{PbftBody, Proposal, Signed, Standing, StateTransfer},
@@ -36,14 +39,31 @@ impl Replica {
         body: PbftBody<'_>,
         frame: &Bytes,
     ) -> Result<(), BodyError> {
+        let body = match body {
+            PbftBody::Epoch(body) => {
+                self.on_epoch_frame(ctx, from, body);
+                return Ok(());
+            }
+            PbftBody::Standing(it) if !self.meet(ctx, from, epoch::of(it.view)) => return Ok(()),
+            body => body,
+        };
         let core = &self.core;
-        if !core.params.members().contains(from) {
+        let asks = matches!(
+            body,
+            PbftBody::Fetch(_) | PbftBody::State(StateTransfer::Wanted | StateTransfer::Ask { .. })
+        );
+        if !core.params.members().contains(from) && !(asks && core.learners.contains(&from)) {
             ctx.counters.malformed += 1;
             return Ok(());
         }
         self.peers.absent.remove(&from);
-        self.peers.last_heard.insert(from, ctx.now);
+        // Learners ask, too, and are no part of a quorum.
+        if !asks {
+            self.peers.last_heard.insert(from, ctx.now);
+        }
         match body {
+            PbftBody::Epoch(_) => {}
+            PbftBody::Requests(_) if !core.has_seat() => {}
             PbftBody::Signed { signed, entries } => {
                 let (key, signer, quorum) = (core.key, Arc::clone(&core.signer), core.quorum());
                 let (packed, frame_bytes) = (frame.slice_ref(entries), frame.len());
@@ -52,7 +72,10 @@ impl Replica {
             }
             PbftBody::Requests(packed) => {
                 let bundle = unpack(&frame.slice_ref(packed))?;
-                if core.leads() {
+                if time::is_confirmation(&bundle) {
+                    self.expiries.on_confirmation(ctx.now, core, bundle);
+                    self.clients.order_expiries(ctx, core, &mut self.batcher, &mut self.expiries);
+                } else if core.leads() {
                     self.batcher.push(ctx, core, bundle);
                 } else if let Some(header) = self.batcher.admit(ctx, core, &bundle) {
                     // A backup relays the bundle, and expects to see it in the log.
@@ -125,7 +148,8 @@ impl Replica {
 
     fn is_relevant(&self, ctx: &Context, signed: &Signed) -> bool {
         let is_full = ctx.backlog == Backlog::Full || ctx.space.room() == Room::Full;
-        is_relevant(&self.core, &self.votes, signed, !is_full && !self.outbox.is_congested())
+        let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
+        is_relevant(&self.core, &self.votes, signed, has_room)
     }
 
     /// Steps a relevant message, unless its check has failed.
@@ -142,11 +166,16 @@ impl Replica {
             );
         };
         if let Message::PrePrepare { view, prev, end } = signed.message {
+            if !time::accepts(ctx, &self.core, Duty::Prepare, &entries.entries) {
+                return;
+            }
             self.evidence.remember(Proposal { view, prev, end, signature: signed.signature });
         }
         self.votes.insert(self.core.quorum(), &signed);
-        let event = Event::Receive { from: signed.by, message: signed.message.clone() };
-        self.step(ctx, event, &entries);
+        if self.core.votes() && signed.by != self.core.state.id {
+            let event = Event::Receive { from: signed.by, message: signed.message.clone() };
+            self.step(ctx, event, &entries);
+        }
         if let Some((at, _)) = self.votes.committed(self.core.quorum()) {
             self.catch_up.want_committed(&self.core, at);
         }
@@ -184,13 +213,18 @@ fn is_ahead(core: &Core, view: View) -> bool {
     view > core.view() || (view == core.view() && core.state.phase == Phase::Changing)
 }
 
-/// Whether the core could do anything with a message. `has_room`: the disk can take a proposal.
+/// Whether the core could do anything with a message. `has_room`: disk and epoch take a batch.
 fn is_relevant(core: &Core, votes: &Votes, signed: &Signed, has_room: bool) -> bool {
     let (Core { params, state, .. }, own, by) = (core, core.view(), signed.by);
     let is_new = |stage, at| state.votes.iter().all(|known| *known != Vote { by, stage, at });
     let is_ahead = |view| is_ahead(core, view);
     match signed.message {
-        _ if by == state.id || !params.members().contains(by) => false,
+        _ if !params.members().contains(by) || !core.counts(signed.message.view()) => false,
+        // A proof may hold a COMMIT that this member signed before a restart.
+        Message::Commit { at, .. } if by == state.id || !core.votes() => {
+            at.index > core.committed() && !votes.has_commit(signed)
+        }
+        _ if by == state.id || !core.votes() => false,
         Message::PrePrepare { view, prev, end } => {
             has_room && Paper::accepts(params, state, by, view, prev, end)
         }

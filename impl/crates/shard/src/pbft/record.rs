@@ -9,6 +9,9 @@ use roadstead_spec::{
 };
 use serde::{Deserialize, Serialize};
 
+/// Stands before a record that release 0.2 must not read: no number is encoded so.
+const BAR: [u8; 11] = [0xff; 11];
+
 /// Stored as the group's own record ([`roadstead_store::Write::Keep`]).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
@@ -26,6 +29,16 @@ pub(super) struct Record {
     /// At most one equivocation of each member. Stored behind the rest, where older records end.
     #[serde(skip)]
     pub(super) evidence: Vec<[Proposal; 2]>,
+    /// The newest COMMITs of a quorum. Stored behind the evidence, where release 0.2 stops reading.
+    #[serde(skip)]
+    pub(super) commits: Option<(Certificate, Vec<Vote>)>,
+    /// The last change of the members that was committed. A member that signs the end must not let
+    /// a view change take it away after a restart.
+    #[serde(skip)]
+    pub(super) ended: Option<Position>,
+    /// Release 0.2 would sign as a founder, with the node's key, and must not open the group.
+    #[serde(skip)]
+    pub(super) bars_0_2: bool,
 }
 
 /// Consecutive entries that the log does not have any more.
@@ -39,14 +52,19 @@ pub(super) struct Truncated {
 
 impl Record {
     pub(super) fn to_bytes(&self) -> Bytes {
+        let bar = if self.bars_0_2 { BAR.to_vec() } else { Vec::new() };
         // Numbers and bytes always encode.
-        postcard::to_stdvec(&(self, &self.evidence)).unwrap_or_default().into()
+        postcard::to_extend(&(self, &self.evidence, &self.commits, self.ended), bar)
+            .unwrap_or_default()
+            .into()
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
-        let read = postcard::take_from_bytes(bytes).and_then(|(record, rest)| match rest {
-            [] => Ok(record),
-            _ => Ok(Self { evidence: postcard::from_bytes(rest)?, ..record }),
+        let barred = bytes.strip_prefix(&BAR);
+        let read = postcard::take_from_bytes(barred.unwrap_or(bytes)).and_then(|(record, rest)| {
+            let (evidence, rest) = take_or_default(rest)?;
+            let ((commits, ended), _) = take_or_default(rest)?;
+            Ok(Self { evidence, commits, ended, bars_0_2: barred.is_some(), ..record })
         });
         read.map_err(|error| {
             format!(
@@ -55,4 +73,10 @@ impl Record {
             )
         })
     }
+}
+
+fn take_or_default<'a, T: Default + Deserialize<'a>>(
+    bytes: &'a [u8],
+) -> postcard::Result<(T, &'a [u8])> {
+    if bytes.is_empty() { Ok((T::default(), bytes)) } else { postcard::take_from_bytes(bytes) }
 }

@@ -73,6 +73,9 @@ impl Sender {
     ) {
         let Message::PrePrepare { end, .. } = signed.message else {
             if to == core.state.id {
+                if matches!(signed.message, Message::Commit { .. }) {
+                    core.learners.iter().for_each(|to| forward(ctx, core, *to, &signed));
+                }
                 return self.loopback.push_back(signed);
             }
             return forward(ctx, core, to, &signed);

@@ -5,14 +5,20 @@
 //! "roadstead pbft 1" 16 · genesis 32 · kind 1 · signer 4 · view 8 · index 8 · digest 32 · other 32
 //! ```
 //!
-//! Numbers are little-endian. What a kind does not need is zero.
+//! Numbers are little-endian. What a kind does not need is zero. From epoch 1 on, the epoch's
+//! [name](roadstead_base::epochs) stands in the place of the genesis.
 
-use bytes::Bytes;
-use roadstead_base::{keys::Keyring, signing};
+use roadstead_base::{
+    epochs::Epoch,
+    keys::{Keyring, PublicKey, SecretKey},
+};
 use roadstead_spec::{
-    GroupId, NodeId,
-    pbft::{Certificate, Change, Message, Position, View},
-    wire::body::{Signature, StateDigest, Vote},
+    NodeId,
+    pbft::{
+        Certificate, Change, Message, Position, View,
+        epoch::{BadRoster, Seat},
+    },
+    wire::body::{Ballot, Founding, Resolution, Signature, StateDigest, Vote},
 };
 use roadstead_store::GroupRecord;
 use sha2::{Digest, Sha256};
@@ -99,47 +105,112 @@ impl Statement {
     }
 }
 
-/// The keys of one group's members.
+/// A group as it was created, with these keys of its founders.
+///
+/// # Errors
+/// When a founder has no key, or another's.
+pub fn founding(
+    cluster: u128,
+    record: &GroupRecord,
+    key: impl Fn(NodeId) -> Option<PublicKey>,
+) -> Result<Founding, String> {
+    let seat = |&node| match key(node) {
+        Some(key) => Ok(Seat { node, key: *key.as_bytes() }),
+        None => Err(format!(
+            "member {node} has no key; add the line that `roadstead keys show` prints there to \
+             its [[peer]]"
+        )),
+    };
+    let seats = record.members.iter().map(seat).collect::<Result<Vec<_>, _>>()?;
+    let founders = seats.try_into().map_err(|bad: BadRoster| bad.to_string())?;
+    let GroupRecord { group, generation, incarnation, .. } = *record;
+    let (service, genesis) = (record.service.clone(), Sha256::digest(&record.genesis).into());
+    Ok(Founding { cluster, group, generation, incarnation, service, genesis, founders })
+}
+
+fn genesis(founding: &Founding) -> [u8; 32] {
+    let mut hash = Sha256::new();
+    hash.update(DOMAIN);
+    hash.update(founding.cluster.to_le_bytes());
+    hash.update(founding.group.get().to_le_bytes());
+    hash.update(founding.generation.to_le_bytes());
+    hash.update((founding.service.len() as u64).to_le_bytes());
+    hash.update(&founding.service);
+    for Seat { node, key } in founding.founders.seats() {
+        hash.update(node.0.to_le_bytes());
+        hash.update(key);
+    }
+    hash.finalize().into()
+}
+
+/// The keys of one group's members, in one epoch.
 #[derive(Debug)]
 pub struct Signer {
     keys: Arc<Keyring>,
-    node: NodeId,
+    own: SecretKey,
+    seat: Seat,
+    epoch: Epoch,
     /// Other nodes have keys, too, and theirs count for nothing here.
-    members: Vec<NodeId>,
+    members: Vec<(NodeId, PublicKey)>,
     /// Digest of the group, its members and their keys: members that were configured differently
     /// reject each other's signatures.
     genesis: [u8; 32],
 }
 
 impl Signer {
-    /// The signer of `node` in this group.
+    /// The signer of `node` among the founders of this group.
     ///
     /// # Errors
     /// When a member has no key.
     pub fn new(keys: &Arc<Keyring>, node: NodeId, record: &GroupRecord) -> Result<Self, String> {
-        let mut hash = Sha256::new();
-        hash.update(DOMAIN);
-        hash.update(keys.cluster.to_le_bytes());
-        hash.update(record.group.get().to_le_bytes());
-        hash.update(record.generation.to_le_bytes());
-        hash.update((record.service.len() as u64).to_le_bytes());
-        hash.update(&record.service);
-        for member in &record.members {
-            let key = keys.nodes.get(member).ok_or_else(|| {
-                format!(
-                    "member {member} has no key; add the line that `roadstead keys show` prints \
-                     there to its [[peer]]"
-                )
-            })?;
-            hash.update(member.0.to_le_bytes());
-            hash.update(key.as_bytes());
-        }
-        Ok(Self {
-            keys: Arc::clone(keys),
-            node,
-            members: record.members.clone(),
-            genesis: hash.finalize().into(),
-        })
+        let founding = founding(keys.cluster, record, |node| keys.nodes.get(&node).copied())?;
+        Ok(Self::in_epoch(keys, (node, keys.own.clone()), &founding, Epoch::first(&founding)))
+    }
+
+    pub(super) fn in_epoch(
+        keys: &Arc<Keyring>,
+        own: (NodeId, SecretKey),
+        of: &Founding,
+        epoch: Epoch,
+    ) -> Self {
+        let genesis = if epoch.number == 0 { genesis(of) } else { epoch.name };
+        Self::with(keys, own, genesis, epoch)
+    }
+
+    fn with(
+        keys: &Arc<Keyring>,
+        (node, own): (NodeId, SecretKey),
+        genesis: [u8; 32],
+        epoch: Epoch,
+    ) -> Self {
+        let member = |it: &Seat| Some((it.node, PublicKey::from_bytes(&it.key)?));
+        let members = epoch.members.seats().iter().filter_map(member).collect();
+        let seat = Seat { node, key: *own.public().as_bytes() };
+        Self { keys: Arc::clone(keys), own, seat, epoch, members, genesis }
+    }
+
+    /// The same key in the next epoch, if this is a valid certificate of the present one.
+    pub fn next(&self, certificate: &Resolution) -> Option<Self> {
+        let epoch = self.epoch.follow(std::slice::from_ref(certificate))?;
+        Some(Self::with(&self.keys, (self.seat.node, self.own.clone()), epoch.name, epoch))
+    }
+
+    /// Its epoch.
+    pub const fn epoch(&self) -> &Epoch {
+        &self.epoch
+    }
+
+    /// This node, with the key that it signs with. The epoch need not have it.
+    pub const fn seat(&self) -> Seat {
+        self.seat
+    }
+
+    pub(super) const fn keys(&self) -> &Arc<Keyring> {
+        &self.keys
+    }
+
+    pub(super) const fn secret(&self) -> &SecretKey {
+        &self.own
     }
 
     pub(super) fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
@@ -161,18 +232,19 @@ impl Signer {
 
     /// This node's signature.
     pub fn sign(&self, statement: &Statement) -> Signature {
-        self.keys.own.sign(&self.bytes(self.node, statement))
+        self.own.sign(&self.bytes(self.seat.node, statement))
     }
 
-    /// See [`signing::sign_receipt`].
-    pub(super) fn sign_receipt(&self, group: GroupId, request: &[u8], receipt: Bytes) -> Bytes {
-        signing::sign_receipt(&self.keys.own, group, request, receipt)
+    /// The same for a ballot.
+    pub fn sign_ballot(&self, ballot: &Ballot) -> Signature {
+        self.epoch.sign(&self.own, self.seat.node, ballot)
     }
 
     /// Whether `by` is a member, and signed this.
     pub fn has_signed(&self, by: NodeId, statement: &Statement, signature: &Signature) -> bool {
-        self.members.contains(&by)
-            && self.keys.has_signed(by, &self.bytes(by, statement), signature)
+        let member = self.members.iter().find(|(node, _)| *node == by);
+        member
+            .is_some_and(|(_, key)| self.keys.verify()(key, &self.bytes(by, statement), signature))
     }
 
     /// How many different members signed this. Bad signatures beside good ones change nothing.

@@ -7,6 +7,7 @@
 //! So a faulty sender costs one transfer.
 
 use super::{
+    chain::Chain,
     checkpoints::{Point, Proof},
     core::{Core, timeout_ms},
     signer::Statement,
@@ -103,6 +104,11 @@ impl StateSender {
             }
         }
         self.0.retain(|it| !is_over(it.heard));
+    }
+
+    /// Their offers are of an epoch that is over.
+    pub(super) fn close_all(&mut self, ctx: &mut Context, core: &Core) {
+        self.0.drain(..).for_each(|mut it| it.close(ctx, core));
     }
 
     /// A member asks for the state.
@@ -301,11 +307,22 @@ impl StateReceiver {
         self.incoming.take_if(|it| it.staging == staging);
     }
 
-    /// Every chunk is durable: the event by which the state replaces the log.
-    pub(super) fn on_staged(&mut self, staging: TransferId, epoch: StateEpoch) -> Option<Event> {
+    /// Every chunk is durable: the event by which the state replaces the log. A log that has got
+    /// that far meanwhile stays: this member may have signed for what follows.
+    pub(super) fn on_staged(
+        &mut self,
+        chain: &Chain,
+        staging: TransferId,
+        epoch: StateEpoch,
+    ) -> Option<Event> {
         let it = self.incoming.as_mut().filter(|it| it.staging == staging)?;
         it.staged = Some(epoch);
-        Some(Event::Restored { at: it.proof.at, made: it.proof.view })
+        let Proof { at, view: made, .. } = it.proof;
+        Some(if chain.holds(at) {
+            Event::Learned { end: at, made, fork: at.index }
+        } else {
+            Event::Restored { at, made }
+        })
     }
 
     /// The view of the last entry that the incoming state covers.

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{comparisons, context::Context, member::Member};
 use roadstead_applier::Work;
+use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::{Action, Ticket, Write},
@@ -31,6 +32,13 @@ impl Replica {
     /// Steps the events that the parts have ready, until there are none.
     pub(super) fn settle(&mut self, ctx: &mut Context) {
         while self.broken.is_none() {
+            self.hand_over(ctx);
+            if self.clients.enter_epoch(&self.core, self.apply.applied.index) {
+                self.clients.flush(ctx, &self.core, &mut self.batcher);
+            }
+            if !self.core.votes() {
+                self.learn(ctx);
+            }
             if let Some(signed) = self.sender.loopback.pop_front() {
                 self.votes.insert(self.core.quorum(), &signed);
                 if matches!(signed.message, Message::NewView { .. }) {
@@ -42,16 +50,34 @@ impl Replica {
                 self.propose(ctx).or_else(|| self.catch_up.poll(&self.core, &self.log.chain))
             {
                 self.step(ctx, event, &entries);
+            } else if self.is_removed() {
+                return;
             } else {
                 return self.catch_up.fetch(ctx, &self.core, &self.peers, self.timer.is_stalled());
             }
         }
     }
 
+    /// What a node without a vote does in the place of agreements.
+    fn learn(&mut self, ctx: &mut Context) {
+        let core = &self.core;
+        self.catch_up.want_committed(core, core.epoch().base);
+        if let Some((at, _)) = self.votes.committed(core.quorum()) {
+            self.catch_up.want_committed(core, at);
+        }
+        if !core.has_seat() {
+            self.clients.intake.dismiss(ctx, &Rejection::NotLeader { leader: None });
+        }
+    }
+
     fn propose(&mut self, ctx: &Context) -> Option<(Event, Payload)> {
+        if !self.log.is_open() {
+            return None;
+        }
+        let change = self.handover.unordered(&self.log).map(|(change, _)| change);
         let is_wanted = self.is_checkpoint_wanted();
         let is_due = self.checkpoints.is_due(ctx, &self.core, &self.log, is_wanted);
-        let batch = self.batcher.next_batch(ctx, &self.core, &self.outbox, is_due)?;
+        let batch = self.batcher.next_batch(ctx, &self.core, &self.outbox, is_due, change)?;
         let branch = self.log.chain.branch(batch.after, &batch.entries);
         let Some(end) = branch.and_then(|branch| branch.ends.last().copied()) else {
             self.halt("the log and its digests do not fit; this is a defect of Roadstead");
@@ -63,25 +89,37 @@ impl Replica {
 
     pub(super) fn step(&mut self, ctx: &mut Context, event: Event, new: &Payload) {
         let before = self.core.state.hard;
+        let effects = self.core.step(ctx, event);
+        self.carry_out(ctx, before, effects, new);
+    }
+
+    /// `before`: view and lock before the core's state changed.
+    pub(super) fn carry_out(
+        &mut self,
+        ctx: &mut Context,
+        before: pbft::Hard,
+        all: Vec<pbft::Effect>,
+        new: &Payload,
+    ) {
         let (mut effects, mut actions) = (Vec::new(), Vec::new());
-        for effect in self.core.step(ctx, event) {
+        for effect in all {
             self.translate(effect, &mut effects);
         }
         self.outbox.accept(effects, &mut actions);
         self.execute(ctx, actions, new);
 
-        let core = &self.core;
-        if core.committed() > self.log.chain.committed().index {
-            self.log.commit(ctx, core.state.log.committed());
-            self.timer.on_commit(ctx.now);
+        if self.core.committed() > self.log.chain.committed().index {
+            self.commit(ctx);
         }
+        self.release_entries(ctx);
+        let core = &self.core;
         self.slow_primary.after_step(ctx.now, core);
         let pbft::Hard { view, entered, .. } = core.state.hard;
         if (view, entered) != (before.view, before.entered) {
             self.votes.on_view_change(view);
             self.batcher.on_view_change(core, self.outbox.issued());
             self.timer.on_view_change(ctx.now, view != before.view);
-            self.slow_primary = Default::default();
+            (self.slow_primary, self.expiries) = Default::default();
             ctx.counters.elections += u64::from(view != before.view);
             let primary = core.primary();
             tracing::info!(group = %core.group, %view, entered, %primary, "view changed");
@@ -90,6 +128,27 @@ impl Replica {
                 self.clients.intake.report_outage(ctx);
                 self.clients.resubmit(ctx, core, &mut self.batcher);
             }
+        }
+    }
+
+    /// A member that needs a state gets it only where f + 1 others stand at the same entry, and
+    /// perhaps no view begins without it. So whoever is furthest must be able to prove that entry
+    /// to the others, also after a crash.
+    fn commit(&mut self, ctx: &mut Context) {
+        let (core, log) = (&self.core, &mut self.log);
+        let checkpoint = self.checkpoints.newest.max(log.first.prev());
+        log.record.commits = self.votes.proof(core.quorum()).or(log.record.commits.take());
+        let saves_proof = core.has_seat() && self.peers.may_need_state(core, checkpoint);
+        log.commit(ctx, core.state.log.committed(), saves_proof);
+        self.timer.on_commit(ctx.now);
+        self.confirm_founders(ctx);
+    }
+
+    /// Lets the state machine have what it may have by now.
+    pub(super) fn release_entries(&mut self, ctx: &mut Context) {
+        if self.log.executable() > self.apply.released {
+            self.apply.released = self.log.executable();
+            self.pump_apply(ctx);
         }
     }
 
@@ -145,8 +204,8 @@ impl Replica {
                     self.send(ctx, to, message, &new.entries);
                 }
                 Action::Apply { through } => {
-                    self.apply.released = through;
-                    self.pump_apply(ctx);
+                    self.log.durable = through;
+                    self.release_entries(ctx);
                 }
                 Action::Installed { at } => {
                     ctx.out.job(self.core.key, Work::Install { epoch: self.epoch });
@@ -174,6 +233,10 @@ impl Replica {
     }
 
     pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, new: &[Entry]) {
+        // The outbox may have held it since an earlier epoch, or key.
+        if !self.core.votes() || !self.core.counts(message.view()) {
+            return;
+        }
         let signed = self.sender.sign(ctx, &self.core, &self.log, &self.votes, message);
         self.sender.send(ctx, &self.core, to, signed, new);
     }
@@ -211,10 +274,12 @@ impl Replica {
                 "entries were to be written that are not there; this is a defect of Roadstead",
             );
         }
-        self.log.append(ctx, first, &entries);
+        self.log.append(ctx, first, &entries, self.core.epoch().number);
         for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
             if let Some(header) = header(entry) {
-                self.batcher.on_append(&header);
+                if self.core.counts(entry.term) {
+                    self.batcher.on_append(&header);
+                }
                 if (header.by, header.boot) == (self.core.state.id, ctx.options.boot) {
                     self.clients.bundles.on_append(header.number, index);
                 }

@@ -3,7 +3,7 @@
 
 use super::signer::{Signer, Statement};
 use roadstead_spec::{
-    pbft::{Certificate, Change, Message, Position, View},
+    pbft::{Certificate, Change, Message, Position, View, epoch},
     wire::body::{Signature, Signed, Vote},
 };
 
@@ -33,7 +33,7 @@ impl Votes {
                 self.prepares.push((Certificate { view, at }, Vote { by, signature }));
                 enforce_quota(&mut self.prepares, PREPARES_MAX, |(_, vote)| vote.by == by);
             }
-            Message::Commit { at, .. } => {
+            Message::Commit { at, .. } if !self.has_commit(signed) => {
                 self.commits.push(signed.clone());
                 enforce_quota(&mut self.commits, COMMITS_MAX, |known| known.by == by);
                 if self.commits.iter().filter(|known| known.message == *message).count() >= quorum {
@@ -66,6 +66,21 @@ impl Votes {
         proofs.max_by_key(|(at, _)| at.index)
     }
 
+    /// The same, to be stored.
+    pub(super) fn proof(&self, quorum: usize) -> Option<(Certificate, Vec<Vote>)> {
+        let (at, commits) = self.committed(quorum)?;
+        let votes = commits.iter().map(|it| Vote { by: it.by, signature: it.signature });
+        Some((Certificate { view: commits.first()?.message.view(), at }, votes.collect()))
+    }
+
+    /// Takes a stored proof.
+    pub(super) fn recover(&mut self, (Certificate { view, at }, votes): (Certificate, Vec<Vote>)) {
+        self.commits.extend(votes.into_iter().map(|Vote { by, signature }| {
+            let message = Message::Commit { view, at };
+            Signed { by, message, signature, lock: Vec::new(), changes: Vec::new() }
+        }));
+    }
+
     /// Whether this COMMIT is known.
     pub(super) fn has_commit(&self, signed: &Signed) -> bool {
         self.commits.iter().any(|known| (known.by, &known.message) == (signed.by, &signed.message))
@@ -96,7 +111,7 @@ impl Votes {
 }
 
 /// Drops the oldest vote of a member that has more than `max`.
-fn enforce_quota<T>(votes: &mut Vec<T>, max: usize, is_own: impl Fn(&T) -> bool) {
+pub(super) fn enforce_quota<T>(votes: &mut Vec<T>, max: usize, is_own: impl Fn(&T) -> bool) {
     if votes.iter().filter(|vote| is_own(vote)).count() > max
         && let Some(oldest) = votes.iter().position(is_own)
     {
@@ -110,7 +125,8 @@ pub(super) fn is_proved(signer: &Signer, quorum: usize, signed: &Signed) -> bool
     let Signed { by, message, signature, lock: votes, changes: signatures } = signed;
     let is_locked = |lock: Certificate| {
         let prepare = Message::Prepare { view: lock.view, at: lock.at };
-        lock == Certificate::default() || signer.count(&Statement::of(&prepare), votes) >= quorum
+        let first = epoch::first(signer.epoch().number, signer.epoch().base);
+        lock == first.lock || signer.count(&Statement::of(&prepare), votes) >= quorum
     };
     if !signer.has_signed(*by, &Statement::of(message), signature) {
         return false;

@@ -38,8 +38,11 @@ pub enum NotChanged {
     /// The core refuses.
     #[error(transparent)]
     Core(#[from] Unchanged),
-    /// The protocol has no changes.
-    #[error("the members of a pbft group are fixed")]
+    /// It is a PBFT group.
+    #[error(
+        "no single member changes the members of a pbft group: a quorum must approve, with \
+         `roadstead group members`"
+    )]
     Fixed,
     /// The group does not run on this node.
     #[error("it does not run on this node; ask another member")]
@@ -88,6 +91,7 @@ impl Context {
     pub(crate) fn send_members(&mut self, route: &Route, message: &Members) {
         let lane = match message {
             Members::Invite(invitation) => Lane::of_bytes(invitation.genesis.len()),
+            Members::InviteToEpoch(_) => Lane::Bulk,
             _ => Lane::Control,
         };
         if self.links.contains(&route.to) && !self.is_too_old(route.to) {

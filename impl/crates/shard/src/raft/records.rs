@@ -23,7 +23,11 @@ pub(super) fn issued(ticket: Ticket, write: &submission::Write) -> Option<Fact> 
         submission::Write::Compact { through } => {
             return Some(Fact::Compacted { through: *through });
         }
-        submission::Write::Keep { .. } | submission::Write::Registry(_) => return None,
+        submission::Write::Keep { .. }
+        | submission::Write::KeepMembers(_)
+        | submission::Write::Registry(_) => {
+            return None;
+        }
     };
     let content = append.map_or_else(Content::none, |append| {
         roadstead_store::entry::content(append.first, &append.entries)

@@ -179,6 +179,7 @@ impl Host {
             Write::Keep { record, since } => {
                 (self.kept.record, self.kept.since) = (Some(record), since)
             }
+            Write::KeepMembers(members) => self.kept.members = Some(members),
             Write::Registry(_) => {}
         }
     }

@@ -4,6 +4,10 @@
 use super::{Change, GroupRecord, Met, NewGroup, Registry, RegistryError, TOLD_MAX};
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, NodeId,
+    pbft::{
+        Paper,
+        epoch::{self, Rules},
+    },
     raft::HardState,
     wire::{Start, StoreId, body::Address},
 };
@@ -52,6 +56,16 @@ impl Registry {
         Ok((record.clone(), hard, peers.chain([Change::Join { record, hard }]).collect()))
     }
 
+    /// Adds a PBFT group that runs elsewhere, and is in this epoch. The caller submits
+    /// [`Change::JoinEpoch`].
+    pub fn plan_epoch(&mut self, new: NewGroup, epoch: u64) -> Result<GroupRecord, RegistryError> {
+        let is_barred = match self.tombstones.get(&(new.group, new.incarnation)) {
+            Some(Ended::Left(hard)) => !Paper::joins(epoch::of(hard.term), epoch),
+            ended => ended.is_some(),
+        };
+        self.insert(new, is_barred)
+    }
+
     /// A leader names a node's data folder; `None` if that is no news, or is not believed.
     pub fn plan_told(&mut self, node: NodeId, store: StoreId) -> Option<Change> {
         let (node, met) = self.news(&[(node, store)]).ok()?.pop_first()?;
@@ -65,10 +79,7 @@ impl Registry {
     fn news(&self, stores: &[(NodeId, StoreId)]) -> Result<BTreeMap<NodeId, Met>, RegistryError> {
         // A false id would lock an honest member out of a PBFT group permanently, and an honest peer
         // may have it from a liar.
-        let is_signer = |node| {
-            self.groups()
-                .any(|it| it.protocol.liars(it.members.len()) > 0 && it.members.contains(&node))
-        };
+        let is_signer = |node| self.pbft_groups(node).is_some_and(|it| it.has_peer);
         let never_met = self.peers.values().filter(|it| it.start == Start::default()).count();
         let mut news = BTreeMap::new();
         for &(node, StoreId(told)) in stores {

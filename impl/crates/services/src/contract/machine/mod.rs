@@ -24,7 +24,7 @@ use roadstead_base::{
     call::{Stop, decode, encode},
     state_machine::{
         Command, Describes, Genesis, Predicate, StateMachine, StateMachineError, StateRead,
-        StateWrite,
+        StateWrite, Timed,
     },
 };
 use roadstead_spec::wire::body::FEATURE_CONTRACTS;
@@ -139,6 +139,14 @@ impl StateMachine for Contracts {
 
     fn required_features(&self) -> fn(&[u8]) -> u64 {
         |bytes| if matches!(short(bytes), Some(Request::Upgrade)) { FEATURE_CONTRACTS } else { 0 }
+    }
+
+    fn timed(&self) -> Option<Timed> {
+        let seconds_ahead = |bytes: &[u8]| match short(bytes) {
+            Some(Request::Time(time)) => time.saturating_sub(now()),
+            _ => 0,
+        };
+        Some(Timed { seconds_ahead, ..Timed::default() })
     }
 
     fn clock(&self) -> Option<fn() -> Bytes> {

@@ -1,0 +1,210 @@
+//! Sends and receives ballots, certificates and invitations. Nothing is acknowledged: each is
+//! repeated while it matters.
+
+use super::{
+    super::{Replica, core::timeout_ms},
+    LAPSE_TIMEOUTS, invitation,
+};
+use crate::context::Context;
+use roadstead_spec::{
+    NodeId,
+    pbft::epoch::Stage,
+    wire::{
+        Lane,
+        body::{Ballot, EpochBody, EpochInvitation, FEATURE_EPOCHS, Members, PbftBody, Resolution},
+    },
+};
+use std::{cmp::Ordering, collections::BTreeSet};
+
+/// Certificates in one frame of the control lane.
+const CERTIFICATES_MAX: usize = 8;
+
+impl Replica {
+    fn tell(&self, ctx: &mut Context, to: NodeId, body: EpochBody) {
+        if ctx.features.has(to, FEATURE_EPOCHS) {
+            self.core.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
+        }
+    }
+
+    /// The other members and learners.
+    fn audience(&self) -> BTreeSet<NodeId> {
+        let learners = self.core.learners.iter().copied().filter(|it| *it != self.core.state.id);
+        self.core.others().chain(learners).collect()
+    }
+
+    pub(super) fn tell_all(&self, ctx: &mut Context, body: &EpochBody) {
+        self.audience().into_iter().for_each(|to| self.tell(ctx, to, body.clone()));
+    }
+
+    /// This node's ballots, and perhaps one more.
+    pub(super) fn ballots_frame(&self, more: Option<Ballot>) -> EpochBody {
+        let (epoch, mut ballots) =
+            (self.core.epoch(), self.handover.ballots.of(self.core.state.id));
+        ballots.extend(more.map(|it| (it.clone(), self.core.signer.sign_ballot(&it))));
+        EpochBody::Ballots { epoch: epoch.number, name: epoch.name, ballots }
+    }
+
+    /// Whether a node is in this epoch. Otherwise the one that is behind gets certificates.
+    pub(in crate::pbft) fn meet(&mut self, ctx: &mut Context, node: NodeId, epoch: u64) -> bool {
+        match epoch.cmp(&self.core.epoch().number) {
+            Ordering::Equal => return true,
+            Ordering::Greater => self.tell(ctx, node, self.ballots_frame(None)),
+            Ordering::Less => {
+                self.handover.informed.remove(&node);
+                self.peers.standings.remove(&node);
+                let lacking = self.membership.epochs.certificates.iter().skip(epoch as usize);
+                let lacking = lacking.take(CERTIFICATES_MAX).cloned().collect();
+                self.tell(ctx, node, EpochBody::Certificates(epoch, lacking));
+            }
+        }
+        false
+    }
+
+    /// A frame of any node.
+    pub(in crate::pbft) fn on_epoch_frame(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        body: EpochBody,
+    ) {
+        match body {
+            EpochBody::Certificates(first, certificates) => self.follow(ctx, first, &certificates),
+            EpochBody::Ballots { epoch, name, ballots } => {
+                self.handover.informed.remove(&from);
+                if self.meet(ctx, from, epoch)
+                    && name == self.core.epoch().name
+                    && self.audience().contains(&from)
+                {
+                    self.peers.absent.remove(&from);
+                    self.handover.informed.insert(from);
+                    self.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots);
+                }
+            }
+            EpochBody::Change(epoch, change) => {
+                let is_named =
+                    self.core.is_member() || change.ballot.next.seat(self.core.state.id).is_some();
+                if self.meet(ctx, from, epoch)
+                    && is_named
+                    && self.handover.released.is_none()
+                    && self.core.epoch().is_change(&change)
+                {
+                    self.handover.released = Some((change, ctx.now));
+                }
+            }
+            EpochBody::Leaving(epoch) => {
+                if self.meet(ctx, from, epoch)
+                    && self.core.has_seat()
+                    && self.log.are_members_saved()
+                {
+                    let begun =
+                        Ballot { stage: Stage::Begun, next: self.core.epoch().members.clone() };
+                    self.tell(ctx, from, self.ballots_frame(Some(begun)));
+                }
+            }
+        }
+    }
+
+    /// Takes the new ones of the certificates from epoch `first` on, if they are valid.
+    fn follow(&mut self, ctx: &mut Context, first: u64, certificates: &[Resolution]) {
+        let known = self.core.epoch().number.checked_sub(first);
+        let Some(new) = known.and_then(|known| certificates.get(known as usize..)) else { return };
+        if self.core.epoch().follow(new).is_some() {
+            self.begin_epoch(ctx, new);
+        } else {
+            ctx.counters.malformed += 1;
+        }
+    }
+
+    /// An invitation to a group that this node has. After the loss of a disk its configuration may
+    /// name other keys than those of the founders.
+    pub(crate) fn on_invitation(
+        &mut self,
+        ctx: &mut Context,
+        it: &EpochInvitation,
+    ) -> Result<(), &'static str> {
+        if !self.membership.is_confirmed && self.membership.epochs.founding != it.epochs.founding {
+            let route = (self.core.state.id, self.core.group, self.core.key.incarnation);
+            invitation::check(self.core.signer.keys(), route, it)?;
+            if self.membership.epochs.founding.service != it.epochs.founding.service {
+                return Err("the group has another service here");
+            }
+            self.membership.epochs.founding = it.epochs.founding.clone();
+            self.renew_signer();
+            self.confirm_founders(ctx);
+        }
+        self.follow(ctx, 0, &it.epochs.certificates);
+        self.settle(ctx);
+        Ok(())
+    }
+
+    /// Once per heartbeat interval.
+    pub(in crate::pbft) fn tick_handover(&mut self, ctx: &mut Context) {
+        let (now, timeout, own) = (ctx.now, timeout_ms(ctx), self.core.state.id);
+        let (handover, epoch) = (&mut self.handover, self.core.epoch());
+        handover.ballots.retain(|node, at| node == own || now.since(at) < LAPSE_TIMEOUTS * timeout);
+        let is_in_time = now.since(handover.awaited.1) <= (timeout / 2).max(2 * ctx.heartbeat_ms());
+        if self.peers.standings.len() + usize::from(self.core.has_seat()) < self.core.quorum() {
+            (handover.keeps_up, handover.awaited) = (false, (Default::default(), now));
+        } else if self.apply.applied.index >= handover.awaited.0 {
+            let committed = self.peers.committed(&self.core).max(epoch.base.index);
+            let has_waited = handover.awaited.0 != Default::default();
+            handover.keeps_up = (is_in_time && has_waited) || self.apply.applied.index >= committed;
+            handover.awaited = (committed, now);
+        } else {
+            handover.keeps_up &= is_in_time;
+        }
+        if self.is_removed() {
+            if !self.membership.is_needless && self.is_time_to_invite(ctx) {
+                self.tell_all(ctx, &EpochBody::Leaving(self.core.epoch().number));
+            }
+            return;
+        }
+        if ctx.pace.beats(self.core.key.local.0) {
+            if !self.core.has_seat() || !self.handover.ballots.of(own).is_empty() {
+                self.tell_all(ctx, &self.ballots_frame(None));
+            }
+            if let Some(change) = self.change() {
+                self.tell_all(ctx, &EpochBody::Change(epoch.number, change.clone()));
+            }
+        }
+        let uninformed = self.uninformed(ctx);
+        if !uninformed.is_empty() && self.is_time_to_invite(ctx) {
+            self.invite(ctx, &uninformed);
+        }
+    }
+
+    /// If so, that interval starts again.
+    fn is_time_to_invite(&mut self, ctx: &Context) -> bool {
+        let is_due = self.handover.invited.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx));
+        if is_due {
+            self.handover.invited = Some(ctx.now);
+        }
+        is_due
+    }
+
+    /// Connected nodes that should be in this epoch, and are not known to be. Founders create the
+    /// group by themselves.
+    pub(in crate::pbft) fn uninformed(&self, ctx: &Context) -> Vec<NodeId> {
+        let epoch = self.core.epoch();
+        let next = self.next().into_iter().flat_map(|it| it.seats());
+        let newcomers = next.filter(|it| !epoch.members.has(it)).map(|it| it.node);
+        let is_absent = |it: &NodeId| self.peers.absent.contains(it);
+        let is_unheard = |it: &NodeId| is_absent(it) || !self.peers.standings.contains_key(it);
+        let all =
+            self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
+        all.filter(|it| is_absent(it) || !self.handover.informed.contains(it))
+            .filter(|it| ctx.links.contains(it) && ctx.features.has(*it, FEATURE_EPOCHS))
+            .filter(|_| self.core.has_seat())
+            .collect()
+    }
+
+    fn invite(&self, ctx: &mut Context, nodes: &[NodeId]) {
+        let approvals = || Some(self.handover.ballots.resolution(Stage::Approve, self.next()?));
+        let invitation = Members::InviteToEpoch(Box::new(EpochInvitation {
+            epochs: self.membership.epochs.clone(),
+            genesis: self.genesis.clone(),
+            wanted: self.change().cloned().or_else(approvals),
+        }));
+        nodes.iter().for_each(|to| ctx.send_members(&self.core.route(*to), &invitation));
+    }
+}

@@ -1,0 +1,273 @@
+//! Changes of the members: the driver around [`roadstead_spec::pbft::epoch`].
+//!
+//! A node that has the group and no seat in it is a *learner*: a newcomer, or a member that has
+//! lost its disk or has a new key. It fetches what is committed, and signs only ballots.
+
+mod ballots;
+mod exchange;
+mod invitation;
+mod membership;
+mod operator;
+
+pub use invitation::Joining;
+pub(super) use membership::Membership;
+pub(crate) use membership::own_key;
+pub use operator::NotApproved;
+
+use super::{Replica, core::timeout_ms, log::Log, params, step::NO_PAYLOAD, stored};
+use crate::{context::Context, io::Lifecycle, timers::Millis};
+use ballots::Ballots;
+use roadstead_spec::{
+    Index, NodeId,
+    pbft::{
+        Paper,
+        epoch::{self, Roster, Rules, Stage},
+    },
+    raft::HardState,
+    trace::PbftFact,
+    wire::body::{Ballot, EpochBody, Resolution},
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// Election timeouts after which a silent node's ballots lapse, and an invitation does.
+const LAPSE_TIMEOUTS: u64 = 3;
+
+/// What is under way in one epoch. A restart forgets it.
+#[derive(Debug, Default)]
+pub(super) struct Handover {
+    ballots: Ballots,
+    /// A valid change, and since when it is known.
+    released: Option<(Resolution, Millis)>,
+    /// How far the members had committed at some moment.
+    awaited: (Index, Millis),
+    /// Whether this node applies that within half an election timeout.
+    keeps_up: bool,
+    /// Nodes that have named this epoch.
+    informed: BTreeSet<NodeId>,
+    /// When invitations were sent last.
+    invited: Option<Millis>,
+    /// When a change or an invitation last named this node, which is no member.
+    wanted: Option<Millis>,
+    removed: Option<Millis>,
+}
+
+impl Handover {
+    pub(super) fn is_idle(&self) -> bool {
+        self.ballots.is_empty() && self.released.is_none()
+    }
+
+    /// The change that the primary has yet to order, and since when.
+    pub(super) fn unordered(&self, log: &Log) -> Option<&(Resolution, Millis)> {
+        self.released.as_ref().filter(|_| log.change.is_none())
+    }
+}
+
+impl Replica {
+    /// The change that is in the log, or must get there.
+    fn change(&self) -> Option<&Resolution> {
+        let logged = self.log.change.as_ref().map(|it| &it.resolution);
+        logged.or(self.handover.released.as_ref().map(|(change, _)| change))
+    }
+
+    /// The next members, once a quorum wants them.
+    fn next(&self) -> Option<&Roster> {
+        let (members, ballots) = (&self.core.epoch().members, &self.handover.ballots);
+        let is_approved =
+            |next: &&Roster| Paper::is_approved(members, ballots.says(Stage::Approve, next));
+        self.change()
+            .map(|it| &it.ballot.next)
+            .or_else(|| ballots.approved(members).find(is_approved))
+    }
+
+    /// Whether this node only keeps the data of a group that does not want it.
+    pub(crate) const fn is_removed(&self) -> bool {
+        self.handover.removed.is_some()
+    }
+
+    /// Since when it is removed, and what must stay of it, if its data may be deleted.
+    pub(crate) fn deletable(&self) -> Option<(Millis, HardState)> {
+        let is_idle =
+            self.outbox.pending() == 0 && self.log.is_saved() && self.log.change.is_none();
+        let since = self.handover.removed.filter(|_| self.membership.is_needless && is_idle)?;
+        Some((since, HardState::new(self.core.view(), None)))
+    }
+
+    pub(super) fn save_membership(&mut self, ctx: &mut Context) {
+        if self.core.epoch().number > 0 || self.membership.salt.is_some() {
+            self.log.bar_0_2(ctx);
+        }
+        self.log.save_members(ctx, self.membership.to_bytes());
+    }
+
+    /// Others have signed under the founders' keys, so the configuration may change from now on.
+    pub(super) fn confirm_founders(&mut self, ctx: &mut Context) {
+        if !std::mem::replace(&mut self.membership.is_confirmed, true) {
+            self.save_membership(ctx);
+        }
+    }
+
+    /// The member has come up.
+    pub(super) fn start_handover(&mut self, ctx: &mut Context) {
+        let is_newcomer = !self.core.is_member() && !self.membership.is_needless;
+        self.handover.wanted = is_newcomer.then_some(ctx.now);
+        if self.core.epoch().number > 0 {
+            self.report_members(ctx);
+        }
+        self.hand_over(ctx);
+    }
+
+    fn report_members(&self, ctx: &mut Context) {
+        let nodes = self.core.epoch().members.nodes();
+        ctx.may_lie.extend(&nodes);
+        ctx.out.lifecycle.push(Lifecycle::Signers(self.core.group, nodes));
+    }
+
+    fn renew_signer(&mut self) {
+        let signer = self.membership.signer(self.core.signer.keys(), self.core.state.id, u64::MAX);
+        self.core.params =
+            params(&signer.epoch().members).unwrap_or_else(|_| self.core.params.clone());
+        self.core.signer = Arc::new(signer);
+        self.checkpoints.forget_votes();
+        (self.sender, self.lent_checks) = Default::default();
+        self.handover = Handover { removed: self.handover.removed, ..Handover::default() };
+    }
+
+    /// This node may have forgotten what it signed. It goes on as a learner, under a new key.
+    pub(super) fn give_up_key(&mut self, ctx: &mut Context) {
+        (self.membership.salt, self.membership.approved) = (Some(ctx.salt), None);
+        let wanted = self.handover.wanted;
+        self.renew_signer();
+        self.handover.wanted = wanted;
+        self.save_membership(ctx);
+        self.log.unfence(ctx, stored(&self.core.params, self.core.state.hard));
+        self.clients.abandon_bundles(ctx, crate::intake::STOPPED);
+    }
+
+    /// Does what the ballots and the log allow.
+    pub(super) fn hand_over(&mut self, ctx: &mut Context) {
+        let is_idle = self.handover.is_idle()
+            && self.log.change.is_none()
+            && self.membership.approved.is_none()
+            && self.core.learners.is_empty();
+        if is_idle && self.core.has_seat() && !self.is_removed() {
+            return;
+        }
+        // One ballot may complete the quorum for the next.
+        let mut has_news = false;
+        while self.log.are_members_saved()
+            && let ballots = self.own_ballots()
+            && self.handover.ballots.cast(ctx.now, &self.core.signer, ballots)
+        {
+            has_news = true;
+        }
+        let next = self.next().cloned();
+        let nodes = next.iter().flat_map(Roster::nodes);
+        self.core.learners = nodes.filter(|it| !self.core.params.members().contains(*it)).collect();
+        ctx.may_lie.extend(&self.core.learners);
+        if has_news {
+            self.tell_all(ctx, &self.ballots_frame(None));
+        }
+        let (members, ballots) = (&self.core.epoch().members, &self.handover.ballots);
+        if let Some((next, change)) = next.as_ref().zip(self.log.change.as_ref())
+            && Paper::is_certified(members, next, ballots.says(Stage::End(change.at), next))
+        {
+            let certificate = ballots.resolution(Stage::End(change.at), next);
+            return self.begin_epoch(ctx, &[certificate]);
+        }
+        if let Some(next) = next.as_ref().filter(|_| self.change().is_none())
+            && Paper::is_valid(members, ballots.says(Stage::Release, next))
+        {
+            self.handover.released = Some((ballots.resolution(Stage::Release, next), ctx.now));
+        }
+        self.check_removed(ctx);
+    }
+
+    fn own_ballots(&self) -> Vec<Ballot> {
+        let (core, mut said) = (&self.core, Vec::new());
+        let mut say = |stage, next: &Roster| said.push(Ballot { stage, next: next.clone() });
+        let approved = self.membership.approved.as_ref().filter(|_| core.has_seat());
+        approved.into_iter().for_each(|next| say(Stage::Approve, next));
+        let Some(next) = self.next() else { return said };
+        let is_next = next.has(&core.signer.seat());
+        if is_next && self.handover.keeps_up {
+            say(Stage::Ready, next);
+        }
+        let is_ready = self.handover.ballots.says(Stage::Ready, next);
+        if Paper::releases(approved == Some(next), &core.epoch().members, next, is_ready) {
+            say(Stage::Release, next);
+        }
+        if let Some(change) = self.log.change.as_ref().filter(|_| is_next || core.has_seat())
+            && Paper::signs_end(self.log.settled(), change.at.index)
+        {
+            say(Stage::End(change.at), next);
+        }
+        said
+    }
+
+    fn check_removed(&mut self, ctx: &mut Context) {
+        let (core, handover) = (&self.core, &mut self.handover);
+        if core.learners.contains(&core.state.id) {
+            handover.wanted = Some(ctx.now);
+        }
+        handover.wanted.take_if(|at| ctx.now.since(*at) >= LAPSE_TIMEOUTS * timeout_ms(ctx));
+        if core.is_member() || handover.wanted.is_some() {
+            handover.removed = None;
+        } else if handover.removed.is_none() {
+            handover.removed = Some(ctx.now);
+            ctx.out.lifecycle.push(Lifecycle::Removed(core.group));
+            tracing::info!(
+                group = %core.group,
+                "this node is no member; its data is deleted after timers.removed_keep_ms"
+            );
+        }
+        let members = &core.epoch().members;
+        let has_begun = handover.ballots.says(Stage::Begun, members);
+        let may_delete = Paper::deletes(members, has_begun, self.log.change_index());
+        let is_needless = self.is_removed() && (self.membership.is_needless || may_delete);
+        if std::mem::replace(&mut self.membership.is_needless, is_needless) != is_needless {
+            self.save_membership(ctx);
+        }
+    }
+
+    /// Moves to the epoch that these valid certificates lead to.
+    fn begin_epoch(&mut self, ctx: &mut Context, certificates: &[Resolution]) {
+        // Before anything of the new epoch, which would be dropped without it.
+        let Some(last) = certificates.last().cloned() else { return };
+        let ended = self.core.epoch().number + certificates.len() as u64 - 1;
+        self.core.learners = last.ballot.next.nodes();
+        self.tell_all(ctx, &EpochBody::Certificates(ended, vec![last]));
+        self.core.learners.clear();
+
+        let Membership { epochs, salt, .. } = &self.membership;
+        self.membership = Membership::new(epochs.clone(), true, *salt);
+        self.membership.epochs.certificates.extend_from_slice(certificates);
+        self.renew_signer();
+        self.save_membership(ctx);
+        let (number, base) = (self.core.epoch().number, self.core.epoch().base);
+        (self.votes, self.catch_up, self.evidence, self.batcher) = Default::default();
+        (self.log.change, self.log.record.commits) = (None, None);
+        super::evidence::prune(&self.core, &self.membership, &mut self.log);
+        self.peers.standings.clear();
+        self.peers.last_heard.retain(|node, _| self.core.params.members().contains(*node));
+        self.state_sender.close_all(ctx, &self.core);
+        self.state_receiver.abort(ctx, &self.core);
+
+        let (before, mut effects) = (self.core.state.hard, Vec::new());
+        epoch::begin(&mut self.core.state, number, base, &mut effects);
+        let params = Box::new(self.core.params.clone());
+        self.core.trace(ctx, || PbftFact::Began { params, epoch: number, base });
+        self.carry_out(ctx, before, effects, &NO_PAYLOAD);
+        self.timer = super::view_change_timer::ViewChangeTimer::new(ctx.now);
+        self.report_members(ctx);
+        let members = operator::list(self.core.params.members().iter());
+        tracing::info!(group = %self.core.group, epoch = number, %members, "the members have changed");
+        if self.core.leads() {
+            ctx.changed_members.insert(self.core.group, members);
+        }
+        if !self.core.is_member() && !self.log.chain.holds(base) {
+            self.clients.abandon_bundles(ctx, "this node was removed; the write may be committed");
+        }
+        self.multicast_standing(ctx);
+        self.check_removed(ctx);
+    }
+}

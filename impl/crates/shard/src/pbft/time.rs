@@ -1,0 +1,156 @@
+//! Keeps one member's clock, or its lie, from deciding what depends on time. Paper §4.6.
+//!
+//! A time must not be far ahead of the clocks of those who prepare it. An expiry needs f + 1
+//! members whose own timers have run out. Backups say so in *confirmations*: bundles with the
+//! number 0, which the primary puts into the same batch, and which no state machine executes.
+
+use super::{
+    batch::{bundle, bundles, bytes_of, check_bundle, header, pack},
+    batcher::BundleId,
+    core::Core,
+};
+use crate::{context::Context, timers::Millis};
+use bytes::Bytes;
+use roadstead_base::state_machine::{Expiry, Timed};
+use roadstead_spec::{
+    NodeId,
+    lease::RETRY_MS,
+    pbft::time::{self, Duty},
+    wire::{
+        Lane,
+        body::{FEATURE_EPOCHS, Numbered, PbftBody},
+    },
+};
+use roadstead_store::{EntryKind, entry::Entry};
+use std::collections::{BTreeMap, BTreeSet};
+
+const CONFIRMATION: BundleId = (0, 0);
+/// Confirmations that a primary keeps of each member, and the bytes of one.
+const CONFIRMATIONS_MAX: usize = 64;
+const CONFIRMATION_BYTES_MAX: usize = 32 << 10;
+
+fn command(entry: &Entry) -> &[u8] {
+    match entry.kind {
+        EntryKind::Numbered => Numbered::from_bytes(&entry.payload).map_or(&[], |it| it.command),
+        _ => &entry.payload,
+    }
+}
+
+pub(super) fn is_confirmation(bundle: &[Entry]) -> bool {
+    bundle.first().and_then(header).is_some_and(|it| (it.boot, it.number) == CONFIRMATION)
+}
+
+/// Release 0.2 neither confirms nor asks for it. No group with such a member has changed.
+fn is_old(ctx: &Context, core: &Core, node: NodeId) -> bool {
+    core.epoch().number == 0 && ctx.features.lacks(node, FEATURE_EPOCHS)
+}
+
+/// Whether this member relays, orders or prepares these bundles, whose signatures are checked.
+pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry]) -> bool {
+    let Some(timed) = core.timed else { return true };
+    let (mut signers, mut executed) = (BTreeMap::<Expiry, BTreeSet<NodeId>>::new(), Vec::new());
+    for (header, commands) in bundles(entries) {
+        let is_executed = (header.boot, header.number) != CONFIRMATION;
+        for command in commands.iter().map(command) {
+            if is_executed && !time::is_plausible(duty, (timed.seconds_ahead)(command)) {
+                let (group, member) = (core.group, header.by);
+                tracing::warn!(%group, %member, "the member's time is ahead, and is refused; check both clocks");
+                return false;
+            }
+            for expiry in (timed.expiries)(command) {
+                signers.entry(expiry).or_default().insert(header.by);
+                executed.extend(is_executed.then_some(expiry));
+            }
+        }
+    }
+    let members = core.params.members().len();
+    executed.iter().all(|it| time::has_expired(members, signers[it].len()))
+        || is_old(ctx, core, core.primary())
+}
+
+#[derive(Debug)]
+struct Confirmation {
+    by: NodeId,
+    since: Millis,
+    expiries: BTreeSet<Expiry>,
+    bundle: Vec<Entry>,
+}
+
+/// What has run out at a primary, and at its backups. State machines repeat both.
+#[derive(Debug, Default)]
+pub(super) struct Expiries {
+    own: Vec<(Millis, Vec<Expiry>)>,
+    confirmations: Vec<Confirmation>,
+}
+
+impl Expiries {
+    /// This member's state machine proposes a command. Returns it if it is no expiry.
+    pub(super) fn take(&mut self, ctx: &mut Context, core: &Core, command: Bytes) -> Option<Bytes> {
+        let expiries = core.timed.map_or_else(Vec::new, |it| (it.expiries)(&command));
+        if expiries.is_empty() {
+            return Some(command);
+        } else if core.leads() {
+            self.own.push((ctx.now, expiries));
+        } else if core.votes() && ctx.features.has(core.primary(), FEATURE_EPOCHS) {
+            let commands = [(EntryKind::Command, command)];
+            let packed = pack(&bundle(&core.signer, core.state.id, CONFIRMATION, commands));
+            core.send(
+                ctx,
+                core.primary(),
+                Lane::of_bytes(packed.len()),
+                &PbftBody::Requests(&packed),
+            );
+        }
+        None
+    }
+
+    pub(super) fn on_confirmation(&mut self, now: Millis, core: &Core, bundle: Vec<Entry>) {
+        if let (Some(timed), [_, entry]) = (core.timed, &bundle[..])
+            && core.leads()
+            && bytes_of(&bundle) <= CONFIRMATION_BYTES_MAX
+            && let Some(header) = check_bundle(&core.signer, &bundle)
+            && header.by != core.state.id
+        {
+            let (by, expiries) =
+                (header.by, (timed.expiries)(command(entry)).into_iter().collect());
+            self.confirmations.retain(|it| it.bundle != bundle);
+            self.confirmations.push(Confirmation { by, since: now, expiries, bundle });
+            super::votes::enforce_quota(&mut self.confirmations, CONFIRMATIONS_MAX, |it| {
+                it.by == by
+            });
+        }
+    }
+
+    /// The state machine has given everything more time.
+    pub(super) fn on_outage(&mut self) {
+        self.own.clear();
+    }
+
+    /// The next command for what is confirmed, and the confirmations that must go with it.
+    pub(super) fn poll(&mut self, ctx: &Context, core: &Core) -> Option<(Bytes, Vec<Entry>)> {
+        self.own.retain(|(since, it)| !it.is_empty() && ctx.now.since(*since) < RETRY_MS);
+        self.confirmations.retain(|it| ctx.now.since(it.since) < 2 * RETRY_MS);
+        let Timed { expire, .. } = core.timed.filter(|_| !self.own.is_empty())?;
+        let members = core.params.members().len();
+        // With too few upgraded backups, those of release 0.2 make the quorum.
+        let upgraded = core.others().filter(|it| ctx.links.contains(it) && !is_old(ctx, core, *it));
+        let is_alone = !time::has_expired(members, 1 + upgraded.count())
+            && core.others().any(|it| is_old(ctx, core, it));
+        self.own.iter_mut().find_map(|(_, own)| {
+            let mut used = BTreeSet::new();
+            let is_confirmed = |expiry: &mut Expiry| {
+                let all = self.confirmations.iter().enumerate();
+                let all = all.filter(|(_, it)| it.expiries.contains(expiry));
+                let places: BTreeMap<_, _> = all.map(|(place, it)| (it.by, place)).collect();
+                let has_expired = time::has_expired(members, 1 + places.len());
+                used.extend(
+                    places.into_values().take(core.weak_quorum() - 1).filter(|_| has_expired),
+                );
+                has_expired || is_alone
+            };
+            let confirmed = Vec::from_iter(own.extract_if(.., is_confirmed));
+            let bundles = used.into_iter().flat_map(|it| self.confirmations[it].bundle.clone());
+            (!confirmed.is_empty()).then(|| (expire(confirmed), bundles.collect()))
+        })
+    }
+}
