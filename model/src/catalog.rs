@@ -39,6 +39,7 @@ const MODELS: &[Register] = &[
     crate::watch::register,
     crate::lease::register,
     crate::checkpoint::register,
+    crate::epochs::register,
     crate::sessions::register,
     crate::clients::register,
     crate::database::register,

@@ -15,6 +15,7 @@ pub mod composed;
 pub mod database;
 pub mod dispatcher;
 pub mod engine;
+pub mod epochs;
 pub mod histories;
 pub mod lease;
 mod model;

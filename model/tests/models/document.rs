@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 14] = [
+const MODELS: [(&str, &str); 15] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -19,6 +19,7 @@ const MODELS: [(&str, &str); 14] = [
     ("watch", "## Watches"),
     ("lease", "## Leases"),
     ("checkpoint", "## Checkpoints"),
+    ("epochs", "## Epochs"),
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
     ("database", "## A state machine's own database"),

@@ -1,0 +1,384 @@
+//! The model of PBFT's changes of members, on production's [`Rules`].
+//!
+//! An epoch has three correct members, and a liar whose signature is there whenever it helps, also
+//! after the end. All that was signed can reach anybody at any time. Agreement is one step, in
+//! which two correct members accept and lock an entry; the PBFT model has the votes and views.
+//!
+//! The founders are A, B and C. D replaces A, and then A replaces B. A rival change replaces only
+//! the liar, and the liar wants a group of liars.
+
+mod bounds;
+mod check;
+mod mutants;
+mod state;
+
+pub use bounds::register;
+
+use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use bounds::Bounds;
+use check::{Reach, require};
+use roadstead_spec::{
+    Index,
+    invariants::Broken,
+    pbft::{
+        Position,
+        epoch::{self, Rules},
+    },
+};
+use serde::{Deserialize, Serialize};
+use state::{Entry, Members, NODES, Nodes, Replica, State, index};
+use std::marker::PhantomData;
+
+struct Epochs<R> {
+    bounds: Bounds,
+    host: Host,
+    rules: PhantomData<fn() -> R>,
+}
+
+/// What the rules need from the runtime.
+#[derive(Clone, Copy, Debug)]
+struct Host {
+    /// It stores that a change is committed before it calls the change durable.
+    records_commit: bool,
+    /// After a restart it finds the change in its log.
+    recovers_change: bool,
+}
+
+const HOST: Host = Host { records_commit: true, recovers_change: true };
+
+/// What happens at a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Event {
+    Approve,
+    Withdraw,
+    Release,
+    Join { epoch: usize },
+    Accept(Members),
+    Order { with: usize, next: Option<Members> },
+    NewView,
+    Learn,
+    Install { from: usize },
+    Sync,
+    Adopt,
+    Delete,
+    Restart,
+}
+
+impl<R: Rules> Epochs<R> {
+    const fn new(bounds: Bounds, host: Host) -> Self {
+        Self { bounds, host, rules: PhantomData }
+    }
+
+    fn counts(own: usize, signed_in: usize) -> bool {
+        R::counts(own as u64, epoch::first(signed_in as u64, Position::default()).view)
+    }
+
+    fn votes(state: &State, node: usize) -> bool {
+        state.replicas[node].as_ref().is_some_and(|it| {
+            let has_seat = state.members(it.epoch).correct().has(node);
+            R::votes(has_seat, index(it.committed), index(state.bases[it.epoch]))
+        })
+    }
+
+    /// Who has approved or released a change. `first`: who has, if that is searched step by step.
+    fn backers(&self, epoch: usize, next: Members, first: Nodes) -> Nodes {
+        match next {
+            Members::Liars => Nodes::default(),
+            _ if self.bounds.operators && epoch == 0 && next == Members::planned(0) => first,
+            _ => Nodes::all(|_| true),
+        }
+    }
+
+    /// The changes that a primary may propose.
+    fn changes(&self, epoch: usize) -> impl Iterator<Item = Members> {
+        let rival = (self.bounds.rival && epoch == 0).then_some(Members::Rival);
+        let is_within = epoch < self.bounds.changes;
+        [Members::planned(epoch), Members::Liars]
+            .into_iter()
+            .chain(rival)
+            .filter(move |_| is_within)
+    }
+
+    fn invitations(&self, state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
+        for epoch in 0..state.bases.len() {
+            let members = state.members(epoch);
+            let is_wanted = self.changes(epoch).any(|next| {
+                let approved = self.backers(epoch, next, state.approved);
+                next.correct().has(node) && R::is_approved(members.roster(), approved.and_liars())
+            });
+            let is_invited = is_wanted || members.correct().has(node);
+            let joins = R::joins(state.left[node] as u64, epoch as u64);
+            offer(Event::Join { epoch }, is_invited && joins);
+        }
+    }
+
+    fn approvals(state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
+        let (members, next) = (Members::Founders.roster(), Members::planned(0).roster());
+        let (approves, ready) = (state.approves.has(node), state.nodes(|_| true));
+        offer(Event::Approve, !state.approved.has(node));
+        offer(Event::Withdraw, approves);
+        offer(
+            Event::Release,
+            !state.released.has(node)
+                && R::is_approved(members, state.approved.and_liars())
+                && R::releases(approves, members, next, ready.and_liars()),
+        );
+    }
+
+    fn proposals(&self, state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
+        let accepting = |node: usize| {
+            let replica = state.replicas[node].as_ref();
+            replica.filter(|it| Self::votes(state, node) && R::extends(it.change()))
+        };
+        let Some(own) = accepting(node) else { return };
+        let members = state.members(own.epoch);
+        let valid = self.changes(own.epoch).filter(|next| {
+            let released = self.backers(own.epoch, *next, state.released);
+            R::is_valid(members.roster(), released.and_liars())
+        });
+        let commands = own.log.iter().filter(|entry| entry.next.is_none()).count();
+        for next in valid.map(Some).chain((commands < self.bounds.commands).then_some(None)) {
+            if let Some(next) = next {
+                offer(Event::Accept(next), state.strays < self.bounds.strays);
+            }
+            for with in node + 1..NODES {
+                let fits = |it: &Replica| it.log == own.log && Self::counts(own.epoch, it.epoch);
+                offer(Event::Order { with, next }, accepting(with).is_some_and(fits));
+            }
+        }
+    }
+
+    fn events(&self, state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
+        let Some(own) = &state.replicas[node] else { return self.invitations(state, node, offer) };
+        let members = state.members(own.epoch);
+        let has_seat = members.correct().has(node);
+        if self.bounds.operators && own.epoch == 0 && has_seat {
+            Self::approvals(state, node, offer);
+        }
+        self.proposals(state, node, offer);
+        offer(Event::NewView, Self::votes(state, node) && own.log.len() > own.fixed());
+        // An epoch also vouches for the entries of earlier ones.
+        let is_vouched = |entry: &Entry| Self::counts(own.epoch, entry.epoch.max(own.epoch));
+        offer(Event::Learn, state.history.get(own.committed).is_some_and(is_vouched));
+        for (from, source) in state.replicas.iter().enumerate() {
+            let is_ahead = source.as_ref().is_some_and(|it| {
+                Self::counts(own.epoch, it.epoch) && Self::executed(it) > own.committed
+            });
+            offer(Event::Install { from }, is_ahead && state.installs < self.bounds.installs);
+        }
+        offer(Event::Sync, own.change().is_some() && self.durable(own) < index(own.committed));
+        offer(Event::Adopt, own.epoch + 1 < state.bases.len());
+        let begun = state.begun[own.epoch].and_liars();
+        offer(Event::Delete, !has_seat && R::deletes(members.roster(), begun, own.change()));
+        offer(Event::Restart, state.restarts < self.bounds.restarts);
+    }
+
+    fn executed(replica: &Replica) -> usize {
+        R::executes(index(replica.committed), replica.change()).0 as usize
+    }
+
+    fn durable(&self, it: &Replica) -> Index {
+        index(if self.host.records_commit { it.recorded } else { it.committed.min(it.written) })
+    }
+
+    fn accept(state: &mut State, node: usize, next: Option<Members>) -> Result<(), Broken> {
+        check::voter(state, node)?;
+        let own = state.replica(node);
+        own.log.push(Entry { epoch: own.epoch, next });
+        own.written = own.log.len();
+        Ok(())
+    }
+
+    fn take(&self, state: &mut State, node: usize, event: Event) -> Result<(), Broken> {
+        match event {
+            Event::Approve => {
+                state.approves.insert(node);
+                state.approved.insert(node);
+            }
+            Event::Withdraw => state.approves.remove(node),
+            Event::Release => {
+                require(state.approves.has(node), "I-E1", "its operator does not approve")?;
+                state.released.insert(node);
+            }
+            Event::Join { epoch } => {
+                if !state.members(epoch).correct().has(node) {
+                    self.check_approval(state, epoch, Members::planned(epoch))?;
+                }
+                state.replicas[node] = Some(Replica::default());
+                state.enter(node, epoch);
+            }
+            Event::Accept(next) => {
+                state.strays += 1;
+                Self::accept(state, node, Some(next))?;
+            }
+            Event::Order { with, next } => {
+                for voter in [node, with] {
+                    Self::accept(state, voter, next)?;
+                    let own = state.replica(voter);
+                    own.locked = own.log.len();
+                }
+                let log = state.replica(node).log.clone();
+                check::commit(state, &log)?;
+                if log.len() > state.history.len() {
+                    state.history = log;
+                }
+            }
+            Event::NewView => {
+                let own = state.replica(node);
+                own.cut(own.fixed());
+            }
+            Event::Learn => {
+                let at = state.replica(node).committed;
+                let entry = state.history[at];
+                state.replica(node).learn(entry);
+            }
+            Event::Install { from } => {
+                state.installs += 1;
+                let at = Self::executed(state.replica(from));
+                let log = state.history[..at].to_vec();
+                state.replica(node).install(&log);
+            }
+            Event::Sync => {
+                let own = state.replica(node);
+                own.written = own.log.len();
+                if self.host.records_commit {
+                    own.recorded = own.committed;
+                }
+            }
+            Event::Adopt => {
+                let epoch = state.replica(node).epoch + 1;
+                state.enter(node, epoch);
+            }
+            Event::Delete => {
+                state.left[node] = state.replica(node).epoch;
+                state.replicas[node] = None;
+            }
+            Event::Restart => {
+                state.restarts += 1;
+                let own = state.replica(node);
+                own.cut(own.written);
+                own.committed = own.recorded;
+                if !self.host.recovers_change {
+                    own.hidden = own.log.len();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Nodes sign an end as soon as they may, and a certificate exists as soon as its signatures
+    /// do. Nobody has to use either, so waiting would add no behaviour.
+    fn certify(&self, state: &mut State) -> Result<(), Broken> {
+        for (node, own) in state.replicas.iter().enumerate() {
+            if let Some(own) = own
+                && let Some(change) = own.change()
+                && R::signs_end(self.durable(own), change)
+            {
+                state.ends.entry(own.log[..change.0 as usize].to_vec()).or_default().insert(node);
+            }
+        }
+        let forged = vec![Entry { epoch: state.bases.len() - 1, next: Some(Members::Liars) }];
+        for (log, signers) in
+            std::mem::take(&mut state.ends).into_iter().chain([(forged, Nodes::default())])
+        {
+            let Some(&Entry { epoch, next: Some(next) }) = log.last() else { continue };
+            let is_known = state.bases.get(epoch + 1).is_some_and(|at| state.history[..*at] == log);
+            if is_known {
+                continue;
+            }
+            if R::is_certified(state.members(epoch).roster(), next.roster(), signers.and_liars()) {
+                self.check_approval(state, epoch, next)?;
+                let is_right = state.history == log && state.bases.len() == epoch + 1;
+                require(is_right, "I-E2", "a certificate is not for the last committed entry")?;
+                state.bases.push(log.len());
+                state.begun.push(Nodes::default());
+            } else if signers != Nodes::default() {
+                state.ends.insert(log, signers);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_approval(&self, state: &State, epoch: usize, next: Members) -> Result<(), Broken> {
+        let approved = self.backers(epoch, next, state.approved);
+        require(state.members(epoch).has_two_of(approved), "I-E1", "no quorum has approved")
+    }
+}
+
+impl<R: Rules + 'static> Model for Epochs<R> {
+    type State = State;
+    type Action = (usize, Event);
+
+    const KINDS: &'static [&'static str] = &["operate", "order", "catch up", "hand over", "fault"];
+
+    fn initial(&self) -> State {
+        State::founded()
+    }
+
+    fn actions(&self, state: &State, out: &mut Vec<Self::Action>) {
+        for node in 0..NODES {
+            self.events(state, node, &mut |event, can| out.extend(can.then_some((node, event))));
+        }
+    }
+
+    fn kind(&self, (_, event): Self::Action) -> usize {
+        match event {
+            Event::Approve | Event::Release | Event::Join { .. } => 0,
+            Event::Order { .. } | Event::NewView => 1,
+            Event::Learn | Event::Install { .. } => 2,
+            Event::Sync | Event::Adopt | Event::Delete => 3,
+            Event::Withdraw | Event::Accept(_) | Event::Restart => 4,
+        }
+    }
+
+    fn step(
+        &self,
+        state: &mut State,
+        (node, event): Self::Action,
+        seen: &mut Seen,
+    ) -> Result<Moved, Broken> {
+        if let Some(reach) = Reach::of(state, node, event) {
+            seen.note(reach as usize);
+        }
+        self.take(state, node, event)?;
+        self.certify(state)?;
+        check::copies(state)?;
+        Ok(Moved::Yes)
+    }
+
+    fn fingerprint(&self, state: &State) -> u64 {
+        plain_fingerprint(state)
+    }
+
+    fn invariants(&self) -> &'static [Invariant] {
+        check::INVARIANTS
+    }
+
+    fn sometimes(&self) -> &'static [Sometimes] {
+        check::SOMETIMES
+    }
+
+    fn tell(&self, before: &State, (node, event): Self::Action, after: &State) -> String {
+        let name = |node: usize| char::from(b'A' + node as u8);
+        let what = match event {
+            Event::Approve => "approves the change".to_owned(),
+            Event::Withdraw => "withdraws its approval".to_owned(),
+            Event::Release => "releases the change".to_owned(),
+            Event::Join { epoch } => format!("follows an invitation of epoch {epoch}"),
+            Event::Accept(next) => format!("alone accepts a change to {next:?}"),
+            Event::Order { with, next: None } => format!("and {} lock a command", name(with)),
+            Event::Order { with, next: Some(next) } => {
+                format!("and {} lock a change to {next:?}", name(with))
+            }
+            Event::NewView => "enters a view that begins with a shorter log".to_owned(),
+            Event::Learn => "learns the next committed entry".to_owned(),
+            Event::Install { from } => format!("installs the state of {}", name(from)),
+            Event::Sync => "syncs its log, and signs the end if it may".to_owned(),
+            Event::Adopt => "stores the next certificate".to_owned(),
+            Event::Delete => "deletes its copy".to_owned(),
+            Event::Restart => "restarts".to_owned(),
+        };
+        let end = if before.bases == after.bases { "" } else { "; a certificate is complete" };
+        format!("{} {what}{end}", name(node))
+    }
+}
