@@ -1,13 +1,14 @@
-"""The hand-over between PBFT's epochs, for any number of epochs, members and entries. No code implements it.
+"""The hand-over between PBFT's epochs, for any number of epochs, members and entries.
 
-A *charter* is what an epoch certificate says, without the signatures: where the epoch before ended, the state there,
-and the next members. All that is signed in an epoch names its charter. Liars make up any charters, with any members;
-that each epoch has only one that is believed is proved, not assumed.
+A *charter* is what an epoch certificate says, without the signatures: where the epoch before ended,
+and the next members. All that is signed in an epoch names its charter. Liars make up any charters,
+with any members; that each epoch has only one that is believed is proved, not assumed.
 
-A server is a key or a verifying client. An entry stands for the log that ends with it, from the genesis on. A state
-stands for its digest, and includes the client table. Servers may act on any state that they ever had, which covers
-restarts, and need not fall silent in an old epoch. A weak quorum, f + 1 members, certifies an end here. Every quorum
-contains one, so the proof holds for quorums too. docs/verify/proof.md lists the assumptions.
+A server is a key or a verifying client. An entry stands for the log that ends with it, from the
+genesis on. A state includes the client table. Servers may act on any log and on any state that they
+ever had, which covers restarts and view changes, and need not fall silent in an old epoch. Here
+f + 1 old members certify an end. Every real certificate has their signatures, so the proof holds
+for it too. docs/verify/proof.md lists the assumptions.
 """
 
 from itertools import combinations
@@ -36,15 +37,14 @@ genesis = protocol.constant("genesis", gives="charter")
 under = protocol.constant("under", "charter", "charter")  # under(c, d): d has the hash of c, and the next number
 opens = protocol.constant("opens", "charter", gives="epoch")
 base = protocol.constant("base", "charter", gives="entry")
-digest = protocol.constant("digest", "charter", gives="state")
 members = protocol.constant("members", "charter", gives="roster")
 # A change.
-closes = protocol.constant("closes", "entry", gives="epoch")
+is_change = protocol.constant("is_change", "entry")
 wants = protocol.constant("wants", "entry", gives="roster")
-carries = protocol.constant("carries", "entry", "server")  # it has this signature for those two
-valid = protocol.constant("valid", "charter", "entry")  # depends on nothing else, so all judge alike
 
-protocol.relation("approved", "server", "epoch", "roster")
+protocol.relation("approved", "server", "charter", "roster")  # at some time; it may be withdrawn
+protocol.relation("released", "server", "charter", "roster")
+protocol.relation("prepared", "server", "charter", "entry")  # in any view
 protocol.relation("committed", "charter", "entry")
 protocol.relation("trusts", "server", "charter")
 protocol.relation("at", "server", "charter", "entry", "state")  # it has or had this state, or accepted this result
@@ -66,14 +66,11 @@ def axioms() -> list[Formula]:
         # Nothing is known of members that are not sound.
         ForAll(lambda q, r: Implies(And(sound(r), quorum_of(q, r)), Exists(lambda n: And(member(n, q), honest(n))))),
         ForAll(lambda w, r: Implies(And(sound(r), weak_of(w, r)), Exists(lambda n: And(among(n, w), honest(n))))),
-        is_good(genesis()),
+        sound(members(genesis())),
         # A charter follows one other, and is nothing but its fields.
         ForAll(lambda c, d: Implies(under(c, d), before(opens(c), opens(d)))),
         ForAll(lambda c, g, d: Implies(And(under(c, d), under(g, d)), c == g)),
         ForAll(lambda c, d, g: Implies(And(under(c, d), under(c, g), say_the_same(d, g)), d == g)),
-        # What members check of a change.
-        ForAll(lambda c, e: Implies(valid(c, e), closes(e) == opens(c))),
-        ForAll(lambda c, e: Implies(valid(c, e), a_quorum(c, lambda n: carries(e, n)))),
     ]
 
 
@@ -86,11 +83,7 @@ def shorter(x: Thing, y: Thing) -> Formula:
 
 
 def say_the_same(d: Thing, g: Thing) -> Formula:
-    return And(base(d) == base(g), digest(d) == digest(g), members(d) == members(g))
-
-
-def is_good(c: Thing) -> Formula:
-    return And(sound(members(c)), digest(c) == right(base(c)))
+    return And(base(d) == base(g), members(d) == members(g))
 
 
 def a_quorum(c: Thing, holds: Formula) -> Formula:
@@ -98,7 +91,19 @@ def a_quorum(c: Thing, holds: Formula) -> Formula:
 
 
 def ends(c: Thing, e: Thing) -> Formula:
-    return And(shorter(base(c), e), valid(c, e))
+    return And(shorter(base(c), e), is_change(e))
+
+
+def no_change_between(c: Thing, e: Thing, f: Thing) -> Formula:
+    return ForAll(lambda y: Implies(And(shorter(e, y), shorter(y, f)), Not(ends(c, y))))
+
+
+def is_valid(s: State, c: Thing, e: Thing) -> Formula:
+    return a_quorum(c, lambda m: s.released(m, c, wants(e)))
+
+
+def is_decided(s: State, c: Thing, e: Thing) -> Formula:
+    return Or(upto(e, base(c)), s.committed(c, e))
 
 
 def certified(s: State, c: Thing, d: Thing, w: Thing) -> Formula:
@@ -108,48 +113,73 @@ def certified(s: State, c: Thing, d: Thing, w: Thing) -> Formula:
 def initial(s: State) -> list[Formula]:
     return [
         ForAll(lambda n, c: And(s.trusts(n, c) == (c == genesis()), s.chain(c) == (c == genesis()))),
-        ForAll(lambda n, t, r: Not(s.approved(n, t, r))),
+        ForAll(lambda n, c, r, e: Not(Or(s.approved(n, c, r), s.released(n, c, r), s.prepared(n, c, e)))),
         ForAll(lambda n, c, e, a: Not(Or(s.committed(c, e), s.signed(n, c), s.at(n, c, e, a), s.vouched(n, c, e, a)))),
     ]
 
 
-def approve(s: State, n: Thing, t: Thing, r: Thing) -> Step:
+def approve(s: State, n: Thing, c: Thing, r: Thing) -> Step:
     """An operator may approve several changes of one epoch."""
     return {
         "honest operators choose sound members": Implies(honest(n), sound(r)),
-    }, {"approved": s.approved.add(n, t, r)}
+    }, {"approved": s.approved.add(n, c, r)}
+
+
+def release(s: State, n: Thing, c: Thing, r: Thing) -> Step:
+    """`Rules::releases`, without waiting for newcomers."""
+    return {"its operator approved": s.approved(n, c, r)}, {"released": s.released.add(n, c, r)}
+
+
+def prepare(s: State, n: Thing, c: Thing, x: Thing, a: Thing, f: Thing) -> Step:
+    """n accepts a batch that ends with f. It sees only the entries behind its state, at x."""
+    return {
+        "n has that state": And(s.at(n, c, x, a), upto(x, f)),
+        "the log has the base": upto(base(c), f),
+        "nothing follows a change": no_change_between(c, x, f),
+        "a change is valid": Implies(ends(c, f), is_valid(s, c, f)),
+    }, {"prepared": s.prepared.add(n, c, f)}
+
+
+def fetch(s: State, n: Thing, c: Thing, e: Thing) -> Step:
+    """n signs for a fetched log, or for the beginning of a view, and does not look at it."""
+    return {
+        "it is certified": Or(e == base(c), a_quorum(c, lambda m: s.prepared(m, c, e))),
+    }, {"prepared": s.prepared.add(n, c, e)}
 
 
 def commit(s: State, c: Thing, e: Thing) -> Step:
-    """All of pbft.py, once for each charter. It goes on behind an end; members that are not sound commit anything."""
+    """All of pbft.py, once for each charter. Members that are not sound commit anything."""
     return {
         "the theorem of pbft.py": ForAll(lambda x: Implies(And(sound(members(c)), s.committed(c, x)), one_log(x, e))),
-        "no signature is forged": ForAll(
-            lambda x, n: Implies(And(upto(x, e), carries(x, n)), s.approved(n, closes(x), wants(x)))
-        ),
+        "a quorum prepared e in this epoch": a_quorum(c, lambda n: s.prepared(n, c, e)),
     }, {"committed": s.committed.add(c, lambda x: upto(x, e))}
 
 
-def start(s: State, n: Thing, c: Thing, a: Thing) -> Step:
-    """n begins an epoch, with a state of its own or from anybody."""
+def start(s: State, n: Thing) -> Step:
+    """A founder or a newcomer begins with the genesis."""
+    return {}, {"at": s.at.add(n, genesis(), base(genesis()), right(base(genesis())))}
+
+
+def carry(s: State, n: Thing, c: Thing, d: Thing, e: Thing, a: Thing) -> Step:
+    """n takes its state into the next epoch, however far behind it is."""
     return {
-        "n trusts c": s.trusts(n, c),
-        "c names a": a == digest(c),
-    }, {"at": s.at.add(n, c, base(c), a)}
+        "n has a": s.at(n, c, e, a),
+        "n holds the certificate": And(under(c, d), s.trusts(n, d)),
+    }, {"at": s.at.add(n, d, e, a)}
 
 
 def execute(s: State, n: Thing, c: Thing, e: Thing, a: Thing, f: Thing, b: Thing) -> Step:
     return {
         "n is just before f": And(s.at(n, c, e, a), parent(e, f)),
-        "the epoch has not ended": Not(ends(c, e)),
-        "this epoch committed f": s.committed(c, f),
+        "a change is left to the next epoch": Not(ends(c, f)),
+        "f is committed": is_decided(s, c, f),
         "f turns a into b": makes(a, f, b),
     }, {"at": s.at.add(n, c, f, b)}
 
 
 def sign_end(s: State, n: Thing, c: Thing, d: Thing) -> Step:
     return {
-        "n has that state": s.at(n, c, base(d), digest(d)),
+        "the change is committed": s.committed(c, base(d)),
         "the epoch ends there": And(under(c, d), ends(c, base(d))),
         "d has the members of the change": members(d) == wants(base(d)),
     }, {"signed": s.signed.add(n, d)}
@@ -163,7 +193,13 @@ def lie(s: State, n: Thing) -> Step:
     """n signs everything. No rule asks that a signature is missing."""
     return {
         "n lies": Not(honest(n)),
-    }, {"signed": s.signed.add(n, anything), "vouched": s.vouched.add(n, anything, anything, anything)}
+    }, {
+        "approved": s.approved.add(n, anything, anything),
+        "released": s.released.add(n, anything, anything),
+        "prepared": s.prepared.add(n, anything, anything),
+        "signed": s.signed.add(n, anything),
+        "vouched": s.vouched.add(n, anything, anything, anything),
+    }
 
 
 def follow(s: State, n: Thing, c: Thing, d: Thing, w: Thing) -> Step:
@@ -183,22 +219,24 @@ def accept(s: State, n: Thing, c: Thing, e: Thing, a: Thing, w: Thing) -> Step:
     }, {"at": s.at.add(n, c, e, a)}
 
 
-rules = [approve, commit, start, execute, sign_end, vouch, lie, follow, accept]
+rules = [approve, release, prepare, fetch, commit, start, carry, execute, sign_end, vouch, lie, follow, accept]
 
 
 def within(s: State, c: Thing, e: Thing) -> Formula:
-    """The epoch began at e or committed it, and did not end earlier."""
-    return And(
-        upto(base(c), e), Or(e == base(c), s.committed(c, e)), ForAll(lambda x: Implies(shorter(x, e), Not(ends(c, x))))
-    )
+    return And(is_decided(s, c, e), Not(ends(c, e)))
+
+
+def is_allowed(s: State, c: Thing, e: Thing) -> Formula:
+    """The log fits the base. A change of this epoch is its last entry, and valid."""
+    return And(one_log(base(c), e), no_change_between(c, base(c), e), Implies(ends(c, e), is_valid(s, c, e)))
 
 
 def is_last(s: State, c: Thing, e: Thing) -> Formula:
-    return And(within(s, c, e), ends(c, e))
+    return And(s.committed(c, e), ends(c, e))
 
 
 def succeeds(s: State, c: Thing, d: Thing) -> Formula:
-    return And(under(c, d), is_last(s, c, base(d)), digest(d) == right(base(d)), members(d) == wants(base(d)))
+    return And(under(c, d), is_last(s, c, base(d)), members(d) == wants(base(d)))
 
 
 def safety(s: State) -> Facts:
@@ -206,16 +244,19 @@ def safety(s: State) -> Facts:
         return Exists(lambda n, w: And(s.trusts(n, c), certified(s, c, d, w)))
 
     return {
-        "an epoch has at most one certificate": ForAll(
+        "I-E2 an epoch commits nothing behind a change": ForAll(
+            lambda n, c, e, f: Implies(And(s.trusts(n, c), is_last(s, c, e), s.committed(c, f)), upto(f, e))
+        ),
+        "I-E2 an epoch has at most one certificate": ForAll(
             lambda c, d, g, h: Implies(And(counts(c, d), counts(g, h), opens(c) == opens(g)), d == h)
         ),
-        "it names the first committed change, its state and its members": ForAll(
+        "I-E2 it names the committed change and its members": ForAll(
             lambda c, d: Implies(counts(c, d), succeeds(s, c, d))
         ),
-        "a quorum approved these members for this epoch": ForAll(
-            lambda c, d: Implies(counts(c, d), a_quorum(c, lambda n: s.approved(n, opens(c), members(d))))
+        "I-E1 a quorum approved these members for this epoch": ForAll(
+            lambda c, d: Implies(counts(c, d), a_quorum(c, lambda n: s.approved(n, c, members(d))))
         ),
-        "members and clients follow one history": ForAll(
+        "I-E2 members and clients follow one history": ForAll(
             lambda n, m, c, d, e, f, a, b: Implies(And(s.at(n, c, e, a), s.at(m, d, f, b)), one_log(e, f))
         ),
         "their states are right": ForAll(lambda n, c, e, a: Implies(s.at(n, c, e, a), a == right(e))),
@@ -228,16 +269,21 @@ def invariants(s: State) -> Facts:
 
     return {
         "honest approvals are of sound members": ForAll(
-            lambda n, t, r: Implies(And(honest(n), s.approved(n, t, r)), sound(r))
+            lambda n, c, r: Implies(And(honest(n), s.approved(n, c, r)), sound(r))
         ),
-        "committed approvals were given": ForAll(
-            lambda c, e, n: Implies(And(s.committed(c, e), carries(e, n)), s.approved(n, closes(e), wants(e)))
+        "what is released was approved": ForAll(lambda n, c, r: Implies(s.released(n, c, r), s.approved(n, c, r))),
+        "prepared logs are allowed": ForAll(
+            lambda n, c, e: Implies(And(sound(members(c)), honest(n), s.prepared(n, c, e)), is_allowed(s, c, e))
+        ),
+        "committed logs are allowed": ForAll(
+            lambda c, e: Implies(And(sound(members(c)), s.committed(c, e)), is_allowed(s, c, e))
         ),
         "sound members commit one log": ForAll(
             lambda c, e, f: Implies(And(sound(members(c)), s.committed(c, e), s.committed(c, f)), one_log(e, f))
         ),
+        "the chain has the genesis": s.chain(genesis()),
         "what is trusted is of the chain": ForAll(lambda n, c: Implies(s.trusts(n, c), s.chain(c))),
-        "the chain has sound members and right states": ForAll(lambda c: Implies(s.chain(c), is_good(c))),
+        "the chain has sound members": ForAll(lambda c: Implies(s.chain(c), sound(members(c)))),
         "states are right and within their epoch": ForAll(
             lambda n, c, e, a: Implies(s.at(n, c, e, a), And(s.chain(c), within(s, c, e), a == right(e)))
         ),
@@ -260,10 +306,9 @@ def invariants(s: State) -> Facts:
 
 
 def example() -> Example:
-    """D replaces A, then A replaces B; X lies throughout. In a log, a digit is the change that closes that epoch."""
+    """D replaces A, then A replaces B; X lies throughout. In a log, a digit is a change."""
     rosters, bases, logs = ["ABCX", "BCDX", "ACDX"], ["", "0", "01"], ["", "0", "0p", "01"]
     quorums, weak = (["".join(some) for some in combinations("ABCDX", size)] for size in (3, 2))
-    changes = {"0": 0, "01": 1}
     return Example(
         things={
             "server": "ABCDX",
@@ -291,28 +336,28 @@ def example() -> Example:
             "under": lambda c, d: d == c + 1,
             "opens": lambda c: c,
             "base": lambda c: bases[c],
-            "digest": lambda c: bases[c],
             "members": lambda c: rosters[c],
-            "closes": lambda e: changes.get(e, 0),
+            "is_change": lambda e: e[-1:].isdigit(),
             "wants": lambda e: rosters[len(e)],
-            "carries": lambda e, n: e in changes and n in "BCX",
-            "valid": lambda c, e: changes.get(e) == c,
         },
         first={"trusts": (anything, 0), "chain": (0,)},
         steps=[
             (lie, "X"),
-            *[(approve, n, t, rosters[t + 1]) for n in "BCX" for t in (0, 1)],
-            (start, "B", 0, ""),
-            (commit, 0, "0p"),
-            (execute, "B", 0, "", "", "0", "0"),
+            *[(rule, n, c, rosters[c + 1]) for rule in (approve, release) for n in "BC" for c in (0, 1)],
+            *[(start, n) for n in "BCD"],
+            *[(prepare, n, 0, "", "", "0") for n in "BC"],
+            (fetch, "A", 0, "0"),
+            (commit, 0, "0"),
             (sign_end, "B", 0, 1),
-            (follow, "D", 0, 1, "BX"),
-            (start, "D", 1, "0"),
+            *[(follow, n, 0, 1, "BX") for n in "CD"],
+            *[(carry, n, 0, 1, "", "") for n in "CD"],
+            *[(execute, n, 1, "", "", "0", "0") for n in "CD"],
+            *[(prepare, n, 1, "0", "0", "01") for n in "CD"],
             (commit, 1, "01"),
-            (execute, "D", 1, "0", "0", "01", "01"),
             (sign_end, "D", 1, 2),
             (follow, "D", 1, 2, "DX"),
-            (start, "D", 2, "01"),
+            (carry, "D", 1, 2, "0", "0"),
+            (execute, "D", 2, "0", "0", "01", "01"),
             (vouch, "D", 2, "01", "01"),
             (follow, "A", 0, 1, "BX"),
             (follow, "A", 1, 2, "DX"),
