@@ -39,7 +39,7 @@ use std::{collections::BTreeMap, sync::Arc};
 const REMEMBERED: usize = 200;
 
 /// See the [module](self).
-pub(crate) struct Liar {
+pub struct Liar {
     pub(crate) node: NodeId,
     rng: StdRng,
     seals: BTreeMap<GroupId, Seal>,
@@ -48,20 +48,20 @@ pub(crate) struct Liar {
 }
 
 impl Liar {
-    /// In kv groups of the first generation, with these founders.
-    pub(crate) fn new(
+    /// In groups of the first generation, with these founders and services.
+    pub fn new(
         node: NodeId,
         keys: &Arc<Keyring>,
-        groups: &[(GroupId, Vec<NodeId>)],
+        groups: &[(GroupId, Vec<NodeId>, &str)],
         seed: u64,
     ) -> Self {
-        let seal = |(group, founders): &(GroupId, Vec<NodeId>)| {
+        let seal = |(group, founders, service): &(GroupId, Vec<NodeId>, &str)| {
             let record = GroupRecord {
                 local: Local(1),
                 group: *group,
                 generation: 1,
                 incarnation: Incarnation::of(keys.cluster, *group, 1, founders),
-                service: "kv".to_owned(),
+                service: (*service).to_owned(),
                 protocol: Protocol::Pbft,
                 members: founders.clone(),
                 genesis: String::new(),

@@ -15,7 +15,7 @@ pub mod checker;
 pub mod coverage;
 pub mod dump;
 pub mod files;
-mod liar;
+pub mod liar;
 pub mod linear;
 pub mod nemesis;
 mod operator;

@@ -41,6 +41,12 @@ fn members_change_under_faults() {
 }
 
 #[test]
+fn pbft_groups_change_their_members_beside_twins() {
+    let report = sim::run(&Mix { twins: true, epochs: true, ..Mix::default() }.plan(1), None);
+    assert!(report.violation.is_none() && report.epochs > 1, "{report:#?}");
+}
+
+#[test]
 fn aimed_faults_meet_their_moments() {
     let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");

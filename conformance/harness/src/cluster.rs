@@ -240,7 +240,13 @@ impl Cluster {
         let node = Node { id, endpoint, folder, around: Around::default(), process: None };
         let peers: Vec<_> = (1..).zip(self.endpoints()).collect();
         fs::create_dir(&node.folder).unwrap();
-        fs::write(node.config(), config(&node, &peers, &[], &[], extra)).unwrap();
+        let key =
+            |node: &Node| SecretKey::load(&node.folder.join("node.key")).map(|it| it.public());
+        let keys = Vec::from_iter(self.nodes.iter().flat_map(key));
+        if !keys.is_empty() {
+            SecretKey::create(&node.folder.join("node.key")).unwrap();
+        }
+        fs::write(node.config(), config(&node, &peers, &keys, &[], extra)).unwrap();
         self.nodes.push(node);
         id
     }

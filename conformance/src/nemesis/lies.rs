@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// What the liar sends on one connection that it has dialled, or hears on one to it.
 #[derive(Clone)]
-pub(super) struct Lies {
+pub struct Lies {
     liar: Arc<Mutex<Liar>>,
     to: NodeId,
     /// Of the next frame: a connection begins with one in the legacy header.
@@ -18,12 +18,13 @@ pub(super) struct Lies {
 }
 
 impl Lies {
-    pub(super) fn new(liar: Arc<Mutex<Liar>>, to: NodeId) -> Self {
+    /// On a connection to this node.
+    pub fn new(liar: Arc<Mutex<Liar>>, to: NodeId) -> Self {
         Self { liar, to, version: Version::Legacy, unfinished: Vec::new() }
     }
 
     /// Takes the next bytes; returns what is sent in the place of the frames that they complete.
-    pub(super) fn twist(&mut self, bytes: &[u8]) -> Vec<u8> {
+    pub fn twist(&mut self, bytes: &[u8]) -> Vec<u8> {
         let (mut liar, mut out) =
             (self.liar.lock().unwrap_or_else(PoisonError::into_inner), Vec::new());
         self.unfinished.extend_from_slice(bytes);

@@ -47,6 +47,7 @@ pub use book::Latencies;
 pub use counter::Counted;
 pub use fault::{Fault, Kind};
 pub use ground::Ground;
+pub use lies::Lies;
 pub(crate) use members::draw as draw_goal;
 pub use page::page;
 pub use visitor::Kept;

@@ -185,7 +185,8 @@ impl Cluster {
             backup: None,
         };
         let witnesses = plan.members().into_iter().filter(|node| plan.is_witness(*node));
-        let groups = Vec::from_iter(plan.groups.iter().map(|it| (*it, plan.founders_of(*it))));
+        let groups =
+            Vec::from_iter(plan.groups.iter().map(|it| (*it, plan.founders_of(*it), "kv")));
         let liar = |node| Liar::new(node, &life::keys(&plan, node), &groups, plan.seed);
         let mut cluster = Self {
             now: 0,

@@ -16,6 +16,7 @@ const ROWS: &[(&str, &str)] = &[
     ("members of a Raft group", "spec::MEMBERS_MAX"),
     ("founders of a group", "config::MEMBERS_MAX"),
     ("fewest members of a PBFT group", "base::PBFT_MEMBERS_MIN"),
+    ("changes of a PBFT group's members", "spec::CHANGES_MAX"),
     ("node addresses set at run time", "store::ADDRESSES_MAX"),
     ("log entry or answer between nodes", "spec::ENTRY_BYTES_MAX"),
     ("snapshot chunk", "base::CHUNK_BYTES_MAX"),

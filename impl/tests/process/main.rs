@@ -11,6 +11,7 @@ mod disk_fault;
 mod disk_full;
 mod disks;
 mod embedded;
+mod epochs;
 #[path = "../../../conformance/src/nemesis/faulty_disk.rs"]
 mod fault_file;
 mod founders;

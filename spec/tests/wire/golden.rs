@@ -22,6 +22,10 @@ use roadstead_spec::wire::{
     MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
 };
 use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term, priority, quiet};
+use roadstead_spec::{
+    pbft::epoch::{Seat, Stage},
+    wire::body::{Ballot, EpochBody, Resolution},
+};
 use std::collections::BTreeSet;
 
 fn invitation() -> Invitation {
@@ -175,6 +179,7 @@ fn client_frames() -> Vec<(&'static str, Vec<u8>)> {
             encoded(|out| asked.encode_discover(Some(NodeId(2)), group(), 77, out).unwrap()),
         ),
         ("client_request, floor", request(Operation::Floor)),
+        ("client_request, epochs", request(Operation::Epochs)),
         ("client_request, numbered", request(Operation::Numbered(&numbered))),
         (
             "client_response, receipt",
@@ -457,6 +462,12 @@ fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
         votes: vec![vote(1), vote(2), vote(4)],
     };
     let piece = StateTransfer::Piece { number: 5, sequence: 2, done: true, items: b"items" };
+    let seats = Vec::from_iter((1..=4).map(|it| Seat { node: NodeId(it), key: [it as u8; 32] }));
+    let ballot = |stage| Ballot { stage, next: seats.clone().try_into().unwrap() };
+    let resolution = |stage| Resolution {
+        ballot: ballot(stage),
+        votes: vec![Vote { by: NodeId(2), signature }],
+    };
     let bodies = [
         ("pbft, pre-prepare", PbftBody::Signed { signed: proposed, entries: &packed }),
         ("pbft, prepare", signed(Pbft::Prepare { view, at: at(9, 5) }, vec![], vec![])),
@@ -484,6 +495,20 @@ fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("pbft, state asked", PbftBody::State(StateTransfer::Ask { number: 5, sequence: 2 })),
         ("pbft, piece of a state", PbftBody::State(piece)),
         ("pbft, proposal given up", PbftBody::Proposals(given_up, None)),
+        (
+            "pbft, ballots",
+            PbftBody::Epoch(EpochBody::Ballots {
+                epoch: 2,
+                name: [7; 32],
+                ballots: vec![(ballot(Stage::Ready), signature)],
+            }),
+        ),
+        ("pbft, change", PbftBody::Epoch(EpochBody::Change(2, resolution(Stage::Release)))),
+        (
+            "pbft, certificates",
+            PbftBody::Epoch(EpochBody::Certificates(2, vec![resolution(Stage::End(at(9, 5)))])),
+        ),
+        ("pbft, leaving", PbftBody::Epoch(EpochBody::Leaving(3))),
     ];
     let frame = |(name, body): (&'static str, PbftBody<'_>)| {
         let frame = encoded(|out| body.encode(&route(), out).unwrap());

@@ -6,6 +6,7 @@ mod checks;
 mod comparisons;
 mod copies;
 mod disks;
+mod epochs;
 mod group;
 mod handover;
 mod health;

@@ -34,7 +34,8 @@ const OF_THE_SYSTEM: [&str; 8] = [
 
 #[test]
 fn fields_of_json_stay() {
-    let parts: [fn() -> Lines; 6] = [groups, services, one_run, comparison, dev, rare_states];
+    let parts: [fn() -> Lines; 7] =
+        [groups, rekey, services, one_run, comparison, dev, rare_states];
     let lines: Lines = thread::scope(|scope| {
         let parts = parts.map(|part| scope.spawn(part));
         parts.into_iter().flat_map(|part| part.join().unwrap()).collect()
@@ -95,6 +96,13 @@ fn groups() -> Lines {
     cluster.node(1).kill();
     session.run_failing("status", "");
     folder(&mut session, &cluster.node(1).data());
+    session.lines
+}
+
+fn rekey() -> Lines {
+    let cluster = Cluster::pbft(&[1], "").start_steady();
+    let mut session = Session::new(&cluster.endpoints());
+    session.run("node rekey", "4");
     session.lines
 }
 

@@ -127,6 +127,37 @@ async fn a_certificate_is_no_right() {
     }
 }
 
+/// Goal: one member of a PBFT group cannot approve on the other nodes. It has a node's certificate,
+/// and can make itself root.
+#[tokio::test]
+async fn only_the_owner_of_a_node_approves_for_it() {
+    for token in [None, Token::parse(ADMIN_TOKEN)] {
+        let has_token = token.is_some();
+        let site = Site::start(Some(Demands::STRICT), |it| it.admin_token = token).await;
+        let node = |id| {
+            let certificate = site.certificates.authority.node(NodeId(id), &[], 1).unwrap();
+            Caller::connect(
+                site.address,
+                Some(config_showing(&site.certificates, Some(certificate), &["h2"])),
+            )
+        };
+        let (other, root) = (node(2).await, site.caller(Some("root")).await);
+        turn_users_on(&root).await;
+        let callers = [
+            ("its own certificate", node(1).await, true),
+            ("the token", other.with("authorization", &format!("Bearer {ADMIN_TOKEN}")), has_token),
+            ("root's certificate", root, !has_token),
+            ("a user's certificate", site.caller(Some("guest")).await, false),
+            ("another node as root", other.with("authorization", &basic("root", PASSWORD)), false),
+            ("another node", other, false),
+        ];
+        for (who, caller, passes) in callers {
+            let answer = caller.ask("POST /v1/groups/9/approvals").await;
+            assert_eq!(!answer.is_refusal(), passes, "{who}, token: {has_token}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn with_an_admin_token_loopback_gives_no_rights() {
     let site = Site::start(None, |it| it.admin_token = Token::parse(ADMIN_TOKEN)).await;

@@ -21,7 +21,7 @@ fn least(rule: &str, prefix: &str) -> Who {
         ("probe" | "status" | "client", _) => Who::Nobody,
         ("user", _) => Who::Guest,
         ("keys", "mine/") => Who::Ann,
-        ("keys" | "log" | "operator" | "backup" | "members" | "root", _) => Who::Root,
+        ("keys" | "log" | "operator" | "owner" | "backup" | "members" | "root", _) => Who::Root,
         _ => panic!("no such rule: {rule}"),
     }
 }
@@ -30,7 +30,7 @@ fn least(rule: &str, prefix: &str) -> Who {
 fn demanded(rule: &str, Demands { admin, clients, .. }: Demands) -> Protection {
     match rule {
         "probe" => Protection::Plain,
-        "status" | "operator" => admin,
+        "status" | "operator" | "owner" => admin,
         "log" | "backup" => admin.max(clients),
         _ => clients,
     }

@@ -111,6 +111,9 @@ pub(crate) enum Command {
         /// Where it is dialled
         #[arg(value_name = "HOST:PORT")]
         addr: HostPort,
+        /// Tell only the nodes of --endpoints: the others have other owners
+        #[arg(long)]
+        own: bool,
         #[command(flatten)]
         writer: Writer,
     },
@@ -148,14 +151,17 @@ pub(crate) enum Command {
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     block_on(async {
         match command {
-            Command::Address { node, addr, writer } => {
-                set_address(writer, *node, Some(addr), output).await
+            Command::Address { node, addr, own, writer } => {
+                let nodes = if *own { Nodes::own(writer).await } else { Nodes::find(writer).await };
+                set_address(nodes?, *node, Some(addr), output).await
             }
             Command::Remove { node, moving, writer } => {
                 remove(writer, *node, *moving, output).await
             }
             Command::Rekey { node, writer } => rekey(writer, *node, output).await,
-            Command::Forget { node, writer } => set_address(writer, *node, None, output).await,
+            Command::Forget { node, writer } => {
+                set_address(Nodes::find(writer).await?, *node, None, output).await
+            }
             Command::Drain { node, writer } => {
                 leaders::drain(&Nodes::find(writer).await?, *node, output).await
             }
@@ -164,7 +170,7 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             }
             Command::Replace { old, new, addr, writer } => {
                 if addr.is_some() {
-                    set_address(writer, *new, addr.as_ref(), output).await?;
+                    set_address(Nodes::find(writer).await?, *new, addr.as_ref(), output).await?;
                 }
                 replace(&Nodes::find(writer).await?, [*old, *new], output).await
             }
@@ -191,12 +197,11 @@ async fn set_priority(
 
 /// Every node is asked: those of pbft groups do not believe each other.
 async fn set_address(
-    writer: &Writer,
+    nodes: Nodes,
     node: u32,
     addr: Option<&HostPort>,
     output: Output,
 ) -> Result<(), Failure> {
-    let nodes = Nodes::find(writer).await?;
     if let Some(seen) =
         nodes.all().find(|it| addr.is_none() && it.status.everybody().contains(&node))
     {
@@ -342,5 +347,5 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
         }
         sleep(LOOK_AGAIN).await;
     }
-    set_address(writer, node, None, output).await
+    set_address(Nodes::find(writer).await?, node, None, output).await
 }

@@ -267,3 +267,35 @@ fn votes_of_each_member_are_bounded() {
     assert!(kept.prepares(Certificate { view: Term(1), at: at(0, 2) }).is_empty());
     assert_eq!(kept.prepares(Certificate { view: Term(1), at: at(999, 2) }).len(), 1);
 }
+
+/// Goal: these records stay readable, and release 0.2 reads one exactly while it may.
+#[test]
+fn the_records_of_a_member_are_part_of_the_format() {
+    use super::{epochs::Membership, record::Record};
+    let lock = Certificate { view: Term(2), at: at(5, 1) };
+    let record = Record {
+        lock,
+        commits: Some((lock, votes(&[1], lock))),
+        ended: Some(at(5, 1)),
+        ..Record::default()
+    };
+    for bars_0_2 in [false, true] {
+        let record = Record { bars_0_2, ..record.clone() };
+        assert_eq!(Record::from_bytes(&record.to_bytes()).as_ref(), Ok(&record));
+        let as_in_0_2 = postcard::from_bytes::<(Record, Vec<u8>)>(&record.to_bytes());
+        assert_eq!(as_in_0_2.is_err(), bars_0_2);
+    }
+    let seats = Vec::from_iter((1..=4).flat_map(|node| [node; 33]));
+    let founding = [&[1, 14, 1, 1, 2][..], b"kv", &[0; 32], &[4], &seats].concat();
+    let certificate = [&[3, 5][..], &[1; 32], &[4], &seats, &[1, 2], &[9; 64]].concat();
+    let stored = [&founding[..], &[1], &certificate, &[1, 1, 77, 0, 0]].concat();
+    let (read, rest) = postcard::take_from_bytes::<Membership>(&stored).unwrap();
+    assert_eq!(
+        (read.epochs.founding.group.get(), read.is_confirmed, read.salt, rest.len()),
+        (7, true, Some(77), 0)
+    );
+    let signer = read.signer(signer(1, 1).keys(), NodeId(1), 1);
+    let short = |bytes: [u8; 32]| roadstead_base::hex::encode(&bytes[..8]);
+    assert_eq!(signer.epoch().base, at(5, 1));
+    assert_eq!([signer.epoch().name, signer.seat().key].map(short), ["NAME", "KEY"]);
+}

@@ -114,6 +114,14 @@ impl Group {
         group
     }
 
+    /// Connects a node that does not have the group.
+    pub(super) fn add(&mut self, node: NodeId, limits: Limits) {
+        self.hosts.insert(node, Host::new(self.kind, node, &self.nodes(), limits));
+        self.away.insert(node);
+        self.connect(node);
+        self.pass(20);
+    }
+
     pub(super) fn host(&mut self, node: NodeId) -> &mut Host {
         self.hosts.get_mut(&node).unwrap()
     }

@@ -64,7 +64,11 @@ impl Cluster {
 }
 
 pub(super) fn up(peer: NodeId) -> [Input; 2] {
-    let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS | FEATURE_QUIET;
+    let features = FEATURE_TRANSFER
+        | FEATURE_NUMBERS
+        | FEATURE_MEMBERS
+        | FEATURE_QUIET
+        | roadstead_spec::wire::body::FEATURE_EPOCHS;
     [Input::Introduced { peer, features }, Input::PeerUp(peer)]
 }
 

@@ -58,14 +58,17 @@ pub(super) struct Host {
 impl Host {
     pub(super) fn new(kind: Kind, node: NodeId, members: &[NodeId], limits: Limits) -> Self {
         let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
-        let nodes = members.iter().map(|node| (*node, key(*node).public())).collect();
+        // Three members of Raft sign nothing, but a signer needs four.
+        let signers = Vec::from_iter((1..=members.len().max(4) as u32).map(NodeId));
+        let nodes = signers.iter().map(|node| (*node, key(*node).public())).collect();
         let keys = Arc::new(Keyring::new(1, key(node), nodes));
         let protocol = if kind == Kind::Pbft { Protocol::Pbft } else { Protocol::Raft };
         let record =
             GroupRecord { group: GROUP, members: members.to_vec(), protocol, ..opening(1).record };
         let state = MemoryEngine::new();
         let mut host = Self {
-            seal: Seal::new(&keys, node, &record).unwrap(),
+            seal: Seal::new(&keys, node, &GroupRecord { members: signers, ..record.clone() })
+                .unwrap(),
             shard: Shard::new(
                 ShardOptions { limits, keys: Some(keys), ..options(node) },
                 node.0.into(),
@@ -98,7 +101,7 @@ impl Host {
     pub(super) fn restart(&mut self, now: Millis) {
         let options = self.shard.ctx.options.clone();
         self.shard = Shard::new(ShardOptions { boot: options.boot + 1, ..options }, 0);
-        (self.inbox, self.submissions, self.jobs) = Default::default();
+        (self.inbox, self.submissions, self.jobs, self.syncing) = Default::default();
         self.open(now);
     }
 
@@ -109,6 +112,9 @@ impl Host {
     }
 
     fn open(&mut self, now: Millis) {
+        if !self.record.members.contains(&self.seal.seat().node) && self.kept.members.is_none() {
+            return; // not invited yet
+        }
         let mut open = opening(1);
         open.record = self.record.clone();
         open.machine = Ok(Box::new(Diary::default()));
@@ -138,6 +144,15 @@ impl Host {
         }
         self.asked.extend(out.jobs.iter().map(|job| format!("{job:?}")));
         self.asked.extend(out.log_reads.iter().map(|read| format!("{read:?}")));
+        for event in &out.lifecycle {
+            if let Lifecycle::Joins(joining) = event
+                && self.kept.members.is_none()
+            {
+                let log = joining.clone().plan(&mut Default::default()).unwrap().1.log.unwrap();
+                (self.hard, self.kept) = (log.hard, log.kept);
+                self.open(now);
+            }
+        }
         self.lifecycle.append(&mut out.lifecycle);
         self.submissions.append(&mut out.submissions);
         self.jobs.append(&mut out.jobs);

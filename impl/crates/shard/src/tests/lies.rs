@@ -331,3 +331,83 @@ fn a_fence_of_raft_groups_leaves_pbft_groups_alone() {
         assert_eq!(group.status(PRIMARY).state, state);
     }
 }
+
+#[test]
+fn a_primary_neither_ends_a_lease_alone_nor_moves_the_time_far_ahead() {
+    let mut group = Group::new(Pbft);
+    for (command, last) in [("ring", 0), ("ahead 16", 0), ("ahead 15", 3)] {
+        group.propose(&BACKUPS, Position::default(), command);
+        assert_eq!(BACKUPS.map(|it| group.status(it).last), [last; 3], "{command}");
+    }
+}
+
+#[test]
+fn a_backup_does_neither_and_turns_nobody_against_the_primary() {
+    let mut group = Group::new(Pbft);
+    for (command, number) in [("ring", 1), ("ahead 11", 2), ("ahead 10", 3)] {
+        let own = bundle(
+            &group.hosts[&LAST].seal,
+            LAST,
+            (1, number),
+            [(EntryKind::Command, command.into())],
+        );
+        group.say(LAST, &[PRIMARY, BACKUPS[0], BACKUPS[1]], &PbftBody::Requests(&pack(&own)));
+        group.pass(3_000);
+    }
+    assert!(group.sent("Complaint").is_empty());
+    group.rests_with(1);
+}
+
+#[test]
+fn a_lease_ends_when_a_backup_confirms_it_or_backups_are_of_release_0_2() {
+    for are_old in [false, true] {
+        let mut group = Group::new(Pbft);
+        group.lose(|sent| sent.name == "Requests");
+        group.write(PRIMARY, "wind");
+        group.pass(5_000);
+        assert_eq!(group.status(PRIMARY).last, 3);
+        if are_old {
+            for (node, peer) in BACKUPS.into_iter().flat_map(|it| [(it, PRIMARY), (PRIMARY, it)]) {
+                group.host(node).inbox.push(crate::Input::Introduced { peer, features: 0 });
+            }
+        } else {
+            group.lose(|sent| sent.name == "Requests" && sent.from != LAST);
+        }
+        group.within(1_000, |it| it.status(LAST).applied > 3);
+    }
+}
+
+/// Goal: a member does not forget what it has signed for. Method: it hears no COMMIT and asks for a
+/// state, which the sender holds back until its log is longer.
+#[test]
+fn a_state_that_comes_late_takes_no_entries_away() {
+    let mut group = Group::new(Pbft);
+    group.lose(|it| it.to == LAST && ["Commit", "Entries", "Piece"].contains(&&*it.name));
+    group.fill(1, 10);
+    group.within(20_000, |it| !it.sent("Piece").is_empty());
+    group.fill(1, 10);
+    let last = group.status(LAST).last;
+    group.lose(|it| it.to == LAST && ["Commit", "Entries"].contains(&&*it.name));
+    group.within(3_000, |it| it.status(LAST).commit > 0);
+    assert_eq!((group.status(LAST).commit, group.status(LAST).last), (last - 3, last));
+}
+
+/// Goal: two members can bring a third up to date, for which they must stand at one entry. Method:
+/// only the one that restarts has heard the last COMMITs, and the fourth falls silent.
+#[test]
+fn a_restart_forgets_no_proof_while_a_member_is_far_behind() {
+    let (mut group, [ahead, behind, _]) = (short_logs(), BACKUPS);
+    group.host(ahead).shard.ctx.options.limits.snapshot_keep_entries = u64::MAX;
+    group.disconnect(LAST);
+    group.fill(20, 10);
+    group.within(8_000, |it| it.status(behind).first > 1);
+    group.lose(move |it| it.to == behind && ["Commit", "Entries"].contains(&&*it.name));
+    let write = group.write(ahead, "x");
+    assert_eq!(group.count(write, 200), 21);
+    group.disconnect(PRIMARY);
+    group.restart(ahead);
+    group.lose(|_| false);
+    group.within(1_000, |it| it.status(behind).commit == it.status(ahead).commit);
+    group.connect(LAST);
+    group.level(40_000);
+}

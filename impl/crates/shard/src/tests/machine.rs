@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use roadstead_base::state_machine::{
-    Command, Predicate, StateMachine, StateMachineError, StateRead, StateWrite,
+    Command, Predicate, StateMachine, StateMachineError, StateRead, StateWrite, Timed,
 };
 use std::time::Duration;
 
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
 /// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may
 /// not, and counts as a renewal. `differ` is not deterministic. `echo` and what follows it is its
-/// own answer.
+/// own answer. `ahead 7` is a time so many seconds ahead.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,
@@ -64,6 +64,17 @@ impl StateMachine for Diary {
 
     fn required_features(&self) -> fn(&[u8]) -> u64 {
         |command| if command == b"new" { roadstead_spec::wire::FEATURE_NUMBERS } else { 0 }
+    }
+
+    fn timed(&self) -> Option<Timed> {
+        Some(Timed {
+            seconds_ahead: |it| {
+                it.strip_prefix(b"ahead ")
+                    .map_or(0, |it| str::from_utf8(it).unwrap().parse().unwrap())
+            },
+            expiries: |command| Vec::from_iter((command == b"ring").then_some((1, 1))),
+            expire: |_| "ring".into(),
+        })
     }
 
     fn waits_for_time(&self) -> bool {

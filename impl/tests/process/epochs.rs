@@ -1,0 +1,134 @@
+//! PBFT groups change their members and keys, by the commands that operators use.
+
+use crate::{
+    cluster::{Cluster, roadstead, until},
+    writers::Load,
+};
+use roadstead::keys::SecretKey;
+use std::{fs, process::Command, time::Duration};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn under_load(extra: &str) -> (Cluster, Load) {
+    let cluster = Cluster::pbft(&[1], extra).start_steady();
+    cluster.wait_until_connected();
+    let mut load = Load::new(&cluster, &[1], 2, PATIENCE);
+    load.start();
+    load.acknowledged(20);
+    (cluster, load)
+}
+
+fn grow(cluster: &mut Cluster) -> u32 {
+    let id = cluster.add_node("");
+    cluster.node(id).start();
+    cluster.node(id).wait_until_up();
+    cluster.does(&format!("node address {id} {}", cluster.endpoint(id)));
+    id
+}
+
+fn new_key(cluster: &mut Cluster) {
+    let file = cluster.node(4).folder.join("node.key");
+    fs::remove_file(&file).unwrap();
+    SecretKey::create(&file).unwrap();
+}
+
+/// Goal: one command gives a node its vote back, whatever it has lost. Method: afterwards the group
+/// needs that vote.
+#[test]
+fn a_lost_disk_an_old_one_and_a_new_key_come_back_by_one_command() {
+    let (mut cluster, mut load) = under_load("");
+    cluster.does("group add 2 --members 1,2,3,4");
+    let (data, copy) = (cluster.node(4).data(), cluster.node(4).folder.join("copy"));
+    let rekey = |cluster: &mut Cluster| {
+        cluster.node(4).wait_until_up();
+        let said = cluster.does("node rekey 4");
+        assert_eq!(said.matches("node 4 votes with ed25519:").count(), 2, "{said}");
+        cluster.node(3).kill();
+        load.acknowledged(10);
+        cluster.does("kv put a b --group 2");
+        cluster.node(3).start();
+        cluster.wait_until_connected();
+    };
+
+    cluster.node(4).kill();
+    fs::remove_dir_all(&data).unwrap();
+    new_key(&mut cluster);
+    cluster.node(4).start();
+    let store = until("the advice", || {
+        let reason = cluster.node(1).peer(4)?["reason"].as_str()?.to_owned();
+        Some(reason.split_once("--replaces ")?.1.get(..32)?.to_owned())
+    });
+    cluster.node(4).kill();
+    fs::remove_dir_all(&data).unwrap();
+    cluster.node(4).start_with(&["--replaces", &store]);
+    rekey(&mut cluster);
+
+    cluster.node(4).kill();
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    new_key(&mut cluster);
+    cluster.node(4).start();
+    rekey(&mut cluster);
+
+    cluster.node(4).kill();
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&copy, &data).unwrap();
+    cluster.node(4).start();
+    rekey(&mut cluster);
+    assert!(cluster.does("node rekey 4").contains("group 1: node 4 has its vote already"));
+    load.stop();
+    load.check_all();
+}
+
+#[test]
+fn owners_approve_one_by_one_and_see_who_is_missing() {
+    let (mut cluster, mut load) = under_load("");
+    grow(&mut cluster);
+    let on = |node, line: &str| {
+        let line = format!("group members 1 {line} --endpoints {}", cluster.endpoint(node));
+        let output = roadstead(&Vec::from_iter(line.split(' ')));
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    assert!(on(2, "approve").contains("no such change waits"));
+    let key = on(5, "--own").split('`').nth(1).unwrap().to_owned();
+    let said = on(1, &format!("replace 4 5 --own {key}"));
+    assert!(said.contains("waits for the approval of 2 of the nodes 2, 3, 4"), "{said}");
+    let code = &said.split_once("\nchange ").unwrap().1[..32];
+    on(4, &format!("replace 1 5 --own {key}"));
+    for node in [2, 3] {
+        until("both changes", || {
+            (on(node, "--own").matches("\nchange ").count() == 2).then_some(())
+        });
+        assert!(on(node, "approve").contains("several changes wait"));
+        assert!(on(node, &format!("approve --change {code}")).starts_with("group 1: 1, 2, 3, "));
+    }
+    until("the change", || {
+        on(5, "--own").starts_with("group 1: 1, 2, 3, 5\nepoch 1\n").then_some(())
+    });
+    load.acknowledged(10);
+    load.stop();
+    load.check_all();
+}
+
+#[test]
+fn placement_moves_members_only_to_nodes_with_keys() {
+    let (mut cluster, mut load) = under_load("");
+    cluster.refuses("group members 1 remove 4", "4 to 7 members, not 3");
+    cluster.refuses("group members 1 demote 4", "every member votes");
+    cluster.refuses("group recover 1 --lost 4", "only raft groups");
+    let keyless = cluster.add_node("");
+    let file = cluster.node(keyless).config();
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("key = \"node.key\"\n", ""))
+        .unwrap();
+    cluster.node(keyless).start();
+    cluster.does(&format!("node address {keyless} {}", cluster.endpoint(keyless)));
+    cluster.wait_until_connected();
+    cluster.refuses("node remove 4", "not all have the `key` that pbft needs");
+    grow(&mut cluster);
+    cluster.wait_until_connected();
+    cluster.node(4).kill();
+    assert!(cluster.does("node remove 4").contains("group 1: moved from 1, 2, 3, 4 to 1, 2, 3, 6"));
+    cluster.node(3).kill();
+    load.acknowledged(10);
+    load.stop();
+    load.check_all();
+}
