@@ -124,7 +124,14 @@ pub(super) fn checkpoint(prev: Position, view: View) -> Vec<Entry> {
 }
 
 /// Whether this is a batch that follows `prev`, and every bundle in it was signed by its node.
-pub(super) fn is_batch(signer: &Signer, prev: Position, view: View, entries: &[Entry]) -> bool {
+/// The signature of the proposal serves for those of the `primary`.
+pub(super) fn is_batch(
+    signer: &Signer,
+    primary: NodeId,
+    prev: Position,
+    view: View,
+    entries: &[Entry],
+) -> bool {
     let Some((first, mut rest)) = entries.split_first() else { return false };
     if link(first) != Some(prev.digest)
         || entries.len() > BATCH_ENTRIES_MAX
@@ -140,8 +147,8 @@ pub(super) fn is_batch(signer: &Signer, prev: Position, view: View, entries: &[E
     {
         return signer.epoch().is_change(&change);
     }
-    while let Some((_, commands, behind)) = first_bundle(rest) {
-        if check_bundle(signer, &rest[..=commands.len()]).is_none() {
+    while let Some((header, commands, behind)) = first_bundle(rest) {
+        if header.by != primary && check_bundle(signer, &rest[..=commands.len()]).is_none() {
             return false;
         }
         rest = behind;

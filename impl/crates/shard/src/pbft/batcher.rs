@@ -74,10 +74,12 @@ impl Batcher {
     pub(super) fn admit(&self, ctx: &mut Context, core: &Core, bundle: &[Entry]) -> Option<Bundle> {
         let header = check_bundle(&core.signer, bundle);
         ctx.counters.malformed += u64::from(header.is_none());
+        header.filter(|it| self.takes(ctx, core, it, bundle))
+    }
+
+    fn takes(&self, ctx: &Context, core: &Core, it: &Bundle, bundle: &[Entry]) -> bool {
         let duty = if core.leads() { Duty::Order } else { Duty::Relay };
-        header.filter(|it| {
-            !self.has(it.by, (it.boot, it.number)) && time::accepts(ctx, core, duty, bundle)
-        })
+        !self.has(it.by, (it.boot, it.number)) && time::accepts(ctx, core, duty, bundle)
     }
 
     /// Whether this bundle of a member, or a later one, is in the log or in the queue.
@@ -88,6 +90,16 @@ impl Batcher {
     /// Queues a bundle at the primary, unless it is invalid or the queue is over its quota.
     pub(super) fn push(&mut self, ctx: &mut Context, core: &Core, bundle: Vec<Entry>) {
         if let Some(header) = self.admit(ctx, core, &bundle)
+            && self.has_room(ctx)
+        {
+            self.enqueue(header.by, (header.boot, header.number), bundle);
+        }
+    }
+
+    /// The same for one that the primary has signed itself.
+    pub(super) fn push_own(&mut self, ctx: &Context, core: &Core, bundle: Vec<Entry>) {
+        if let Some(header) = bundle.first().and_then(header)
+            && self.takes(ctx, core, &header, &bundle)
             && self.has_room(ctx)
         {
             self.enqueue(header.by, (header.boot, header.number), bundle);
@@ -132,7 +144,7 @@ impl Batcher {
         } else {
             batch(prev, core.view(), self.take(ctx.options.limits.max_frame_bytes))
         };
-        Some(Payload { after: prev.index, entries })
+        Some(Payload { after: prev.index, entries, ends: Vec::new() })
     }
 
     /// Two proposals for one position would be [evidence](super::evidence) against this member. It

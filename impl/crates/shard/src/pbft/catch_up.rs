@@ -172,7 +172,7 @@ impl CatchUp {
         self.attempts += 1;
         let Some(source) = core.nth_connected(ctx, self.attempts) else { return };
         let fetch = Fetch { after: core.committed(), wanted, signature_only: false };
-        let received = Payload { after: fetch.after, entries: Vec::new() };
+        let received = Payload { after: fetch.after, ..NO_PAYLOAD };
         let (since, committed) = (ctx.now, Vec::new());
         self.in_flight = Some(InFlight { fetch, source, replies: 0, since, received, committed });
         core.send(ctx, source, Lane::Control, &PbftBody::Fetch(fetch));

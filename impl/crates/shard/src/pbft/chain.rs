@@ -89,8 +89,11 @@ impl Chain {
         self.at(at.index) == Some(at)
     }
 
-    pub(super) fn push(&mut self, entry: &Entry) {
-        self.entries.push_back((entry.term, next_digest(self.last().digest, entry)));
+    /// `digest`: that of the log with this entry, if it is known.
+    pub(super) fn push(&mut self, entry: &Entry, digest: Option<ChainDigest>) {
+        let hash = || next_digest(self.last().digest, entry);
+        debug_assert!(digest.is_none_or(|digest| digest == hash()));
+        self.entries.push_back((entry.term, digest.unwrap_or_else(hash)));
     }
 
     pub(super) fn truncate_from(&mut self, from: Index) {
@@ -134,7 +137,7 @@ mod tests {
     fn equal_digests_mean_equal_logs() {
         let mut chain = Chain::behind(Position::default(), Term(0));
         let log = [entry(1, "a"), entry(1, "b"), entry(2, "c")];
-        log.iter().for_each(|entry| chain.push(entry));
+        log.iter().for_each(|entry| chain.push(entry, None));
         let (last, second) = (chain.last(), chain.at(Index(2)).unwrap());
         assert_eq!((last.index, chain.last_view()), (Index(3), Term(2)));
         let same = chain.branch(Index(0), &log).unwrap();

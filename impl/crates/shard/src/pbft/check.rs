@@ -54,7 +54,9 @@ impl Check {
         let Message::PrePrepare { view, prev, .. } = self.signed.message else {
             return Some(Vec::new());
         };
-        unpack(&self.packed).ok().filter(|entries| is_batch(&self.signer, prev, view, entries))
+        unpack(&self.packed)
+            .ok()
+            .filter(|entries| is_batch(&self.signer, self.signed.by, prev, view, entries))
     }
 }
 

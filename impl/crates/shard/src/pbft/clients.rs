@@ -154,7 +154,7 @@ impl Clients {
 
     fn submit(&self, ctx: &mut Context, core: &Core, batcher: &mut Batcher, bundle: Vec<Entry>) {
         if core.leads() {
-            batcher.push(ctx, core, bundle);
+            batcher.push_own(ctx, core, bundle);
         } else {
             self.send_bundle(ctx, core, &[core.primary()], &bundle);
         }

@@ -98,7 +98,7 @@ impl Log {
             saves,
             last_save,
         };
-        log.push(entries, epoch);
+        log.push(entries, &[], epoch);
         log.tail.extend(since.next(), entries);
         let committed = applied.max(*since).max(log.record.ended.unwrap_or_default().index);
         if log.chain.at(committed).is_none() || log.chain.last().index != *last {
@@ -109,10 +109,11 @@ impl Log {
         Ok(log)
     }
 
-    fn push(&mut self, entries: &[Entry], epoch: u64) {
-        for entry in entries {
+    /// `ends`: their positions, as far as those are known.
+    fn push(&mut self, entries: &[Entry], ends: &[Position], epoch: u64) {
+        for (place, entry) in entries.iter().enumerate() {
             let before = Point { at: self.chain.last(), view: self.chain.last_view() };
-            self.chain.push(entry);
+            self.chain.push(entry, ends.get(place).map(|end| end.digest));
             if let Some(resolution) = change(entry).filter(|_| Paper::counts(epoch, entry.term)) {
                 self.change = Some(Box::new(Change { resolution, at: self.chain.last(), before }));
             }
@@ -244,9 +245,10 @@ impl Log {
         ctx: &mut Context,
         first: Index,
         entries: &[Entry],
+        ends: &[Position],
         epoch: u64,
     ) {
-        self.push(entries, epoch);
+        self.push(entries, ends, epoch);
         if self.change.is_some() {
             self.bar_0_2(ctx);
         }

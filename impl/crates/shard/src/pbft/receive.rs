@@ -252,5 +252,5 @@ fn payload(chain: &Chain, message: &Message, entries: Vec<Entry>) -> Option<Payl
     let Message::PrePrepare { view, prev, end } = *message else { return Some(NO_PAYLOAD) };
     let branch = chain.branch(prev.index, &entries)?;
     let is_valid = branch.ends.last() == Some(&end) && view >= chain.last_view();
-    is_valid.then_some(Payload { after: prev.index, entries })
+    is_valid.then_some(Payload { after: prev.index, entries, ends: branch.ends })
 }

@@ -13,7 +13,7 @@ use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::{Action, Ticket, Write},
-    pbft::{self, Event, Message},
+    pbft::{self, Event, Message, Position},
     raft::{Append, Effect, HardState, Invariant, Mark, Origin, Run},
     wire::body::Checkpoint,
 };
@@ -24,9 +24,12 @@ use roadstead_store::{EntryKind, Protocol, entry::Entry, submission};
 pub(super) struct Payload {
     pub(super) after: Index,
     pub(super) entries: Vec<Entry>,
+    /// The position of each, if they were hashed already.
+    pub(super) ends: Vec<Position>,
 }
 
-pub(super) const NO_PAYLOAD: Payload = Payload { after: Index(0), entries: Vec::new() };
+pub(super) const NO_PAYLOAD: Payload =
+    Payload { after: Index(0), entries: Vec::new(), ends: Vec::new() };
 
 impl Replica {
     /// Steps the events that the parts have ready, until there are none.
@@ -77,9 +80,10 @@ impl Replica {
         let change = self.handover.unordered(&self.log).map(|(change, _)| change);
         let is_wanted = self.is_checkpoint_wanted();
         let is_due = self.checkpoints.is_due(ctx, &self.core, &self.log, is_wanted);
-        let batch = self.batcher.next_batch(ctx, &self.core, &self.outbox, is_due, change)?;
+        let mut batch = self.batcher.next_batch(ctx, &self.core, &self.outbox, is_due, change)?;
         let branch = self.log.chain.branch(batch.after, &batch.entries);
-        let Some(end) = branch.and_then(|branch| branch.ends.last().copied()) else {
+        batch.ends = branch.map(|branch| branch.ends).unwrap_or_default();
+        let Some(&end) = batch.ends.last() else {
             self.halt("the log and its digests do not fit; this is a defect of Roadstead");
             return None;
         };
@@ -274,7 +278,8 @@ impl Replica {
                 "entries were to be written that are not there; this is a defect of Roadstead",
             );
         }
-        self.log.append(ctx, first, &entries, self.core.epoch().number);
+        let ends = new.ends.get(known..).unwrap_or_default();
+        self.log.append(ctx, first, &entries, ends, self.core.epoch().number);
         for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
             if let Some(header) = header(entry) {
                 if self.core.counts(entry.term) {

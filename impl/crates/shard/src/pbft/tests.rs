@@ -150,10 +150,10 @@ fn a_batch_holds_what_its_nodes_signed() {
     let header = check_bundle(&own, &bundled).unwrap();
     assert_eq!((header.by, header.boot, header.number, header.count), (NodeId(2), 1, 5, 3));
     let good = batch(prev, view, [bundled, bundle(&own, NodeId(2), (1, 6), [])].concat());
-    let is_good = |entries: &[Entry]| is_batch(&signer(4, 1), prev, view, entries);
+    let is_good = |entries: &[Entry]| is_batch(&signer(4, 1), NodeId(4), prev, view, entries);
     assert!(is_good(&good) && is_good(&checkpoint(prev, view)));
-    assert!(!is_batch(&signer(4, 1), at(8, 2), view, &good), "it follows another log");
-    assert!(!is_batch(&signer(4, 1), prev, Term(4), &good), "of another view");
+    assert!(!is_batch(&signer(4, 1), NodeId(4), at(8, 2), view, &good), "it follows another log");
+    assert!(!is_batch(&signer(4, 1), NodeId(4), prev, Term(4), &good), "of another view");
     // Leaving out a whole bundle, as the empty one at the end, is a choice that a primary has.
     for (place, entry) in good.iter().enumerate().take(5).skip(1) {
         let mut without = good.clone();
