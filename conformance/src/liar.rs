@@ -10,6 +10,7 @@
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use roadstead::{
+    GroupOptions,
     keys::Keyring,
     shard::pbft::{
         batch::{batch, bundle, pack, unpack},
@@ -48,30 +49,28 @@ pub struct Liar {
 }
 
 impl Liar {
-    /// In groups of the first generation, with these founders and services.
-    pub fn new(
-        node: NodeId,
-        keys: &Arc<Keyring>,
-        groups: &[(GroupId, Vec<NodeId>, &str)],
-        seed: u64,
-    ) -> Self {
-        let seal = |(group, founders, service): &(GroupId, Vec<NodeId>, &str)| {
+    /// In these groups.
+    pub fn new(node: NodeId, keys: &Arc<Keyring>, groups: Vec<GroupOptions>, seed: u64) -> Self {
+        let seal = |options: GroupOptions| {
+            let (local, protocol, incarnation) =
+                (Local(1), Protocol::Pbft, options.incarnation(keys.cluster));
+            let GroupOptions { group, generation, service, members, genesis, .. } = options;
             let record = GroupRecord {
-                local: Local(1),
-                group: *group,
-                generation: 1,
-                incarnation: Incarnation::of(keys.cluster, *group, 1, founders),
-                service: (*service).to_owned(),
-                protocol: Protocol::Pbft,
-                members: founders.clone(),
-                genesis: String::new(),
+                local,
+                group,
+                generation,
+                incarnation,
+                service,
+                protocol,
+                members,
+                genesis,
             };
-            Some((*group, Seal::new(keys, node, &record).ok()?))
+            Some((group, Seal::new(keys, node, &record).ok()?))
         };
         Self {
             node,
             rng: StdRng::seed_from_u64(seed ^ 0x11a2),
-            seals: groups.iter().filter_map(seal).collect(),
+            seals: groups.into_iter().filter_map(seal).collect(),
             said: Vec::new(),
         }
     }

@@ -22,7 +22,8 @@ use std::{
 };
 
 const SHORT_LOGS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 10\n";
-const CONTRACTS: &str = "[[group]]\nid = 2\nmembers = [1, 2, 3, 4]\nservice = \"contract\"\n";
+const CONTRACTS: &str =
+    "[[group]]\nid = 2\nmembers = [1, 2, 3, 4]\nservice = \"contract\"\ngenesis = \"../genesis\"\n";
 
 /// Passes what the liar dials on to a node, with its lies.
 fn relay(listener: &TcpListener, target: &str, lies: &Lies) {
@@ -86,12 +87,12 @@ fn all_members_are_replaced_and_the_first_file_still_verifies() {
         own
     };
     let mut cluster = Cluster::placed(&endpoints, &[1], &[SHORT_LOGS, CONTRACTS].concat(), link);
+    let genesis = cluster.node(1).folder.with_file_name("genesis");
+    std::fs::write(genesis, "chain_id = 7401\nhard_fork = \"osaka\"\n").unwrap();
     let config = NodeConfig::load(&cluster.node(1).config()).unwrap();
     let keys = config.keys.unwrap();
-    let groups = Vec::from_iter(
-        config.groups.iter().map(|it| (it.id, it.members.clone(), it.service.as_str())),
-    );
-    let liar = Arc::new(Mutex::new(Liar::new(config.node, &keys, &groups, 1)));
+    let groups = config.groups.into_iter().map(Into::into).collect();
+    let liar = Arc::new(Mutex::new(Liar::new(config.node, &keys, groups, 1)));
     let lie_to = |(listener, to, target): (TcpListener, u32, String)| {
         let lies = Lies::new(Arc::clone(&liar), NodeId(to));
         thread::spawn(move || relay(&listener, &target, &lies));
@@ -144,7 +145,8 @@ fn all_members_are_replaced_and_the_first_file_still_verifies() {
     // New clients, whose file names only nodes that are gone.
     let last = &cluster.endpoints()[7..];
     runtime.block_on(async {
-        let count = KvClient::verifying(client(1, last)).get("count").await.unwrap().unwrap();
+        let put = PutRequest { prev_kv: true, ..PutRequest::new("count", "") };
+        let count = KvClient::verifying(client(1, last)).put(put).await.unwrap().prev_kv.unwrap();
         assert_eq!(count.version as u64, counts.puts.load(SeqCst));
         let found =
             ServiceClient::Verified(client(2, last)).call(calls::account(account, None)).await;

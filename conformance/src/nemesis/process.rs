@@ -95,9 +95,8 @@ impl Node {
         let failed = |why: String| Failed::io(&file)(io::Error::other(why));
         let config = NodeConfig::load(&file).map_err(|error| failed(error.to_string()))?;
         let keys = config.keys.ok_or_else(|| failed("it has no key".to_owned()))?;
-        let groups: Vec<_> =
-            config.groups.iter().map(|it| (it.id, it.members.clone(), "kv")).collect();
-        Ok(Liar::new(config.node, &keys, &groups, seed))
+        let groups = config.groups.into_iter().map(Into::into).collect();
+        Ok(Liar::new(config.node, &keys, groups, seed))
     }
 
     pub(super) fn data(&self) -> PathBuf {

@@ -185,9 +185,10 @@ impl Cluster {
             backup: None,
         };
         let witnesses = plan.members().into_iter().filter(|node| plan.is_witness(*node));
-        let groups =
-            Vec::from_iter(plan.groups.iter().map(|it| (*it, plan.founders_of(*it), "kv")));
-        let liar = |node| Liar::new(node, &life::keys(&plan, node), &groups, plan.seed);
+        let founded =
+            |it: &GroupId| roadstead::GroupOptions::raft(*it, "kv", &plan.founders_of(*it));
+        let groups = plan.groups.iter().map(founded).collect();
+        let liar = |node| Liar::new(node, &life::keys(&plan, node), groups, plan.seed);
         let mut cluster = Self {
             now: 0,
             calendar: BTreeMap::new(),

@@ -124,7 +124,8 @@ impl GroupOptions {
     }
 
     /// The group's incarnation: the same on all members that have the same options.
-    pub(crate) fn incarnation(&self, cluster: u128) -> Incarnation {
+    #[doc(hidden)]
+    pub fn incarnation(&self, cluster: u128) -> Incarnation {
         founding(cluster, (self.group, self.generation), &self.members, &self.genesis)
     }
 

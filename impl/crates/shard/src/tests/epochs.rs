@@ -122,6 +122,7 @@ fn a_replacement_delays_no_write_by_a_timer_and_the_old_member_deletes_its_copy(
 fn too_few_or_repeated_approvals_change_nothing_and_give_no_data_away() {
     let mut group = with_newcomer(Limits::default());
     group.approve(&[1, 2, 2, 1], &NEXT);
+    group.within(200, |it| it.approvals(2).stored);
     group.restart(NodeId(2));
     group.pass(5_000);
     assert_eq!(
@@ -267,7 +268,7 @@ fn a_member_that_has_lost_data_signs_nothing_until_its_new_key_is_approved() {
     let (mut group, lost) = (Group::new(Pbft), NodeId(4));
     let (now, old) = (group.now, group.approvals(4).key);
     group.host(lost).shard.fence(now, |_| true);
-    group.pass(30);
+    group.pass(200);
     group.restart(lost);
     group.fill(2, 10);
     assert!(

@@ -159,14 +159,14 @@ fn a_member_that_forgot_takes_no_part(kind: Kind) {
     group.host(node).shard.fence(now, |_| true);
     group.pass(300);
     let status = group.status(node);
-    assert!(status.unavailable.as_ref().unwrap().contains("an older copy"));
-    if kind == Kind::Pbft {
-        return assert!(matches!(status.state, GroupState::Failed { .. }));
-    }
     assert_eq!(status.state, GroupState::Recovering);
-    assert!(status.unavailable.unwrap().contains(&format!("start node {away};")));
     let early = group.read(node, Stale);
     assert!(matches!(group.answer(early, 5), Response::Rejected(Rejection::Busy(_))));
+    let why = status.unavailable.unwrap();
+    if kind == Kind::Pbft {
+        return assert!(why.contains("has no vote until the others approve its key"));
+    }
+    assert!(why.contains("an older copy") && why.contains(&format!("start node {away};")));
     group.connect(away);
     group.rests_with(0);
 }

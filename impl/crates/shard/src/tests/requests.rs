@@ -502,6 +502,10 @@ fn clients_may_not_ask_what_is_for_nodes(kind: Kind) {
         (1, ClientResponse::Rejected(body::Rejection::Malformed(_)))
     ));
     let write = group.write(group.leader, "ring");
+    if kind == Kind::Pbft {
+        let answer = group.answer(write, 60);
+        return assert!(matches!(answer, Response::Rejected(_)), "an expiry takes f + 1 members");
+    }
     assert_eq!(group.count(write, 60), 2, "the node itself may");
 }
 
