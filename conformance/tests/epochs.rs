@@ -22,8 +22,12 @@ use std::{
 };
 
 const SHORT_LOGS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 10\n";
-const CONTRACTS: &str =
-    "[[group]]\nid = 2\nmembers = [1, 2, 3, 4]\nservice = \"contract\"\ngenesis = \"../genesis\"\n";
+const CONTRACTS: &str = r#"[[group]]
+id = 2
+members = [1, 2, 3, 4]
+service = "contract"
+genesis = "../genesis"
+genesis_sha256 = "c6aa09c3d8082867f8c10b07c789e1acb2e6d69ada28236af3cd47e7b994c576""#;
 
 /// Passes what the liar dials on to a node, with its lies.
 fn relay(listener: &TcpListener, target: &str, lies: &Lies) {

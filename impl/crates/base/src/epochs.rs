@@ -1,4 +1,4 @@
-//! Signs and verifies what members of a PBFT group say about [its members](roadstead_spec::pbft::epoch).
+//! Signs and verifies the ballots of a PBFT group's [epochs](roadstead_spec::pbft::epoch).
 //!
 //! ```text
 //! name of epoch 0       SHA-256("roadstead epoch 1" · postcard of the founding)

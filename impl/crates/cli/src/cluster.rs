@@ -318,8 +318,12 @@ fn problems(node: u32, group: &GroupStatus) -> impl Iterator<Item = String> {
         .equivocations
         .iter()
         .map(|it| format!("member {}, view {}: {}", it.member, it.view, Equivocation::ADVICE));
+    // In PBFT a change may wait for other operators.
+    let is_primary = group.role == Role::Leader && group.consensus_protocol == "pbft";
+    let change = group.configuration.iter().filter(move |it| is_primary && it.changing);
     why_unavailable(group)
         .into_iter()
+        .chain(change.map(|it| format!("its members change: {}", it.text)))
         .chain(liars)
         .map(move |why| format!("group {}, node {node}: {why}", group.id))
 }

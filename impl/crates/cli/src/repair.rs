@@ -90,7 +90,8 @@ fn reset_text(group: &GroupReport, done: bool) -> String {
     let (verb, rest) = if done {
         (
             "gave up",
-            "start the node: the group comes back from its other members, all of which must run",
+            "start the node: the group comes back from its other members, all of which must run; \
+             a pbft group also needs `roadstead node rekey`",
         )
     } else {
         ("would give up", "repeat with --yes to do it")

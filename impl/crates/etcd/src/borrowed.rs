@@ -174,8 +174,7 @@ impl Etcd {
             }
             self.drop_alive(asked, lender, &mut ended, false).await?;
             for leases in batches(&ended) {
-                let expire = Request::Lease(LeaseRequest::Expire { leases });
-                self.0.write_anywhere(asked, group, &expire).await?;
+                self.0.node_write::<()>(asked, group, &NodeRequest::ReturnLeases(leases)).await?;
             }
         }
         Ok(())

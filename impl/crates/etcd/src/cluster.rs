@@ -221,8 +221,9 @@ impl Etcd {
                 let members = status.configuration.unwrap_or_default().text;
                 return Err(Status::failed_precondition(format!(
                     "roadstead: group {group} uses pbft, so a change needs the approval of \
-                     {quorum} of its members ({members}); ask them with `roadstead group members \
-                     {group} {change}`, or with `roadstead node replace OLD NEW`"
+                     {quorum} of its members ({members}); ask them with `roadstead node replace \
+                     OLD NEW`, or if it keeps 4 to 7 with `roadstead group members {group} \
+                     {change}`"
                 )));
             }
         }

@@ -45,6 +45,9 @@ pub enum NodeRequest<B = Bytes> {
     Members,
     /// Query: the bytes of all keys and values, history included.
     Size,
+    /// Command: ends borrowed leases, each with the index that borrowed it. Unlike an expiry it
+    /// rests on no timer of this group. Answers `()`.
+    ReturnLeases(Vec<(i64, u64)>),
 }
 
 /// A lease in one group.
@@ -81,7 +84,7 @@ impl<'a> NodeRequest<&'a [u8]> {
 /// A command in words, for an operator who reads the log; `None` if it is of another format.
 pub(super) fn describe(command: &[u8]) -> Option<String> {
     Some(match NodeRequest::decode(command)? {
-        Ok(NodeRequest::BorrowLease { .. }) => "leases".to_owned(),
+        Ok(NodeRequest::BorrowLease { .. } | NodeRequest::ReturnLeases(_)) => "leases".to_owned(),
         Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
         _ => "users and roles".to_owned(),
     })

@@ -297,6 +297,10 @@ impl Leases {
         self.had_outage = true;
     }
 
+    pub(super) fn is_borrowed(&self, id: i64) -> bool {
+        self.lenders.contains_key(&id)
+    }
+
     /// Time has passed on this member; the commands that end what has expired.
     pub(super) fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
         self.now = self.now.saturating_add(elapsed.as_millis() as u64);

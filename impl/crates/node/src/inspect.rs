@@ -13,7 +13,11 @@ use roadstead_base::{
 use roadstead_kv as kv;
 use roadstead_services as service;
 use roadstead_shard::Extent;
-use roadstead_spec::{GroupId, Index, raft::Config, wire::body::Numbered};
+use roadstead_spec::{
+    GroupId, Index,
+    raft::Config,
+    wire::body::{Numbered, Resolution},
+};
 use roadstead_store as store;
 use std::panic::catch_unwind;
 use tokio::sync::oneshot;
@@ -131,7 +135,13 @@ fn log_entry(
     let shown = payload.get(..LOG_PREVIEW_BYTES).unwrap_or(payload);
     let is_command = numbered.is_some() || entry.kind == store::EntryKind::Command;
     let is_config = entry.kind == store::EntryKind::Config;
-    let members = || Some(Config::from_payload(is_config.then_some(payload)?)?.to_string());
+    let members = || {
+        let payload = is_config.then_some(payload)?;
+        let Some(change) = Resolution::from_payload(payload) else {
+            return Some(Config::from_payload(payload)?.to_string());
+        };
+        Some(Vec::from_iter(change.ballot.next.nodes().iter().map(ToString::to_string)).join(", "))
+    };
     LogEntry {
         index,
         epoch: entry.term.0,

@@ -133,16 +133,26 @@ impl Shard {
         })
     }
 
+    /// Whether this node is new, and lists the key of another: it may be about to join a PBFT group
+    /// with it, and so takes nobody's word about it.
+    fn may_join_with(&self, node: NodeId) -> bool {
+        let is_listed =
+            self.ctx.options.keys.as_ref().is_some_and(|it| it.nodes.contains_key(&node));
+        is_listed && node != self.ctx.options.node && self.groups().next().is_none()
+    }
+
     pub(super) fn members_frame(&mut self, from: NodeId, header: &ExtendedHeader, body: &[u8]) {
         let group = header.group;
         match Members::decode(header, body) {
             Err(_) => self.ctx.counters.malformed += 1,
             // An honest peer may have them from a liar.
             Ok((_, Members::Addresses(_))) if !self.ctx.may_lie.is_empty() => {}
-            Ok((_, Members::Addresses(all))) => {
+            Ok((_, Members::Addresses(mut all))) => {
+                all.retain(|(node, _)| !self.may_join_with(*node));
                 self.ctx.out.lifecycle.push(Lifecycle::Addresses(all))
             }
-            Ok((_, Members::Stores(stores))) => {
+            Ok((_, Members::Stores(mut stores))) => {
+                stores.retain(|(node, _)| !self.may_join_with(*node));
                 let has_news = stores.iter().any(|(node, _)| !self.ctx.stores.contains_key(node));
                 if has_news && (!self.ctx.may_lie.contains(&from) || self.is_raft_member(from)) {
                     self.ctx.out.lifecycle.push(Lifecycle::Stores(stores));
@@ -153,7 +163,7 @@ impl Shard {
             }
             Ok((incarnation, Members::InviteToEpoch(invitation))) => {
                 if let Err(why) = self.on_invitation(group, incarnation, *invitation) {
-                    tracing::warn!(%group, peer = %from, "this node is invited, and does not join: {why}");
+                    tracing::warn!(%group, peer = %from, "an invitation is refused: {why}");
                 }
             }
             Ok((incarnation, message)) => {

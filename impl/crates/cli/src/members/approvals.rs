@@ -92,12 +92,20 @@ impl Nodes {
             }
             _ => "they do not answer".to_owned(),
         };
-        let (done, verb) =
-            if is_withdrawal { ("cancelled", "cancel --own") } else { ("approved", "approve") };
+        let (done, verb) = if is_withdrawal {
+            ("cancelled", "cancel --own")
+        } else {
+            ("approved", "approve --change CODE")
+        };
         Err(Failure::unavailable(
-            format!("group {id}: node {} has not {done} ({why})", list(&others)),
             format!(
-                "{quorum} members must; repeat the command when they run, or have their operators run `roadstead group members {id} {verb}`"
+                "group {id}: {done} on {}, but not on {} ({why})",
+                if approved.is_empty() { "no node".to_owned() } else { list(&approved) },
+                list(&others)
+            ),
+            format!(
+                "{quorum} members must; repeat the command when they run, or have their \
+                 operators run `roadstead group members {id} {verb}`"
             ),
         ))
     }
@@ -179,10 +187,12 @@ pub(super) fn pending(id: i32, seen: &Approvals, code: Option<&str>) -> Result<A
             Ok(Approval::new(seen.index, change.members.keys().copied().collect(), keys))
         }
         [] => Err(Failure::refused(format!(
-            "group {id}: no such change waits for approval; `roadstead group members {id} --own` shows those that do"
+            "group {id}: no such change waits for approval; `roadstead group members {id} --own` \
+             shows those that do"
         ))),
         _ => Err(Failure::refused(format!(
-            "group {id}: several changes wait; `roadstead group members {id} --own` shows them, and --change names one"
+            "group {id}: several changes wait; `roadstead group members {id} --own` shows them, \
+             and --change names one"
         ))),
     }
 }

@@ -95,40 +95,37 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     } else if !args.member_key.is_empty() && !takes_keys {
         return Err(Failure::Usage("--member-key goes with add, replace or rekey".into()));
     }
-    let (seen, text) = block_on(async {
+    block_on(async {
         let nodes = if args.own || approves {
             Nodes::own(&args.writer).await?
         } else {
             Nodes::find(&args.writer).await?
         };
-        let seen = match nodes.group(args.id).await {
-            Err(failure) if args.own && args.verb.is_none() => {
-                return Err(with_own_key(&nodes, args.id, failure).await);
+        let seen = match (nodes.group(args.id).await, nodes.addresses.keys().next()) {
+            // The owner of a node that is to join must send the others its key.
+            (Err(failure), Some(node)) if args.own && args.verb.is_none() => {
+                let own = nodes.approvals(*node, args.id).await.map_err(|_| failure)?;
+                return output.value(&own, |it| {
+                    format!(
+                        "node {node} is no member; it joins with `--member-key {node}={}`",
+                        it.key
+                    )
+                });
             }
-            seen => seen?,
+            (seen, _) => seen?,
         };
-        if seen.is_raft() {
-            return raft(args, &nodes, &seen).await.map(|seen| (seen.clone(), seen.progress()));
-        }
-        let seen = pbft(args, &nodes, &seen).await?;
+        let seen = if seen.is_raft() {
+            raft(args, &nodes, &seen).await?
+        } else {
+            pbft(args, &nodes, &seen).await?
+        };
         let mut text = seen.progress();
-        if args.verb.is_none() || nodes.are_own {
-            text = format!(
-                "{text}\n{}",
-                approvals::describe(&nodes.approvals(seen.node, args.id).await?)
-            );
+        if !seen.is_raft() && (args.verb.is_none() || nodes.are_own) {
+            let keys = approvals::describe(&nodes.approvals(seen.node, args.id).await?);
+            text = format!("{text}\n{keys}");
         }
-        Ok((seen, text))
-    })?;
-    output.value(&seen.status, |_| text.clone())
-}
-
-/// The owner of a node that is to join must tell the others its key.
-async fn with_own_key(nodes: &Nodes, id: i32, failure: Failure) -> Failure {
-    let Some(&node) = nodes.addresses.keys().next() else { return failure };
-    let Ok(own) = nodes.approvals(node, id).await else { return failure };
-    let hint = format!("it would join a pbft group with `--member-key {node}={}`", own.key);
-    Failure::unavailable(format!("node {node} does not have group {id}"), hint)
+        output.value(&seen.status, |_| text.clone())
+    })
 }
 
 async fn raft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> {

@@ -233,9 +233,13 @@ async fn set_address(
             format!("if node {node} is a member of a group there, undo this with `node address`");
         output.warn_of_silent(&silent, &consequence);
     }
+    let again = addr.map_or(format!("forget {node}"), |addr| format!("address {node} {addr}"));
     output.warn_of_silent(
         &in_pbft_groups(&nodes, silent),
-        "members of pbft groups do not learn this from others: repeat the command when they run",
+        &format!(
+            "members of pbft groups do not learn this from others: if they run again, run \
+             `roadstead node {again}`"
+        ),
     );
     output.value(&body, |body| match &body.addr {
         Some(addr) => format!("node {node} is at {addr}"),

@@ -95,6 +95,13 @@ impl Kv {
                 self.leases.set_lender(id, lender, state);
                 Ok(done(()))
             }
+            Ok(NodeRequest::ReturnLeases(leases)) => {
+                let ends = |(id, at): &&(i64, u64)| {
+                    self.leases.is_borrowed(*id) && self.leases.expires(*id, *at)
+                };
+                let over = Vec::from_iter(leases.iter().filter(ends).map(|(id, _)| *id));
+                self.end_leases(&over, state).map(done)
+            }
             Ok(NodeRequest::Restored(opening)) => self.restored(opening, state).map(done),
             Ok(NodeRequest::Publish { node, published }) => {
                 members::publish(node, &published, state);

@@ -99,7 +99,10 @@ impl StateMachine for Kv {
     }
 
     fn makes_room(&self) -> Predicate {
-        |command| codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
+        |command| {
+            codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
+                || matches!(NodeRequest::decode(command), Some(Ok(NodeRequest::ReturnLeases(_))))
+        }
     }
 
     fn is_renewal(&self) -> Predicate {

@@ -93,6 +93,7 @@ impl Kv {
             NodeRequest::Size => done(self.index.bytes()),
             NodeRequest::ReplaceUsers { .. }
             | NodeRequest::BorrowLease { .. }
+            | NodeRequest::ReturnLeases(_)
             | NodeRequest::Restored(_)
             | NodeRequest::Publish { .. } => {
                 return Err(KvError::QueryWrites.into());

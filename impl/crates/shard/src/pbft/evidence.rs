@@ -12,7 +12,7 @@ use roadstead_spec::{
     pbft::{ChainDigest, Hard, Paper, Rules, epoch},
     wire::body::{PbftBody, Proposal},
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 const PROPOSALS_MAX: usize = 128;
 
@@ -39,7 +39,7 @@ impl Evidence {
         &self,
         ctx: &mut Context,
         core: &Core,
-        log: &mut Log,
+        (log, membership): (&mut Log, &Membership),
         one: Proposal,
         other: Option<&Proposal>,
     ) {
@@ -49,7 +49,12 @@ impl Evidence {
             core.signer.has_signed(by, &Statement::of(&it.message()), &it.signature)
         };
         if let Some(&other) = other.into_iter().chain(&self.0).find(|it| conflict(&one, it))
-            && log.record.evidence.iter().all(|[it, _]| !core.counts(it.view) || proposer(it) != by)
+            && log
+                .record
+                .evidence
+                .iter()
+                .filter_map(|it| equivocation(core, membership, it))
+                .all(|it| it.member != by.0)
             && core.counts(one.view)
             && [one, other].iter().all(is_signed)
         {
@@ -87,9 +92,7 @@ pub(super) fn equivocation(
     })
 }
 
-/// Keeps one piece of evidence against each of the present members.
+/// Drops the evidence against keys that have no seat any more.
 pub(super) fn prune(core: &Core, of: &Membership, log: &mut Log) {
-    let mut accused = BTreeSet::new();
-    let is_first = |it: &_| equivocation(core, of, it).is_some_and(|it| accused.insert(it.member));
-    log.record.evidence.retain(is_first);
+    log.record.evidence.retain(|it| equivocation(core, of, it).is_some());
 }

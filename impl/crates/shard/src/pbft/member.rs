@@ -414,7 +414,11 @@ impl Replica {
     /// Why a node that does not vote refuses a request. A member that is only behind queues it.
     fn without_vote(&self, request: &Request) -> Option<Rejection> {
         match request.operation {
-            _ if self.core.votes() => None,
+            _ if self.core.has_seat()
+                && self.apply.given.next() >= self.core.epoch().base.index =>
+            {
+                None
+            }
             _ if self.is_removed() && !matches!(request.reply, ReplyTo::Peer { .. }) => {
                 Some(Rejection::NoSuchGroup)
             }

@@ -106,7 +106,13 @@ impl Replica {
                 self.state_receiver.stage(ctx, core, transfer, chunk);
             }
             PbftBody::Proposals(one, other) => {
-                self.evidence.on_proposals(ctx, core, &mut self.log, one, other.as_deref());
+                self.evidence.on_proposals(
+                    ctx,
+                    core,
+                    (&mut self.log, &self.membership),
+                    one,
+                    other.as_deref(),
+                );
             }
             PbftBody::Standing(standing) => self.on_standing(ctx, from, standing),
             PbftBody::Fetch(fetch) => self.fetch_server.on_fetch(ctx, core, &self.log, from, fetch),

@@ -54,7 +54,7 @@ pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry])
         for command in commands.iter().map(command) {
             if is_executed && !time::is_plausible(duty, (timed.seconds_ahead)(command)) {
                 let (group, member) = (core.group, header.by);
-                tracing::warn!(%group, %member, "the member's time is ahead, and is refused; check both clocks");
+                tracing::warn!(%group, %member, "a time is too far ahead; check both clocks");
                 return false;
             }
             for expiry in (timed.expiries)(command) {

@@ -230,6 +230,16 @@ fn a_primary_that_leaves_a_change_out_is_replaced() {
 }
 
 #[test]
+fn no_write_waits_for_a_first_primary_that_is_down() {
+    let mut group = with_newcomer(Limits::default());
+    group.disconnect(NodeId(1));
+    group.approve(&[2, 3, 4], &NEXT);
+    group.within(6_000, |it| it.are_in(1, &[2]));
+    let write = group.write(NodeId(2), "x");
+    assert_eq!(group.count(write, 300), 1);
+}
+
+#[test]
 fn a_removed_member_that_goes_on_sending_is_not_heard() {
     let (mut group, stay) = (with_newcomer(Limits::default()), [2, 3, 4, 5]);
     group.lose(|sent| sent.to == NodeId(1));

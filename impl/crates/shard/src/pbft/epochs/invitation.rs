@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 const LISTED_MIN: usize = 3;
 
 const FORGED: &str = "the invitation is not what a quorum has signed for this node";
-const UNKNOWN: &str = "fewer than three of the keys that have signed the invitation are known here; \
+const UNKNOWN: &str = "fewer than three of the keys that have signed it are known here; \
     give each member a [[peer]] with the `key` that `roadstead group members` shows, and restart";
 
 /// Why an invitation to this group is not believed, if it is not.

@@ -20,7 +20,7 @@ use ballots::Ballots;
 use roadstead_spec::{
     Index, NodeId,
     pbft::{
-        Paper,
+        Event, Paper,
         epoch::{self, Roster, Rules, Stage},
     },
     raft::HardState,
@@ -260,7 +260,8 @@ impl Replica {
         self.timer = super::view_change_timer::ViewChangeTimer::new(ctx.now);
         self.report_members(ctx);
         let members = operator::list(self.core.params.members().iter());
-        tracing::info!(group = %self.core.group, epoch = number, %members, "the members have changed");
+        let group = self.core.group;
+        tracing::info!(%group, epoch = number, %members, "the members have changed");
         if self.core.leads() {
             ctx.changed_members.insert(self.core.group, members);
         }
@@ -268,6 +269,10 @@ impl Replica {
             self.clients.abandon_bundles(ctx, "this node was removed; the write may be committed");
         }
         self.multicast_standing(ctx);
+        // The first primary is chosen by its id, and may be the member that is down.
+        if self.core.votes() && !self.core.leads() && !ctx.links.contains(&self.core.primary()) {
+            self.step(ctx, Event::Impatient, &NO_PAYLOAD);
+        }
         self.check_removed(ctx);
     }
 }

@@ -45,7 +45,8 @@ pub enum NotApproved {
     NoAddress(NodeId),
     /// Nobody has named the node's key.
     #[error(
-        "the key of node {0} is not known; start that node with a `key`, or name it with `--member-key {0}=ed25519:…`"
+        "the key of node {0} is not known; start that node with a `key`, or name it with \
+         `--member-key {0}=ed25519:…`"
     )]
     NoKey(NodeId),
     /// A key is malformed.
