@@ -135,3 +135,24 @@ async fn no_change_fails_on_its_own_effect_or_on_that_of_the_one_before() {
     }
     cluster.shutdown().await;
 }
+
+#[tokio::test]
+async fn calls_for_a_pbft_group_name_the_approvals_and_change_nothing() {
+    let cluster = Cluster::of(Protocol::Pbft).await;
+    let mut members = Members::new(cluster.channel(cluster.follower(1).await).await);
+    let add = pb::MemberAddRequest {
+        peer_ur_ls: vec![format!("http://{}", free_address())],
+        is_learner: false,
+    };
+    let refusals = [
+        members.member_add(add).await.unwrap_err(),
+        members.member_remove(pb::MemberRemoveRequest { id: 4 }).await.unwrap_err(),
+    ];
+    for refusal in refusals {
+        assert!(
+            refusal.message().contains("approval of 3 of its members (1, 2, 3, 4)"),
+            "{refusal}"
+        );
+    }
+    assert_eq!(ids(&mut members).await, [1, 2, 3, 4]);
+}
