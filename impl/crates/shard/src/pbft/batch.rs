@@ -10,6 +10,7 @@
 
 use super::signer::{Signer, Statement};
 use bytes::Bytes;
+use ring::digest::{Context, SHA256};
 use roadstead_spec::{
     NodeId, Term,
     pbft::{ChainDigest, Position, View},
@@ -19,7 +20,6 @@ use roadstead_spec::{
     },
 };
 use roadstead_store::{EntryKind, entry::Entry};
-use sha2::{Digest, Sha256};
 
 /// Entries of a batch at most.
 pub(super) const BATCH_ENTRIES_MAX: usize = 4_096;
@@ -51,13 +51,13 @@ pub(super) fn bytes_of(entries: &[Entry]) -> usize {
 }
 
 fn digest_of(commands: &[Entry]) -> [u8; 32] {
-    let mut hash = Sha256::new();
+    let mut hash = Context::new(&SHA256);
     for command in commands {
-        hash.update([command.kind as u8]);
-        hash.update((command.payload.len() as u64).to_le_bytes());
+        hash.update(&[command.kind as u8]);
+        hash.update(&(command.payload.len() as u64).to_le_bytes());
         hash.update(&command.payload);
     }
-    hash.finalize().into()
+    hash.finish().as_ref().try_into().unwrap_or_default()
 }
 
 /// Signs commands of this node's clients. They have no view yet: the primary gives it to them.
