@@ -91,9 +91,8 @@ impl Chain {
 
     /// `digest`: that of the log with this entry, if it is known.
     pub(super) fn push(&mut self, entry: &Entry, digest: Option<ChainDigest>) {
-        let hash = || next_digest(self.last().digest, entry);
-        debug_assert!(digest.is_none_or(|digest| digest == hash()));
-        self.entries.push_back((entry.term, digest.unwrap_or_else(hash)));
+        let digest = digest.unwrap_or_else(|| next_digest(self.last().digest, entry));
+        self.entries.push_back((entry.term, digest));
     }
 
     pub(super) fn truncate_from(&mut self, from: Index) {

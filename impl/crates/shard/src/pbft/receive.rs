@@ -52,7 +52,8 @@ impl Replica {
             body,
             PbftBody::Fetch(_) | PbftBody::State(StateTransfer::Wanted | StateTransfer::Ask { .. })
         );
-        if !core.params.members().contains(from) && !(asks && core.learners.contains(&from)) {
+        let is_learner = asks && core.learners.contains(&from);
+        if !core.params.members().contains(from) && !is_learner {
             ctx.counters.malformed += 1;
             return Ok(());
         }
