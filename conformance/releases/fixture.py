@@ -149,6 +149,7 @@ class FullFixture(Fixture):
     """What releases since 0.2 can store besides."""
 
     token = ""
+    turn_of_users = 1
 
     def etcd(self, path: str, body: object) -> Any:
         return self.cluster.http(1, f"/v3/{path}", body, self.token)
@@ -200,10 +201,10 @@ class FullFixture(Fixture):
         self.etcd("auth/role/add", {"name": user["name"]})
         self.etcd("auth/user/add", user)
         self.etcd("auth/user/grant", {"user": user["name"], "role": user["name"]})
-        if turn == 1:
+        if turn == self.turn_of_users:
             self.etcd("auth/enable", {})
             self.token = self.etcd("auth/authenticate", ROOT_USER)["token"]
-        else:
+        if user == ANN:
             shared = {"permType": "READ", "key": b64("/shared/"), "range_end": b64("/shared0")}
             self.etcd("auth/role/grant", {"name": "ann", "perm": shared})
 
@@ -263,12 +264,39 @@ class FullFixture(Fixture):
         }
 
 
+class EpochFixture(FullFixture):
+    """What releases since 0.3 can store besides: PBFT groups whose members have changed."""
+
+    # Once users are on, only root may operate the cluster.
+    turn_of_users = 2
+
+    def change_members(self) -> None:
+        """Node 4 comes back on an old copy of its folder, and so with a derived key."""
+        cluster = self.cluster
+        data, copy = cluster.home(4) / "data", cluster.home(4) / "copy"
+        cluster.kill(4)
+        subprocess.run(["cp", "-a", "--sparse=always", data, copy], check=True)
+        cluster.start(4)
+        self.run("kv", "put", "after", "the copy", "--group", PBFT, "--timeout", 20)
+        cluster.settle()
+        cluster.kill(4)
+        shutil.rmtree(data)
+        copy.rename(data)
+        cluster.start(4)
+        until("the new key", lambda: "votes with" in self.run("node", "rekey", 4))
+        super().change_members()
+
+    def record(self) -> None:
+        super().record()
+        self.ask("group", "members", PBFT, only=("members", "configuration"))
+
+
 def main(release: str, binary: Path) -> None:
     is_first = release == "0.1.0"
     with tempfile.TemporaryDirectory() as name:
         with Cluster(binary, Path(name), 3 if is_first else 4) as cluster:
             cluster.configure(TABLES if is_first else TABLES + ROUTES, keys=not is_first)
-            (Fixture if is_first else FullFixture)(cluster).make()
+            {"0.1.0": Fixture, "0.2.0": FullFixture}.get(release, EpochFixture)(cluster).make()
         for node in cluster.addresses:
             (cluster.home(node) / "log").unlink()
             text = (cluster.home(node) / "node.toml").read_text()

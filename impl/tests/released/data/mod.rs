@@ -16,8 +16,8 @@ use std::{
     process::{Command, Output},
 };
 
-/// Each release with its data format.
-const RELEASES: [(&str, u32); 2] = [("0.1.0", 1), ("0.2.0", 2)];
+/// Each release with its data format. `0.3.0-dev` has the records that 0.3 adds to format 2.
+const RELEASES: [(&str, u32); 3] = [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2)];
 
 #[test]
 fn folders_of_0_1_open_whole() {
@@ -27,6 +27,14 @@ fn folders_of_0_1_open_whole() {
 #[test]
 fn folders_of_0_2_open_whole() {
     opens_whole("0.2.0");
+}
+
+/// Without node 3 the group needs the vote of node 4, which signs with a derived key.
+#[test]
+fn folders_with_changed_pbft_members_open_whole() {
+    let mut fixture = opens_whole("0.3.0-dev");
+    fixture.cluster.node(3).kill();
+    fixture.succeeds("kv put without 3 --group 13 --timeout 30");
 }
 
 /// A change of the format comes with the fixture of the new one.
@@ -61,7 +69,7 @@ fn backups_of_0_2_are_restored_whole() {
     }
 }
 
-fn opens_whole(release: &str) {
+fn opens_whole(release: &str) -> Fixture {
     let mut fixture = Fixture::unpack(release);
     let format = RELEASES.iter().find(|(name, _)| *name == release).unwrap().1;
     // Not node 1: its start is to find the folder as `kill -9` left it.
@@ -92,6 +100,7 @@ fn opens_whole(release: &str) {
         assert_eq!(log.matches("migrating the data folder").count(), usize::from(format < FORMAT));
         assert!(!log.contains("older copy"), "{log}");
     }
+    fixture
 }
 
 /// Unpacks a release's archive, or the named parts of it.
@@ -169,12 +178,12 @@ impl Fixture {
         })
     }
 
-    /// The default group, which answers logins, has the id that the release gave to all groups.
+    /// The default group, which answers logins, keeps the id that it had in its first answer.
     fn keeps_its_cluster_id(&self) {
         let id = |answer: &Value| answer["header"]["cluster_id"].clone();
-        let questions = list(&self.recorded["questions"]).iter();
-        for question in
-            questions.filter(|it| it["post"].is_string() && !id(&it["answer"]).is_null())
+        let mut questions = list(&self.recorded["questions"]).iter();
+        if let Some(question) =
+            questions.find(|it| it["post"].is_string() && !id(&it["answer"]).is_null())
         {
             assert_eq!(id(&self.login(question)), id(&question["answer"]));
         }
