@@ -18,7 +18,7 @@ use roadstead_spec::{
         body::{Address, Founding, Invitation},
     },
 };
-use roadstead_store::{NewGroup, Protocol};
+use roadstead_store::{GroupRecord, NewGroup, Protocol};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
@@ -74,12 +74,8 @@ impl EventLoop {
         if let Some(here) = self.parts.registry.group(group) {
             if here.incarnation != incarnation && self.parts.shard.is_superseded(group) {
                 self.remove(group, oneshot::channel().0);
-            } else if here.incarnation != incarnation {
-                tracing::warn!(
-                    %group,
-                    "this node is invited, and has another group with this id; `roadstead group \
-                     remove ID --only-on NODE` deletes that"
-                );
+            } else {
+                warn_if_in_the_way(here, incarnation, invitation.generation);
             }
         } else if let Err(error) = self.join(group, incarnation, invitation) {
             tracing::warn!(%error, "this node is invited, and cannot join");
@@ -115,9 +111,9 @@ impl EventLoop {
 
     /// A quorum of a PBFT group says that this node is a member, or is to become one.
     pub(super) fn join_epoch(&mut self, joining: Joining) {
-        let &Founding { group, incarnation, ref service, .. } = joining.founding();
-        if self.parts.registry.group(group).is_some_and(|it| it.incarnation == incarnation) {
-            return;
+        let &Founding { group, generation, incarnation, ref service, .. } = joining.founding();
+        if let Some(here) = self.parts.registry.group(group) {
+            return warn_if_in_the_way(here, incarnation, generation);
         }
         let planned = self.check_room(group, service).and_then(|()| {
             joining
@@ -270,5 +266,16 @@ impl EventLoop {
             }
         }
         parts.shard.share_addresses(addresses);
+    }
+}
+
+/// Whoever invites to an older generation has missed its removal, and the group here is the good one.
+fn warn_if_in_the_way(here: &GroupRecord, invited: Incarnation, generation: u64) {
+    if here.incarnation != invited && here.generation <= generation {
+        tracing::warn!(
+            group = %here.group,
+            "this node is invited, and has another group with this id; if `roadstead status` shows \
+             that this is the old one, `roadstead group remove ID --only-on NODE` deletes it"
+        );
     }
 }

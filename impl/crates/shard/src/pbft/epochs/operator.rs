@@ -182,8 +182,12 @@ impl Replica {
                 [members, next].into_iter().flat_map(|it| nodes(it, |seat| !has_ended(seat)));
             format!("is in the log, and not yet signed by {}", list(BTreeSet::from_iter(silent)))
         } else if missing > 0 {
-            let others = list(nodes(members, |it| !approves(it) && !is_rekeyed(it)));
-            format!("waits for the approval of {missing} of the nodes {others}")
+            match nodes(members, |it| !approves(it) && !is_rekeyed(it)) {
+                all if all.len() == missing => {
+                    format!("waits for the approval of node {}", list(all))
+                }
+                some => format!("waits for the approval of {missing} of the nodes {}", list(some)),
+            }
         } else if released || late.is_empty() {
             "is being committed".to_owned()
         } else {
@@ -230,7 +234,8 @@ impl Replica {
             }
             _ if self.core.is_member() => format!(
                 "this node has lost data or has a new key, and has no vote until the others \
-                 approve its key; run `roadstead node rekey {}`",
+                 approve its key; run `roadstead node rekey {0}`, or among different owners \
+                 `roadstead group members ID rekey {0} --own`",
                 own.node
             ),
             Some(_) => {
