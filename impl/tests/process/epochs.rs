@@ -1,6 +1,7 @@
 //! PBFT groups change their members and keys, by the commands that operators use.
 
 use crate::{
+    admin,
     cluster::{Cluster, roadstead, until},
     writers::Load,
 };
@@ -93,6 +94,8 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
     let said = on(1, &format!("replace 4 5 --own {key}"));
     assert!(said.contains("waits for the approval of 2 of the nodes 2, 3, 4"), "{said}");
     let code = &said.split_once("\nchange ").unwrap().1[..32];
+    let shown: serde_json::Value = serde_json::from_str(&on(1, "--own --json")).unwrap();
+    assert_eq!(shown["approvals"]["changes"][0]["code"], code);
     on(4, &format!("replace 1 5 --own {key}"));
     for node in [2, 3] {
         until("both changes", || {
@@ -104,6 +107,11 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
     until("the change", || {
         on(5, "--own").starts_with("group 1: 1, 2, 3, 5\nepoch 1\n").then_some(())
     });
+    until("node 1 to forget node 4", || {
+        let forget = ["node", "forget", "4", "--own", "--endpoints", cluster.endpoint(1)];
+        roadstead(&forget).status.success().then_some(())
+    });
+    assert!(cluster.node(1).peer(4).is_none() && cluster.node(2).peer(4).is_some());
     load.acknowledged(10);
     load.stop();
     load.check_all();
@@ -131,4 +139,64 @@ fn placement_moves_members_only_to_nodes_with_keys() {
     load.acknowledged(10);
     load.stop();
     load.check_all();
+}
+
+#[test]
+fn a_group_that_some_founder_would_refuse_is_added_on_none() {
+    let mut cluster = Cluster::pbft(&[1], "").start_steady();
+    grow(&mut cluster);
+    cluster.wait_until_connected();
+    let file = cluster.node(1).folder.join("all.backup").display().to_string();
+    cluster.does("kv put a b");
+    cluster.does(&format!("backup save {file}"));
+    let restore = format!("backup restore {file} --group 1 --to 2");
+    let lacking = "key of node 5 is missing or different on node 1, 2, 3";
+    cluster.refuses("group add 2 --members 1,2,3,5", lacking);
+    cluster.refuses("group add 2 --replicas 5", lacking);
+    cluster.refuses(&format!("{restore} --members 1,2,3,5"), lacking);
+    cluster.node(5).kill();
+    let on_raft = format!("{restore} --members 1,2,5 --consensus-protocol raft");
+    cluster.refuses(&on_raft, "node 5 does not answer");
+    cluster.does(&restore);
+    assert_eq!(cluster.does("kv get a --group 2 --value-only"), "b\n");
+
+    cluster.node(4).kill();
+    new_key(&mut cluster);
+    cluster.node(4).start();
+    cluster.node(4).wait_until_up();
+    cluster.refuses("group add 3 --members 1,2,3,4", "key of node 4 is missing or different");
+}
+
+#[test]
+fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
+    let mut cluster = Cluster::pbft(&[1], "").start_steady();
+    grow(&mut cluster);
+    cluster.wait_until_connected();
+    for (id, protocol) in [(2, "pbft"), (3, "raft")] {
+        let add = format!("group add {id} --members 1,2,3,4 --consensus-protocol {protocol}");
+        let path = format!("/v1/groups/{id}");
+        let leave = |cluster: &Cluster| {
+            cluster.does(&format!("kv put a b --group {id}"));
+            cluster.does(&format!("group members {id} replace 4 5 --wait"));
+            until("node 4 to leave", || {
+                admin::get(cluster.endpoint(4), &path).is_err().then_some(())
+            });
+        };
+        cluster.does(&add);
+        leave(&cluster);
+        assert!(cluster.does(&format!("group remove {id} --yes")).contains("node 4: removed"));
+        cluster.does(&format!("{add} --generation 2"));
+        leave(&cluster);
+
+        // As if node 4 had not answered the command.
+        for node in [1, 2, 3, 5] {
+            cluster.does(&format!("group remove {id} --only-on {node} --even-healthy --yes"));
+        }
+        let advice = format!("group remove {id} --only-on 4 --yes");
+        let again = format!("{add} --generation 3 --endpoints {}", cluster.endpoint(1));
+        let refused = roadstead(&Vec::from_iter(again.split(' ')));
+        assert!(String::from_utf8_lossy(&refused.stdout).contains(&advice), "{refused:?}");
+        cluster.does(&advice);
+        cluster.does(&format!("{add} --generation 3"));
+    }
 }

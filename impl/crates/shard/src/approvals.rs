@@ -63,6 +63,7 @@ impl Shard {
         let key = own_key(keys, has_lost_data.then_some(self.ctx.salt)).public();
         let mut approvals = Approvals::default();
         (approvals.node, approvals.key) = (node.0, key.to_string());
+        approvals.configured = keys.nodes.iter().map(|(it, key)| (it.0, key.to_string())).collect();
         Ok(approvals)
     }
 

@@ -21,6 +21,10 @@ pub struct Approvals {
     pub stored: bool,
     /// The changes that somebody has approved.
     pub changes: Vec<PendingChange>,
+    /// The keys in its configuration, with which it would found the group. Empty if it has the
+    /// group.
+    #[serde(default)]
+    pub configured: BTreeMap<u32, String>,
 }
 
 /// A change of a PBFT group's members that is not over.

@@ -170,6 +170,9 @@ impl<'a> Loader<'a> {
             .iter()
             .map(|part| self.target(part, new, &client))
             .collect::<Result<Vec<_>, _>>()?;
+        for target in &targets {
+            self.check_founders(target).await?;
+        }
         let time = self.writer.endpoints.timeout * TIMEOUTS_PER_STEP;
         let mut reached = vec![Progress::NotBegun; targets.len()];
         let loading = async {
@@ -209,6 +212,22 @@ impl<'a> Loader<'a> {
         let restored =
             |(at, part): (usize, &Part)| Restored { group: part.group, items: plan.items(at) };
         Ok(Ok(plan.parts().iter().enumerate().map(restored).collect()))
+    }
+
+    /// A group that only some of its founders have added cannot get other members.
+    async fn check_founders(&self, target: &Remote) -> Result<(), Failure> {
+        let Some(spec) = &target.to_add else { return Ok(()) };
+        for (node, address) in &target.members {
+            if self.inventory.silent.contains(node)
+                && self.admin.get::<serde::de::IgnoredAny>(address, "/v1/status").await.is_err()
+            {
+                return Err(Failure::unavailable(
+                    format!("group {}: node {node} does not answer, so nothing was added", spec.id),
+                    "start it, or name other --members",
+                ));
+            }
+        }
+        group::check_keys(&self.admin, &target.members, spec).await
     }
 
     /// It may have had an option that this one lacks by a slip, such as `--bump-revision`.
@@ -351,8 +370,7 @@ impl Remote {
             group::add(&self.admin, &self.members, spec).await.into_iter().find(|it| !it.done);
         failed.map_or(Ok(()), |it| {
             Err(Fault::Final(format!(
-                "group {} is not added on all members: {}; repeat the command when all run, or \
-                 name others with --members",
+                "group {} is not added on all members: {}; repeat the command when all run",
                 spec.id, it.message
             )))
         })

@@ -1,6 +1,7 @@
 //! `roadstead group add`.
 
 use super::{
+    check_keys,
     ids::Ids,
     outcome::{Outcome, finish},
     place,
@@ -95,6 +96,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
         let members = pick(&nodes, &spec.members)?;
         let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
+        check_keys(&admin, &members, &spec).await?;
         // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
         let is_new = (is_nowhere || !is_raft(&spec)) && is_new(&admin, &members, spec.id).await;
         Ok(add(&admin, &members, &GroupSpec { is_new, ..spec.clone() }).await)
@@ -119,6 +121,13 @@ pub(crate) async fn add(
             Ok(_) => Outcome::done(node, "added"),
             Err(error) if is_there(admin, endpoint, spec, &error).await => {
                 Outcome::done(node, "was there already")
+            }
+            Err(error) if has_left(admin, endpoint, spec.id, &error).await => {
+                Outcome::failed(node, &error).saying(format!(
+                    "node {node} keeps the copy of a group {id} that it has left; `roadstead group \
+                     remove {id} --only-on {node} --yes` deletes that",
+                    id = spec.id
+                ))
             }
             Err(error) => Outcome::failed(node, &error),
         });
@@ -180,8 +189,7 @@ async fn refuse_if_elsewhere(
 /// the others for, whatever its folder has forgotten.
 async fn is_new(admin: &Admin, members: &[(u32, HostPort)], id: i64) -> bool {
     for (_, endpoint) in members {
-        let answer = admin.get::<GroupStatus>(endpoint, &format!("/v1/groups/{id}")).await;
-        if answer.err().and_then(|error| error.code()) != Some(ErrorCode::NoSuchGroup) {
+        if !lacks(admin, endpoint, id).await {
             return false;
         }
     }
@@ -214,6 +222,17 @@ async fn is_there(
     }
     let path = format!("/v1/groups/{}", spec.id);
     admin.get::<GroupStatus>(endpoint, &path).await.is_ok_and(|group| same(&group, spec))
+}
+
+/// Whether the id is taken by the copy of a former member, which a node does not show.
+async fn has_left(admin: &Admin, endpoint: &HostPort, id: i64, error: &AdminError) -> bool {
+    error.code() == Some(ErrorCode::AlreadyRegistered) && lacks(admin, endpoint, id).await
+}
+
+/// Whether a node says that it does not have a group.
+pub(super) async fn lacks(admin: &Admin, endpoint: &HostPort, id: i64) -> bool {
+    let answer = admin.get::<GroupStatus>(endpoint, &format!("/v1/groups/{id}")).await;
+    answer.err().and_then(|error| error.code()) == Some(ErrorCode::NoSuchGroup)
 }
 
 pub(crate) fn same(group: &GroupStatus, spec: &GroupSpec) -> bool {

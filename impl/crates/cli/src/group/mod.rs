@@ -5,6 +5,7 @@
 //! where, and may be repeated.
 
 mod add;
+mod founders;
 mod ids;
 mod list;
 mod outcome;
@@ -12,6 +13,7 @@ mod place;
 mod remove;
 
 pub(crate) use add::{add, refuse, same};
+pub(crate) use founders::check_keys;
 
 use super::{
     admin::Admin,

@@ -39,6 +39,10 @@ impl Outcome {
     }
 
     /// The first refusal among a group's outcomes, for a command that has many groups.
+    pub(super) fn saying(self, message: String) -> Self {
+        Self { message, ..self }
+    }
+
     pub(super) fn all_done(id: i64, outcomes: &[Self]) -> Result<(), Failure> {
         let Some(Self { message, code, .. }) = outcomes.iter().find(|it| !it.done) else {
             return Ok(());

@@ -1,6 +1,6 @@
 //! `roadstead group add` for a range of groups, or with members that the planner chooses.
 
-use super::{add, ids::Ids, outcome::Outcome};
+use super::{add, check_keys, ids::Ids, outcome::Outcome};
 use crate::{
     endpoints::Writer,
     failure::Failure,
@@ -10,6 +10,7 @@ use crate::{
 };
 use roadstead_base::api_types::GroupSpec;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// Groups that are added at a time. Their records share the nodes' syncs.
 const ADDED_MAX: usize = 64;
@@ -50,6 +51,12 @@ pub(super) async fn run(
             format!("no answer from node {}, where group {} may be", list(&unheard), spec.id);
         let hint = "nothing was added; bring that back, or name --members if the id is surely free";
         return Err(Failure::unavailable(error, hint));
+    }
+    let mut checked = BTreeSet::new();
+    for (spec, lacking) in &plan {
+        if checked.insert((spec.members.clone(), lacking.clone())) {
+            check_keys(&nodes.admin, &pick(&nodes.addresses, lacking)?, spec).await?;
+        }
     }
     let work = async |(spec, lacking): (GroupSpec, Vec<u32>)| {
         let outcomes = add(&nodes.admin, &pick(&nodes.addresses, &lacking)?, &spec).await;

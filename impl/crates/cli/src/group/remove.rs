@@ -1,6 +1,7 @@
 //! `roadstead group remove`.
 
 use super::{
+    add::lacks,
     ids::Ids,
     outcome::{Outcome, finish},
 };
@@ -107,7 +108,15 @@ async fn remove(
     id: i64,
 ) -> Result<Vec<Outcome>, Failure> {
     let path = format!("/v1/groups/{id}");
-    let (group, members) = to_delete(admin, args, nodes, id, &path).await?;
+    // A node does not show the copy that it keeps as a former member.
+    if let Some(node) = args.only_on.filter(|_| args.yes)
+        && let Some(endpoint) = nodes.get(&node)
+        && lacks(admin, endpoint, id).await
+    {
+        admin.delete::<GroupChanged>(endpoint, &path).await?;
+        return Ok(vec![Outcome::done(node, "removed")]);
+    }
+    let Holders { group, members, others } = to_delete(admin, args, nodes, id, &path).await?;
     if !args.yes {
         return Err(Failure::Usage(format!(
             "this deletes group {id} with {} log entries and all its data on nodes {}; add --yes \
@@ -130,17 +139,31 @@ async fn remove(
             Err(error) => Outcome::failed(node, &error),
         });
     }
+    if outcomes.iter().all(|it| it.done) {
+        for (node, endpoint) in pick(nodes, &others)? {
+            if admin.delete::<GroupChanged>(&endpoint, &path).await.is_ok() {
+                outcomes.push(Outcome::done(node, "removed"));
+            }
+        }
+    }
     Ok(outcomes)
 }
 
-/// The group, and the nodes that are to delete it.
+/// A group, and the nodes that are to delete it.
+struct Holders {
+    group: GroupStatus,
+    members: Vec<u32>,
+    /// They answer, and may be former members that still keep a copy.
+    others: Vec<u32>,
+}
+
 async fn to_delete(
     admin: &Admin,
     args: &Args,
     nodes: &BTreeMap<u32, HostPort>,
     id: i64,
     path: &str,
-) -> Result<(GroupStatus, Vec<u32>), Failure> {
+) -> Result<Holders, Failure> {
     let Some(node) = args.only_on else {
         // The endpoint may be behind or have removed the group already, and a removed member may
         // not know that it is one.
@@ -157,7 +180,9 @@ async fn to_delete(
             }
         };
         let members = BTreeSet::from_iter(copies.into_keys().chain(group.everybody()));
-        return Ok((group, Vec::from_iter(members)));
+        let others = nodes.keys().filter(|it| !members.contains(it) && !silent.contains(it));
+        let others = others.copied().collect();
+        return Ok(Holders { group, members: Vec::from_iter(members), others });
     };
     let (_, endpoint) = pick(nodes, &[node])?.remove(0);
     let group: GroupStatus = admin.get(&endpoint, path).await?;
@@ -167,7 +192,7 @@ async fn to_delete(
              it out"
         )));
     }
-    Ok((group, vec![node]))
+    Ok(Holders { group, members: vec![node], others: Vec::new() })
 }
 
 /// Whoever wants to repair one member must not delete the others' copies.

@@ -4,10 +4,11 @@ use super::{Nodes, Seen, approvals};
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
 use clap::{Args as ClapArgs, ValueEnum};
 use roadstead_base::{
-    api_types::{Approval, MembersChange},
+    api_types::{Approval, Approvals, GroupStatus, MembersChange},
     keys::PublicKey,
 };
 use roadstead_command::terminal::report;
+use serde::Serialize;
 
 const AFTER_HELP: &str = "\
 Clients go on writing. A new member gets the data first, and its vote when it has caught up. The \
@@ -85,6 +86,15 @@ fn member_key(text: &str) -> Result<(u32, String), String> {
     Ok((node, key.to_string()))
 }
 
+/// What `--json` prints.
+#[derive(Serialize)]
+struct Shown<'a> {
+    #[serde(flatten)]
+    status: &'a GroupStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approvals: Option<Approvals>,
+}
+
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let approves = args.verb == Some(Verb::Approve);
     let takes_keys = matches!(args.verb, Some(Verb::Add | Verb::Replace | Verb::Rekey));
@@ -96,11 +106,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         return Err(Failure::Usage("--member-key goes with add, replace or rekey".into()));
     }
     block_on(async {
-        let nodes = if args.own || approves {
-            Nodes::own(&args.writer).await?
-        } else {
-            Nodes::find(&args.writer).await?
-        };
+        let nodes = Nodes::of(&args.writer, args.own || approves).await?;
         let seen = match (nodes.group(args.id).await, nodes.addresses.keys().next()) {
             // The owner of a node that is to join must send the others its key.
             (Err(failure), Some(node)) if args.own && args.verb.is_none() => {
@@ -119,12 +125,14 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         } else {
             pbft(args, &nodes, &seen).await?
         };
-        let mut text = seen.progress();
+        let mut shown = Shown { status: &seen.status, approvals: None };
         if !seen.is_raft() && (args.verb.is_none() || nodes.are_own) {
-            let keys = approvals::describe(&nodes.approvals(seen.node, args.id).await?);
-            text = format!("{text}\n{keys}");
+            shown.approvals = Some(nodes.approvals(seen.node, args.id).await?);
         }
-        output.value(&seen.status, |_| text.clone())
+        output.value(&shown, |it| match &it.approvals {
+            Some(said) => format!("{}\n{}", seen.progress(), approvals::describe(said)),
+            None => seen.progress(),
+        })
     })
 }
 

@@ -140,7 +140,12 @@ impl Nodes {
         Ok(Self { admin, addresses, groups, silent: Vec::new(), are_own: true })
     }
 
-    /// The same once `these` groups have leaders, or no further one has got one within the timeout.
+    /// Those of the endpoints if the others have other owners, or else all.
+    async fn of(writer: &Writer, only_own: bool) -> Result<Self, Failure> {
+        if only_own { Self::own(writer).await } else { Self::find(writer).await }
+    }
+
+    /// All nodes, once `these` groups have leaders, or no further one has got one within the timeout.
     pub(super) async fn find_led(
         writer: &Writer,
         these: impl Fn(i32) -> bool,

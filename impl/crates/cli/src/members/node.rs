@@ -122,6 +122,9 @@ pub(crate) enum Command {
     Forget {
         /// The node
         node: u32,
+        /// Tell only the nodes of --endpoints: the others have other owners
+        #[arg(long)]
+        own: bool,
         #[command(flatten)]
         writer: Writer,
     },
@@ -152,15 +155,14 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     block_on(async {
         match command {
             Command::Address { node, addr, own, writer } => {
-                let nodes = if *own { Nodes::own(writer).await } else { Nodes::find(writer).await };
-                set_address(nodes?, *node, Some(addr), output).await
+                set_address(Nodes::of(writer, *own).await?, *node, Some(addr), output).await
             }
             Command::Remove { node, moving, writer } => {
                 remove(writer, *node, *moving, output).await
             }
             Command::Rekey { node, writer } => rekey(writer, *node, output).await,
-            Command::Forget { node, writer } => {
-                set_address(Nodes::find(writer).await?, *node, None, output).await
+            Command::Forget { node, own, writer } => {
+                set_address(Nodes::of(writer, *own).await?, *node, None, output).await
             }
             Command::Drain { node, writer } => {
                 leaders::drain(&Nodes::find(writer).await?, *node, output).await
