@@ -389,7 +389,7 @@ PARTS = {
         ),
     ],
     "bugs": [
-        Step("bugs", "tests notice each named bug", "conformance/mutants --bugs", 45, ("tools",)),
+        Step("bugs", "tests notice each named bug", "conformance/mutants --bugs", 75, ("tools",)),
     ],
     "upgrades": [
         Step(
