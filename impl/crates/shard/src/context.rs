@@ -22,7 +22,7 @@ use super::{
     space::Space,
     timers::{Millis, Timers},
 };
-use crate::trace::Keeper;
+use crate::{relayed::RelayedWrites, trace::Keeper};
 use rand::{RngExt, rngs::StdRng};
 use roadstead_applier::TransferId;
 use roadstead_base::settings;
@@ -157,6 +157,7 @@ pub(crate) struct Context {
     pub(crate) certified: Certified,
     /// Requests that wait for another member's answer.
     pub(crate) forwarded: Forwards,
+    pub(crate) relayed: RelayedWrites,
     /// Answers to what other members have forwarded.
     answers: AnswerLanes,
     /// Queries that the applier runs.
@@ -216,6 +217,7 @@ impl Context {
             legacy: Links::default(),
             certified: Certified::default(),
             forwarded: Forwards::default(),
+            relayed: RelayedWrites::default(),
             answers: AnswerLanes::default(),
             queries: Queries::default(),
             own_requests: BTreeSet::new(),

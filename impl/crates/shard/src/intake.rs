@@ -148,6 +148,21 @@ impl Intake {
     pub(crate) fn admit(
         &mut self,
         ctx: &mut Context,
+        mut request: Request,
+        rejection: Option<Rejection>,
+    ) {
+        if let Operation::Query { consistency, .. } = &mut request.operation
+            && ctx.relayed.index(self.group).is_some()
+        {
+            *consistency = Consistency::Linearizable;
+        }
+        self.admit_above(self.floor, ctx, request, rejection);
+    }
+
+    fn admit_above(
+        &mut self,
+        floor: Option<Index>,
+        ctx: &mut Context,
         request: Request,
         rejection: Option<Rejection>,
     ) {
@@ -162,7 +177,7 @@ impl Intake {
             request
         {
             let query = PendingQuery { bytes, reply, since: ctx.now, deadline };
-            return match (consistency, self.floor) {
+            return match (consistency, floor) {
                 (Consistency::Linearizable, _) => self.reads.arrive(query),
                 (Consistency::Stale, Some(floor)) => self.reads.wait_for(floor, query),
                 (Consistency::Stale, None) => ctx.run_query(self.key, query),
@@ -190,9 +205,7 @@ impl Intake {
         request: Request,
         rejection: Option<Rejection>,
     ) {
-        let floor = self.floor.take();
-        self.admit(ctx, request, rejection);
-        self.floor = floor;
+        self.admit_above(None, ctx, request, rejection);
     }
 
     /// A client has got the leader's answer as of `index`. The applier has entries through `given`.
@@ -202,8 +215,8 @@ impl Intake {
 
     /// At least the last entry that this member has acknowledged. The applier has entries through
     /// `given`.
-    pub(crate) fn floor(&self, given: Index) -> Index {
-        self.floor.map_or(given, |floor| floor.max(given))
+    pub(crate) fn floor(&self, ctx: &Context, given: Index) -> Index {
+        self.floor.max(ctx.relayed.index(self.group)).map_or(given, |floor| floor.max(given))
     }
 
     pub(crate) fn is_renewal(&self, request: &Request) -> bool {
@@ -232,7 +245,9 @@ impl Intake {
     /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.
     pub(crate) fn run_reads(&mut self, ctx: &mut Context, given: Index) {
         self.floor.take_if(|floor| *floor <= given);
-        for query in self.reads.take_ready(given) {
+        let ready = self.reads.take_ready(given);
+        ctx.relayed.forget_applied(self.group, given, ready.iter().map(|query| query.since));
+        for query in ready {
             ctx.run_query(self.key, query);
         }
     }

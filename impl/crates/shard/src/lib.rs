@@ -38,6 +38,7 @@ mod queries;
 mod quiet;
 mod raft;
 mod relay;
+mod relayed;
 mod requests;
 mod shutdown;
 mod slot;

@@ -177,6 +177,9 @@ impl Shard {
             }
             outcome => Response::from_wire(outcome, &frame.body),
         };
+        if let Response::Committed { index, .. } = response {
+            self.ctx.relayed.note(asked.group, index, self.ctx.now);
+        }
         self.ctx.reply(asked.group, asked.reply, response);
         Ok(())
     }

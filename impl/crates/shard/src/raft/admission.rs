@@ -71,7 +71,7 @@ impl Admission<'_> {
                     && (is_full || self.lag != Level::KeepsUp)
                     && let Some(leader) = reader(ctx, core, self.histories) =>
             {
-                return read_at(ctx, core, leader, &request, intake.floor(apply.given));
+                return read_at(ctx, core, leader, &request, intake.floor(ctx, apply.given));
             }
             Operation::Query { .. } if is_full => {
                 Some(Rejection::NotLeader { leader: core.state.leader() })

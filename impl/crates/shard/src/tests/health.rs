@@ -14,7 +14,7 @@ use roadstead_spec::{
         FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER,
         body::{
             Consistency::{Linearizable, Stale},
-            FEATURE_USERS,
+            FEATURE_DISCOVERY, FEATURE_USERS, RelayKind,
         },
     },
 };
@@ -22,6 +22,8 @@ use roadstead_store::space::Room;
 
 on! {
     a_member_shows_what_it_has_acknowledged: Raft Legacy Pbft;
+    a_member_shows_what_its_node_has_relayed: Raft Pbft;
+    an_index_of_another_history_blocks_no_stale_read: Raft Pbft;
     a_slow_leader_hands_over: Raft Pbft;
     no_leader_hands_over_while_all_disks_are_slow: Raft Pbft;
     a_member_that_does_not_apply_says_why: Raft Pbft;
@@ -44,11 +46,25 @@ impl Group {
     }
 
     fn introduce_relays(&mut self) {
-        let features = FEATURE_TRANSFER | FEATURE_NUMBERS | FEATURE_MEMBERS | FEATURE_USERS;
+        let features = FEATURE_TRANSFER
+            | FEATURE_NUMBERS
+            | FEATURE_MEMBERS
+            | FEATURE_USERS
+            | FEATURE_DISCOVERY;
         for node in self.nodes() {
             let peers = self.nodes().into_iter().filter(|peer| *peer != node);
             self.host(node).inbox.extend(peers.map(|peer| Input::Introduced { peer, features }));
         }
+    }
+
+    /// A write that a node passes on as if it had no member of the group.
+    fn proxy(&mut self, node: NodeId) -> usize {
+        let (place, now, via) = (self.answers.len(), self.now, (self.leader, RelayKind::Proxy));
+        self.answers.push(None);
+        let (operation, reply) = (Operation::Write("a".into()), ReplyTo::Local(place as u64));
+        let request = Request { operation, deadline: now.plus(1_000), reply };
+        self.host(node).shard.request_as_node(now, Some(via), GROUP, request);
+        place
     }
 
     /// A write through a node every 100 ms, whatever becomes of them.
@@ -81,6 +97,36 @@ fn a_member_shows_what_it_has_acknowledged(kind: Kind) {
         assert_eq!(group.count(read, 300), count);
     }
     group.rests_with(5);
+}
+
+/// Goal: I-L6, on a node that joins between a client's write and its read.
+fn a_member_shows_what_its_node_has_relayed(kind: Kind) {
+    let mut group = Group::with_relays(kind);
+    let node = group.follower;
+    group.host(node).sync_ms = 60;
+    group.pass(10);
+    for count in 1..=5 {
+        let write = group.proxy(node);
+        assert_eq!(group.count(write, 300), count);
+        let read = group.read(node, Stale);
+        assert_eq!(group.count(read, 500), count);
+    }
+    // Once it has applied such a write, it needs no other member for a stale read.
+    group.proxy(node);
+    group.pass(500);
+    group.lose(|_| true);
+    assert_eq!(group.commands(node), 6);
+}
+
+fn an_index_of_another_history_blocks_no_stale_read(kind: Kind) {
+    let mut group = Group::new(kind);
+    let (node, now) = (group.follower, group.now);
+    group.host(node).shard.ctx.relayed.note(GROUP, Index(1_000_000), now);
+    group.fill(1, 10);
+    let read = group.read(node, Stale);
+    assert_eq!(group.count(read, 300), 1);
+    group.lose(|_| true);
+    assert_eq!(group.commands(node), 1);
 }
 
 #[test]
@@ -287,12 +333,7 @@ fn a_relayed_read_names_the_entry_that_it_has_seen() {
     let operation = Operation::Query { bytes: Bytes::new(), consistency: Stale };
     let request =
         Request { operation, deadline: now.plus(1_000), reply: ReplyTo::Local(read as u64) };
-    group.host(asker).shard.request_as_node(
-        now,
-        Some((follower, roadstead_spec::wire::body::RelayKind::Own)),
-        GROUP,
-        request,
-    );
+    group.host(asker).shard.request_as_node(now, Some((follower, RelayKind::Own)), GROUP, request);
     let Response::Answered { applied, term: seen, .. } = group.answer(read, 200) else { panic!() };
     assert_eq!((applied, seen), (index, term));
 }
