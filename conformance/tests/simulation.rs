@@ -89,6 +89,11 @@ fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
     assert!(report.violation.is_none() && report.excused, "{report:#?}");
 }
 
+#[test]
+fn a_half_copied_learner_may_yield_to_its_only_voter_on_a_copy() {
+    no_member_stops(54_925_618_753_606);
+}
+
 /// Runs a seed in which a founder's groups change their members, and folders are lost.
 fn holds_with_changes_and_losses(seed: u64) {
     let lose = Forgetting::value_variants().to_vec();

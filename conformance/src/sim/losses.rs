@@ -10,7 +10,8 @@
 //!   from a peer, and is still unaware. The two may be a quorum, or the peer may recover on its
 //!   word. Members that serve must still be equal in the end;
 //! - the rest of a run in which the only voter of a group loses data, after the group has shrunk
-//!   or while its learners lag. The others may go on without what it has acknowledged alone.
+//!   or while its learners lag. The others may go on without what it has acknowledged alone;
+//! - that a learner which lagged behind such a voter gives up its part of the history.
 //!
 //! A group may wait for an operator if it has no quorum that kept its data, if two members lack
 //! data at once, or if peers remember different folders of one node.
@@ -73,6 +74,8 @@ pub(super) struct Past {
     told: Option<Told>,
     /// When it ran last, it was the only voter of a group that others may go on with.
     is_sole_voter: bool,
+    /// The learners that lagged then, in groups of which it was the only voter.
+    lagging: Vec<(NodeId, GroupId)>,
     /// Votes, entries or a question of recovery are in its inbox.
     hears: bool,
 }
@@ -104,6 +107,9 @@ pub(super) struct Losses {
     lives: HashMap<(NodeId, Start), u64>,
     /// Members that have lost data, and have not served since.
     pub(super) lacking: BTreeSet<(NodeId, GroupId)>,
+    /// Learners that lagged when their only voter lost data. Until its first copy is complete, a
+    /// member ranks as one that has lost data.
+    may_yield: BTreeSet<(NodeId, GroupId)>,
     /// Peers have met different stores of one node.
     is_disputed: bool,
     /// Folders that were lost.
@@ -225,11 +231,21 @@ impl Cluster {
         };
         let is_alone = self.plan.groups.iter().any(is_alone);
         self.node(id).past.is_sole_voter = is_alone;
+        let mut lagging = Vec::new();
+        for &group in &self.plan.groups {
+            if let Some(status) = self.status(id, group).filter(|it| it.members == [id.0]) {
+                let behind = status.progress.iter().filter(|it| it.matched < status.commit);
+                lagging.extend(behind.map(|learner| (NodeId(learner.node), group)));
+            }
+        }
+        self.node(id).past.lagging = lagging;
     }
 
     fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin) {
         self.losses.count += 1;
         self.evidence.is_excused |= self.node(id).past.is_sole_voter;
+        let lagging = std::mem::take(&mut self.node(id).past.lagging);
+        self.losses.may_yield.extend(lagging);
         self.lacks_data(id);
         let node = self.node(id);
         node.disk = disk;
@@ -287,7 +303,8 @@ impl Cluster {
 
     /// A member finds that its history is not the group's. Only a loss can bring that about.
     pub(super) fn yields(&mut self, id: NodeId, life: u64, key: GroupKey, group: GroupId) {
-        if !self.plan.forgets(id) && !self.evidence.is_excused {
+        let has_lagged = self.losses.may_yield.remove(&(id, group));
+        if !self.plan.forgets(id) && !has_lagged && !self.evidence.is_excused {
             let why =
                 format!("node {id} has lost nothing, and gives up its history of group {group}");
             return self.violated(Some(id), why);
