@@ -227,6 +227,10 @@ async fn a_member_whose_disk_stalls_steps_aside(protocol: Protocol) {
     assert!(metrics.contains(r#"roadstead_alarm{alarm="not_applying"} 1"#));
     let status = MaintenanceClient::new(channel.clone()).status(pb::StatusRequest {}).await;
     assert!(status.unwrap().get_ref().errors.iter().any(|error| error.contains(why)));
+    let created = async {
+        WatchClient::new(channel.clone()).watch(open(watch("key"))).await?.get_mut().message().await
+    };
+    assert_eq!(created.await.unwrap_err().code(), Code::Unavailable);
     let mut kv = KvClient::new(channel);
     for read in [get("key"), stale("key")] {
         let answer = kv.range(read).await;

@@ -173,7 +173,9 @@ impl Stream {
         let permitted = self.etcd.0.feeds.users(group);
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
-        // Not the feed's revision, which may be behind: a client has seen its own writes.
+        // Not the feed's revision, which may be behind: a client has seen its own writes. A member
+        // that lags answers without them, and it may begin or cease to lag during the read.
+        self.etcd.0.applies(group)?;
         let (revision, from) = retry(|| self.etcd.0.revision(&self.asked, group, true)).await?;
         self.etcd.0.applies(group)?;
         *now = (from, revision);
