@@ -89,6 +89,14 @@ fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
     assert!(report.violation.is_none() && report.excused, "{report:#?}");
 }
 
+/// Node 1 starts on a copy and elects node 3, which lacks what node 2 has acknowledged.
+#[test]
+fn stale_reads_may_lack_writes_whose_loss_is_excused() {
+    let plan = Mix { vary: true, ..Mix::default() }.plan(188_086_617_135_484);
+    let report = sim::run(&plan, None);
+    assert!(report.violation.is_none() && report.excused && report.set_aside > 0, "{report:#?}");
+}
+
 #[test]
 fn a_half_copied_learner_may_yield_to_its_only_voter_on_a_copy() {
     no_member_stops(54_925_618_753_606);

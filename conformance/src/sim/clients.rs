@@ -177,6 +177,11 @@ impl Clients {
         self.pending.entry(token).and_modify(|pending| pending.is_excused = true);
     }
 
+    /// The answer to this request may lack writes that its node has acknowledged.
+    pub(super) fn waive_floor(&mut self, token: u64) {
+        self.pending.entry(token).and_modify(|pending| pending.floor = Index(0));
+    }
+
     fn send(&mut self, client: usize, node: NodeId, place: Place, change: Change) -> Sent {
         let operation = Operation { call: self.moment + 1, answer: None, change };
         let is_numbered = self.numbers

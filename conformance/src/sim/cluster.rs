@@ -356,6 +356,10 @@ impl Cluster {
         if token >= SURVEYS {
             return self.surveyed(token, response);
         }
+        // No member can show a write that the group has lost.
+        if self.evidence.is_excused {
+            self.clients.waive_floor(token);
+        }
         match self.clients.answer(token, response) {
             Ok(Some(client)) => self.client_goes_on(client),
             Ok(None) => {}
