@@ -29,11 +29,7 @@ async fn start(timeout: Duration, groups: &[(i32, &[NodeId])]) -> Cluster {
     let groups = groups.iter().map(|(id, members)| (*id, members.to_vec())).collect();
     let cluster =
         Cluster::laid_out(Protocol::Raft, timeout, groups, routes(1, &[("/b/", 2)])).await;
-    // A request that is passed on while two nodes still connect may be lost, and takes its timeout.
-    for peer in [TWO, THREE] {
-        let node = cluster.node(ONE).handle();
-        until("a peer's answer", || async { node.node_report(Some(peer)).await.ok() }).await;
-    }
+    cluster.connected().await;
     cluster
 }
 
@@ -112,8 +108,9 @@ async fn a_group_that_waits_for_its_users_is_closed_through_other_nodes_too() {
     until("a leader", || async { cluster.node(THREE).handle().group(group(2)).await?.leader })
         .await;
     let client = Client::at(&cluster, ONE).await;
+    // Node 1 asks again until the deadline, and may not hear the last answer in time.
     let refused = until("an answer of node 3", || async {
-        Some(refusal(client.put("/b/x").await)).filter(|it| !it.contains("is neither"))
+        Some(refusal(client.put("/b/x").await)).filter(|it| !it.contains("timed out"))
     });
     assert_eq!(refused.await, "Unavailable etcdserver: no leader");
     cluster.shutdown().await;

@@ -28,7 +28,9 @@ const PATIENT: Duration = Duration::from_secs(30);
 async fn start(timeout: Duration, groups: &[(i32, &[u32])], etcd: EtcdConfig) -> Cluster {
     let members = |ids: &[u32]| ids.iter().copied().map(NodeId).collect();
     let groups = groups.iter().map(|(id, ids)| (*id, members(ids))).collect();
-    Cluster::laid_out(Protocol::Raft, timeout, groups, etcd).await
+    let cluster = Cluster::laid_out(Protocol::Raft, timeout, groups, etcd).await;
+    cluster.connected().await;
+    cluster
 }
 
 async fn restart(cluster: &mut Cluster, etcd: EtcdConfig) -> Client {
@@ -69,7 +71,7 @@ async fn count(client: &Client, key: &str) -> i64 {
 
 #[tokio::test]
 async fn a_group_on_other_nodes_has_the_users_and_the_leases() {
-    let mut cluster = start(PATIENT, &[(1, &[1]), (2, &[2, 3])], routes(1, &[("/b/", 2)])).await;
+    let cluster = start(PATIENT, &[(1, &[1]), (2, &[2, 3])], routes(1, &[("/b/", 2)])).await;
     let there = Client::at(&cluster, NODES[1]).await;
     there.put("/b/x").await.unwrap();
     Client::at(&cluster, ONE).await.turn_users_on().await;
@@ -87,11 +89,18 @@ async fn a_group_on_other_nodes_has_the_users_and_the_leases() {
     let far = ann.moved(&cluster, ONE).await;
     far.leases().lease_revoke(far.request(pb::LeaseRevokeRequest { id: 8 })).await.unwrap();
     assert_eq!(count(&ann, "/b/8").await, 0);
+    cluster.shutdown().await;
+}
 
-    // Without the default group it serves by its copy, also after a restart.
+/// Method: the default group stops at once, so group 2 has only what node 1 has handed over.
+#[tokio::test]
+async fn a_copy_of_the_users_serves_after_a_restart_without_the_default_group() {
+    let mut cluster = start(PATIENT, &[(1, &[1]), (2, &[2, 3])], routes(1, &[("/b/", 2)])).await;
+    let ann = Client::at(&cluster, ONE).await.turn_users_on().await.login("ann").await;
     cluster.stop_node(ONE).await;
     cluster.stop_node(NODES[1]).await;
     cluster.start_node(NODES[1]).await;
+    cluster.connected().await;
     let ann = ann.moved(&cluster, NODES[1]).await;
     until("a write", || async { ann.put("/b/x").await.ok() }).await;
     assert_eq!(refusal(Client { token: None, ..ann }.put("/b/x").await), NOBODY);
@@ -155,6 +164,8 @@ async fn a_default_group_that_has_lost_its_users_opens_no_other() {
     let [_, two, three] = NODES;
     let nobody = Client::at(&cluster, three).await;
     until("a write", || async { nobody.put("/b/x").await.ok() }).await;
+    // A default group that never had users would take over those of group 2.
+    nobody.add_user("carl").await.unwrap();
     let learner = Goal { voters: NodeSet::of(ONE), learners: NodeSet::of(two) };
     cluster.node(ONE).handle().change_members(group(1), Index(0), &learner).await.unwrap();
     until("one voter", || async {
@@ -256,6 +267,24 @@ async fn users_that_are_on_give_way_to_none_only_when_their_root_says_so() {
     cluster.shutdown().await;
 }
 
+/// Method: a login at the member replaces a key that is due, which would end earlier tokens.
+#[tokio::test]
+async fn a_token_from_a_node_without_a_member_lasts() {
+    for has_old_key in [false, true] {
+        let cluster = start(PATIENT, &[(1, &[1])], routes(1, &[])).await;
+        let far = Client::at(&cluster, NODES[1]).await;
+        let root = if has_old_key {
+            old_users(&cluster, 1).await;
+            far.login(ROOT).await
+        } else {
+            far.turn_users_on().await
+        };
+        Client::at(&cluster, ONE).await.login(ROOT).await;
+        root.put("a").await.unwrap();
+        cluster.shutdown().await;
+    }
+}
+
 /// Method: group 1 has users as release 0.2 leaves them, and group 9 as a restore does.
 #[tokio::test]
 async fn a_key_that_others_may_know_is_replaced_when_all_members_can_take_it() {
@@ -281,5 +310,30 @@ async fn a_key_that_others_may_know_is_replaced_when_all_members_can_take_it() {
     let root = root.login(ROOT).await;
     root.add_user("bob").await.unwrap();
     root.put("a").await.expect("it is replaced once");
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_node_without_a_member_keeps_the_key_until_it_has_met_all_members() {
+    let mut cluster = start(PATIENT, &[(1, &[1])], routes(1, &[])).await;
+    let learner = Goal { voters: NodeSet::of(ONE), learners: NodeSet::of(NODES[2]) };
+    Client::at(&cluster, ONE).await.put("a").await.unwrap();
+    cluster.node(ONE).handle().change_members(group(1), Index(0), &learner).await.unwrap();
+    for node in NODES {
+        cluster.stop_node(node).await;
+    }
+    for node in [ONE, NODES[1]] {
+        cluster.start_node(node).await;
+    }
+    cluster.connected().await;
+    let far = Client::at(&cluster, NODES[1]).await;
+    let root = Client { token: old_users(&cluster, 1).await, ..far };
+    root.login(ROOT).await;
+    root.put("a").await.expect("node 3 has not said what it knows");
+
+    cluster.start_node(NODES[2]).await;
+    cluster.connected().await;
+    root.login(ROOT).await;
+    assert_eq!(refusal(root.put("a").await), INVALID);
     cluster.shutdown().await;
 }

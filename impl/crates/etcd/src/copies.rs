@@ -127,14 +127,14 @@ impl Etcd {
     }
 
     /// Has the first group name itself as the decider, and sign tokens with a private key, as soon
-    /// as it can. Only its members do so.
+    /// as it can.
     pub(super) async fn decide(&self, asked: &Asked, first: GroupId) -> Result<(), Status> {
-        if !self.0.is_here(first).await {
-            return Ok(());
-        }
         let own = self.users_version(asked, first, true).await?;
-        if let Some(Origin::Decides(_)) = own.origin() {
-            return self.replace_key(asked, first, own).await;
+        match own.origin() {
+            Some(Origin::Decides(_)) => return self.replace_key(asked, first, own).await,
+            // This node's `default_group` may be out of date, so only a member promotes a copy.
+            Some(Origin::Copy(_)) if !self.0.is_here(first).await => return Ok(()),
+            _ => {}
         }
         let predecessor = self.predecessor(first, own).await?;
         if own.provenance.is_none() && !self.0.is_upgraded(first).await {

@@ -90,7 +90,7 @@ impl Shared {
         if self.handle.has_left() {
             return Err(error::of_trouble(group, Trouble::Removed));
         }
-        for peer in self.handle.peers_met().await.into_keys() {
+        for peer in self.peers_to_ask(group).await {
             if let Ok(Some(report)) = self.handle.member_report(Some(peer), group).await {
                 return Ok(Standing::elsewhere(group, report.summary));
             }

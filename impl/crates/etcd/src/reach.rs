@@ -159,6 +159,15 @@ impl Shared {
         }
     }
 
+    /// All peers, from the one on that has answered last for a group.
+    pub(super) async fn peers_to_ask(&self, group: GroupId) -> Vec<NodeId> {
+        let mut peers = Vec::from_iter(self.handle.peers_met().await.into_keys());
+        let first = lock(&self.reach.peers).get(&group).copied();
+        let skipped = peers.partition_point(|peer| Some(*peer) < first);
+        peers.rotate_left(skipped);
+        peers
+    }
+
     /// Asks one peer after the other, as long as they refuse: then nothing has happened.
     async fn ask_peers(
         &self,
@@ -166,12 +175,8 @@ impl Shared {
         operation: &Operation,
         deadline: Instant,
     ) -> Response {
-        let mut peers = Vec::from_iter(self.handle.peers_met().await.into_keys());
-        let first = lock(&self.reach.peers).get(&group).copied();
-        let skipped = peers.partition_point(|peer| Some(*peer) < first);
-        peers.rotate_left(skipped);
         let mut refusal = Rejection::NoSuchGroup;
-        for peer in peers {
+        for peer in self.peers_to_ask(group).await {
             // If this one keeps the request until the deadline, the next request begins behind it.
             lock(&self.reach.peers).insert(group, NodeId(peer.0.wrapping_add(1)));
             let timeout = left(deadline);
@@ -200,15 +205,14 @@ impl Shared {
         self.handle.peers_met().await.into_values().any(|is_new| !is_new)
     }
 
-    /// Whether a group is here, and may get its first [`NodeRequest`] command: each member has said
-    /// that it knows these, and no peer that it does not. Silence is not enough, since a member
-    /// that is down will apply the log, too.
+    /// Whether a group, wherever it is, may get its first [`NodeRequest`] command: each member has
+    /// said that it knows these, and no peer that it does not. Silence is not enough, since a
+    /// member that is down will apply the log, too.
     pub(super) async fn is_upgraded(&self, group: GroupId) -> bool {
-        let (Ok(status), met) = (self.status(group).await, self.handle.peers_met().await) else {
-            return false;
-        };
+        let met = self.handle.peers_met().await;
         let is_met = |id: u32| u64::from(id) == self.member_id || met.contains_key(&NodeId(id));
-        met.values().all(|is_new| *is_new) && status.everybody().into_iter().all(is_met)
+        met.values().all(|is_new| *is_new)
+            && self.standing(group).await.is_ok_and(|it| it.everybody().into_iter().all(is_met))
     }
 }
 
