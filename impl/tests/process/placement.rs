@@ -103,7 +103,8 @@ fn grow_and_shrink(groups: usize) {
 
     // One leaves in order, and the other one is lost.
     assert!(does(&cluster, "node remove 5").contains("node 5 is no peer any more\n"));
-    assert_eq!(admin::get(cluster.endpoint(5), "/v1/status").unwrap()["groups"]["total"], 0);
+    let left = admin::get(cluster.endpoint(5), "/v1/groups").unwrap();
+    assert_eq!(left["groups"], Value::Array(Vec::new()));
     cluster.node(4).kill();
     does(&cluster, "node remove 4");
     // Node 5 runs, and answers as an endpoint.
