@@ -12,6 +12,7 @@ use std::{
     thread,
 };
 
+use crate::leaders::Leadership;
 use roadstead::api::types::{
     Configuration, ErrorBody, ErrorCode, GroupChanged, GroupCounts, GroupList, GroupSpec,
     GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Queues, Role, StorageStatus,
@@ -32,6 +33,8 @@ pub(crate) struct Node {
     pub(crate) is_silent: Arc<AtomicBool>,
     /// It knows only the paths and fields of release 0.1.
     pub(crate) is_release_0_1: Arc<AtomicBool>,
+    /// Of all groups, and the same on all nodes.
+    pub(crate) leadership: Arc<Mutex<Leadership>>,
     seen: Arc<Mutex<Vec<String>>>,
 }
 
@@ -45,6 +48,7 @@ pub(crate) fn cluster() -> Vec<Node> {
             .map(|listener| listener.local_addr().unwrap().to_string())
             .collect::<Vec<_>>(),
     );
+    let leadership = Arc::new(Mutex::new(Leadership::of(2)));
     let play = |(place, listener): (usize, TcpListener)| {
         let node = Node {
             id: place as u32 + 1,
@@ -53,6 +57,7 @@ pub(crate) fn cluster() -> Vec<Node> {
             state: Arc::new(Mutex::new(GroupState::Running)),
             is_silent: Arc::default(),
             is_release_0_1: Arc::default(),
+            leadership: Arc::clone(&leadership),
             seen: Arc::default(),
         };
         let played = node.clone();
@@ -142,6 +147,12 @@ impl Node {
                 {"index": 3, "epoch": 1, "kind": "command", "size": 2, "preview": "abcd"}]}),
             ),
             ("GET", _, Some(id)) => (200, json!(self.group(&groups[&id]))),
+            ("POST", _, Some(id)) if path.ends_with("/lead") => {
+                match self.leadership.lock().unwrap().transfer(self.id, body) {
+                    Ok(leader) => (200, json!({"id": id, "leader": leader})),
+                    Err(error) => refuse(ErrorCode::Unavailable, error),
+                }
+            }
             ("DELETE", _, Some(id)) => {
                 groups.remove(&id);
                 (200, json!(GroupChanged { id, incarnation: "00000000000000aa".to_owned() }))
@@ -173,6 +184,7 @@ impl Node {
     }
 
     fn group(&self, spec: &GroupSpec) -> GroupStatus {
+        let leader = self.leadership.lock().unwrap().leader;
         let has_configuration =
             spec.consensus_protocol.is_some() && !self.is_release_0_1.load(Ordering::SeqCst);
         GroupStatus {
@@ -183,8 +195,8 @@ impl Node {
             consensus_protocol: spec.consensus_protocol.as_deref().unwrap_or("pbft").to_owned(),
             members: BTreeSet::from_iter(spec.members.iter().copied()).into_iter().collect(),
             state: self.state.lock().unwrap().clone(),
-            role: if self.id == 2 { Role::Leader } else { Role::Follower },
-            leader: Some(2),
+            role: if leader == Some(self.id) { Role::Leader } else { Role::Follower },
+            leader,
             epoch: 1,
             first: 1,
             last: 3,
@@ -196,7 +208,10 @@ impl Node {
             idle_seconds: 0.0,
             unavailable: None,
             equivocations: Vec::new(),
-            configuration: has_configuration.then(Configuration::default),
+            configuration: has_configuration.then(|| Configuration {
+                voters: spec.members.clone(),
+                ..Configuration::default()
+            }),
             last_epoch: 0,
         }
     }

@@ -22,11 +22,12 @@ use super::{
     endpoints::{Endpoints, Writer},
     failure::Failure,
     members,
-    nodes::{addresses, pick},
+    nodes::addresses,
     output::Output,
+    placement::Move,
 };
 use clap::{Args as ClapArgs, Subcommand};
-use roadstead_base::api_types::{GroupStatus, Led, NextLeader};
+use roadstead_base::api_types::{GroupStatus, Led};
 
 const LEAD_HELP: &str = "\
 The leader stops taking writes, brings the other member's log up to date, and lets it campaign at \
@@ -113,9 +114,8 @@ fn run_lead(args: &Lead, output: Output) -> Result<(), Failure> {
             let hint = "`roadstead status` says why; try again when it has one";
             Failure::unavailable(format!("group {} has no leader", args.id), hint)
         })?;
-        let (_, endpoint) = pick(&nodes, &[leader])?.remove(0);
-        let next = NextLeader { to: args.to };
-        admin.post(&endpoint, &format!("{path}/lead"), &next).await.map_err(Failure::from)
+        let planned = Move { group: args.id, from: leader, to: args.to };
+        members::leaders::transfer_one(&admin, &nodes, planned).await
     })?;
     output.value(&led, |led| format!("group {}: node {} leads\n", led.id, led.leader))
 }

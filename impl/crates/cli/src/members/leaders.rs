@@ -1,15 +1,21 @@
 //! Evens out leaders, or moves them off a node.
 
-use super::{Nodes, Seen, batch::Batch, moves::naming};
+use super::{JOIN, LOOK_AGAIN, Nodes, REPORT, Seen, batch::Batch, is_transient, moves::naming};
 use crate::{
-    copies::ask_each,
+    admin::Admin,
+    copies::{ask_each, newest},
     failure::Failure,
+    nodes::pick,
     output::Output,
     placement::{Move, leaders},
 };
-use roadstead_base::api_types::{Led, NextLeader, Role, StatusAnswer};
+use roadstead_base::{
+    api_types::{Led, NextLeader, Role, StatusAnswer},
+    settings::HostPort,
+};
 use roadstead_spec::{GroupId, balance::preference, priority::DEFAULT};
 use std::{cmp::Reverse, collections::BTreeMap};
+use tokio::time::{Instant, sleep};
 
 /// Transfers at a time. Each stops the writes of its group for some milliseconds.
 const TRANSFERS_MAX: usize = 16;
@@ -116,11 +122,34 @@ pub(crate) async fn transfer(
     show: impl FnMut(Move) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let work = async |it: &Move| {
-        let (path, next) = (format!("/v1/groups/{}/lead", it.group), NextLeader { to: it.to });
-        let led = nodes.admin.post::<Led>(&nodes.addresses[&it.from], &path, &next).await;
-        led.map(|_| *it).map_err(|error| naming(it.group, error.into()))
+        let led = transfer_one(&nodes.admin, &nodes.addresses, *it).await;
+        led.map(|_| *it).map_err(|why| naming(it.group, why))
     };
     let failed =
         Batch::new(output, "moving leaders", TRANSFERS_MAX).run(moves.iter(), work, show).await?;
     super::all_done(failed, || format!("{failed} of {} leaders have not moved", moves.len()))
+}
+
+/// Only a leader can transfer, and leaders also move by themselves, as to a node that has come back.
+/// So if `from` does not lead any more, its successor is asked.
+pub(crate) async fn transfer_one(
+    admin: &Admin,
+    nodes: &BTreeMap<u32, HostPort>,
+    Move { group, mut from, to }: Move,
+) -> Result<Led, Failure> {
+    let (path, begun) = (format!("/v1/groups/{group}"), Instant::now());
+    loop {
+        let (_, address) = pick(nodes, &[from])?.remove(0);
+        let error = match admin.post(&address, &format!("{path}/lead"), &NextLeader { to }).await {
+            Err(error) if error.code().is_some_and(is_transient) && begun.elapsed() < JOIN => error,
+            answer => return Ok(answer?),
+        };
+        sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+        let copies = ask_each(admin, nodes, &path).await.said;
+        let leading = newest(copies.values()).filter(|it| it.role == Role::Leader);
+        match leading.and_then(|it| it.leader) {
+            Some(leader) if leader == from => return Err(error.into()),
+            leader => from = leader.unwrap_or(from),
+        }
+    }
 }
