@@ -30,6 +30,7 @@ class Result:
 class Running:
     def __init__(self, step: Step) -> None:
         self.step, self.begun = step, time.monotonic()
+        self.counted_from = self.begun
         self.scratch = Path(tempfile.mkdtemp(prefix="ci-"))
         # Tests run parts of themselves as other users.
         self.scratch.chmod(0o1777)
@@ -56,11 +57,14 @@ class Running:
         self.shown += len(new)
         print(new.decode(errors="replace"), end="", flush=True)
 
+    def restart_limit(self) -> None:
+        self.counted_from = time.monotonic()
+
     def poll(self) -> Result | None:
         """How it has ended, if it has."""
         seconds = time.monotonic() - self.begun
         pid, status, usage = os.wait4(self.process.pid, os.WNOHANG)
-        if pid == 0 and seconds < 60 * self.step.minutes:
+        if pid == 0 and time.monotonic() - self.counted_from < 60 * self.step.minutes:
             return None
         left = self.kill()
         verdict = "passed" if status == 0 else "FAILED"

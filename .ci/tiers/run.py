@@ -89,7 +89,11 @@ class Run:
         while self.waiting and sum(it.step.beside for it in self.running) < BESIDE_MAX:
             self.running.append(Running(self.waiting.pop(0)))
         time.sleep(0.2)
+        # A step beside may get no core at all while another one runs, which has a limit of its own.
+        cores_are_taken = any(not it.step.beside for it in self.running)
         for running in list(self.running):
+            if running.step.beside and cores_are_taken:
+                running.restart_limit()
             if result := running.poll():
                 self.running.remove(running)
                 self.results.append(result)

@@ -20,7 +20,7 @@ class Step:
     name: str
     about: str
     command: str
-    # After this time it has hung. A step beside needs more, since it may get no core for long.
+    # After this time it has hung. For a step beside, it counts from when only such steps are left.
     minutes: int
     # Steps that run before it, also when it is asked for alone.
     needs: tuple[str, ...] = ()
@@ -149,21 +149,21 @@ ALWAYS = [
     ),
     Step("scripts", "ruff, mypy, shellcheck and actionlint find nothing", ".ci/lint", 5),
     Step("frozen", "the records of what was released have only grown", ".ci/frozen", 1),
-    Step("proof", "the protocols are proved", "model/proof/check", 30, ("tools",), beside=True),
+    Step("proof", "the protocols are proved", "model/proof/check", 10, ("tools",), beside=True),
     Step(
         "tla-short",
         "TLC checks Raft with pre-votes",
         "tla/check small Raft.small-prevote.cfg",
-        30,
+        10,
         ("tools",),
         beside=True,
     ),
-    Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 25),
+    Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 35),
     Step(
         "lints",
         "clippy finds nothing",
         f"{BUILT_JEMALLOC} cargo clippy --workspace --all-targets --target-dir target/lints -- -D warnings",
-        30,
+        20,
         ("build",),
         beside=True,
     ),
@@ -171,7 +171,7 @@ ALWAYS = [
         "model-quick",
         "the model's quick configuration holds",
         f"{DEBUG}/roadstead-model check --config quick",
-        20,
+        10,
         BUILT,
         beside=True,
     ),
@@ -179,11 +179,11 @@ ALWAYS = [
         "sim-short",
         "some seeds of the simulation",
         f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}",
-        20,
+        10,
         BUILT,
         beside=True,
     ),
-    Step("tests", "the README's test command", readme_tests(), 30, BUILT),
+    Step("tests", "the README's test command", readme_tests(), 40, BUILT),
     Step("nemesis-short", "fault injection on real nodes", nemesis(DEBUG, "--minutes 0.3"), 5, BUILT),
     Step(
         "program",
@@ -237,7 +237,7 @@ PARTS = {
             "long-tests",
             "floods, full disks, thousands of groups, long searches",
             f"cargo test --workspace --tests --no-fail-fast -- --ignored --skip {RANDOM_REQUESTS}",
-            25,
+            35,
             BUILT,
             pieces=each(
                 "cargo test --workspace --tests -- --ignored --exact {}",

@@ -33,6 +33,10 @@ class Tiers(unittest.TestCase):
         self.assertIn("\n  sleep 601", output)
         self.assertEqual(command_line(re.search(r"pid ([0-9]+)", output)[1]), "")
 
+    def test_the_limit_of_a_step_beside_counts_once_the_others_have_ended(self):
+        verdicts, _ = run(Step("stuck", "", "sleep 601", 0.001, beside=True), Step("busy", "", "sleep 1", 1))
+        self.assertEqual(list(verdicts.items()), [("busy", "passed"), ("stuck", "HUNG")])
+
     def test_a_process_that_forks_while_it_is_ended_leaves_no_child(self):
         forks = "import os, time\nwhile pid := os.fork():\n print('pid', pid, flush=True); time.sleep(0.001)"
         forks += "\ntime.sleep(20)"
