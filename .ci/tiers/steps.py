@@ -80,6 +80,9 @@ NEMESES = [
 ]
 # It takes too long for a piece, so it has a step of its own.
 RANDOM_REQUESTS = "a_hundred_thousand_random_requests"
+# Each keeps two cores busy for minutes, and has deadlines, so no other test runs meanwhile.
+HEAVY_TESTS = ("many_keys_give_memory", "a_thousand_groups_go")
+LONG_TESTS = " --skip ".join(["--ignored", RANDOM_REQUESTS, *HEAVY_TESTS])
 
 
 def simulation_pieces() -> list[str]:
@@ -236,14 +239,20 @@ PARTS = {
         Step(
             "long-tests",
             "floods, full disks, thousands of groups, long searches",
-            f"cargo test --workspace --tests --no-fail-fast -- --ignored --skip {RANDOM_REQUESTS}",
+            f"cargo test --workspace --tests --no-fail-fast -- {LONG_TESTS}",
             35,
             BUILT,
             pieces=each(
                 "cargo test --workspace --tests -- --ignored --exact {}",
-                f"cargo test -q --workspace --tests -- --ignored --skip {RANDOM_REQUESTS} --list --format terse"
-                " | sed -n 's/: test$//p'",
+                f"cargo test -q --workspace --tests -- {LONG_TESTS} --list --format terse | sed -n 's/: test$//p'",
             ),
+        ),
+        Step(
+            "heavy-tests",
+            "300,000 keys give their space back, and 1,000 groups move",
+            f"cargo test --workspace --test process -- --ignored --test-threads 1 {' '.join(HEAVY_TESTS)}",
+            20,
+            BUILT,
         ),
         Step(
             "services",

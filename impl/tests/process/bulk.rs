@@ -145,7 +145,16 @@ fn many_keys_give_memory_and_disk_space_back() {
         kv.compact(CompactRequest { revision }).await.unwrap();
     });
     let begun = Instant::now();
-    until_within(4 * PATIENCE, "small folders", || (disk() <= disk_max).then_some(()));
+    let mut shown = None;
+    until_within(4 * PATIENCE, "small folders", || {
+        let now = nodes
+            .each_ref()
+            .map(|(_, it)| ["log", "state"].map(|db| disk_usage(&it.join(db)) / MIB));
+        if shown.replace(now) != Some(now) {
+            eprintln!("{:.0?}: MiB of each node's log and state: {now:?}", begun.elapsed());
+        }
+        (disk() <= disk_max).then_some(())
+    });
     until_within(4 * PATIENCE, "little memory", || (memory() <= memory_max).then_some(()));
     eprintln!("{:.0?} after the compaction: {}", begun.elapsed(), sizes());
 }
