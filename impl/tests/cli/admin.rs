@@ -184,7 +184,7 @@ impl Node {
     }
 
     fn group(&self, spec: &GroupSpec) -> GroupStatus {
-        let leader = self.leadership.lock().unwrap().leader;
+        let (leader, epoch) = self.leadership.lock().unwrap().look();
         let has_configuration =
             spec.consensus_protocol.is_some() && !self.is_release_0_1.load(Ordering::SeqCst);
         GroupStatus {
@@ -197,7 +197,7 @@ impl Node {
             state: self.state.lock().unwrap().clone(),
             role: if leader == Some(self.id) { Role::Leader } else { Role::Follower },
             leader,
-            epoch: 1,
+            epoch,
             first: 1,
             last: 3,
             commit: 3,

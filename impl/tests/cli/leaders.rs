@@ -2,16 +2,19 @@
 
 use crate::admin::{ADD, cluster, roadstead};
 use roadstead::api::types::NextLeader;
-use std::{collections::VecDeque, process::Output};
+use std::process::Output;
 
 const COMMANDS: [&str; 3] = ["group lead 9 --to 1", "node drain 2", "group balance --leaders-only"];
 
 /// Who leads among played nodes.
 #[derive(Default)]
 pub(crate) struct Leadership {
-    pub(crate) leader: Option<u32>,
-    /// One of these leads just before each request for a transfer arrives.
-    coming: VecDeque<Option<u32>>,
+    leader: u32,
+    term: u64,
+    /// It is elected when the first request for a transfer arrives.
+    next: Option<u32>,
+    /// For so many looks at the group nobody leads.
+    leaderless: usize,
     /// What the leader answers in place of a transfer.
     refusal: Option<&'static str>,
     /// The nodes that got a request.
@@ -20,17 +23,24 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     pub(crate) fn of(leader: u32) -> Self {
-        Self { leader: Some(leader), ..Self::default() }
+        Self { leader, term: 1, ..Self::default() }
+    }
+
+    pub(crate) fn look(&mut self) -> (Option<u32>, u64) {
+        self.leaderless = self.leaderless.saturating_sub(1);
+        ((self.leaderless == 0).then_some(self.leader), self.term)
     }
 
     pub(crate) fn transfer(&mut self, asked: u32, body: &[u8]) -> Result<u32, &'static str> {
         self.asked.push(asked);
-        self.leader = self.coming.pop_front().unwrap_or(self.leader);
-        if self.leader != Some(asked) {
+        if let Some(next) = self.next.take() {
+            (self.leader, self.term, self.leaderless) = (next, self.term + 1, 5);
+        }
+        if self.leader != asked || self.leaderless > 0 {
             return Err("this node does not lead the group");
         }
         let NextLeader { to } = serde_json::from_slice(body).unwrap();
-        self.refusal.map_or_else(|| Ok(*self.leader.insert(to)), Err)
+        self.refusal.map_or(Ok(to), Err)
     }
 }
 
@@ -44,12 +54,11 @@ fn run(command: &str, leadership: Leadership) -> (Output, Vec<u32>) {
 }
 
 #[test]
-fn the_next_leader_is_asked_also_after_an_election() {
-    for command in COMMANDS {
-        let coming = [None, Some(3)].into();
-        let (output, asked) = run(command, Leadership { coming, ..Leadership::of(2) });
+fn the_next_leader_is_asked_also_if_it_is_the_same_node() {
+    for (command, next) in COMMANDS.into_iter().flat_map(|it| [(it, 3), (it, 2)]) {
+        let (output, asked) = run(command, Leadership { next: Some(next), ..Leadership::of(2) });
         assert!(output.status.success(), "{command}: {output:?}");
-        assert_eq!(asked, [2, 2, 3], "{command}");
+        assert_eq!(asked, [2, next], "{command}");
     }
 }
 

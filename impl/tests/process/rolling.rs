@@ -58,3 +58,20 @@ fn a_group_is_led_by_whom_the_operator_names() {
     let (code, text) = lead(9, cluster.endpoint(1));
     assert!(code == Some(1) && text.contains("node 9 is no member of the group"), "{text}");
 }
+
+/// Until their election timeout, the followers name the dead leader.
+#[test]
+fn a_transfer_waits_for_the_successor_of_a_dead_leader() {
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    cluster.wait_until_connected();
+    let (dead, to) = (cluster.leader(1), cluster.follower(1));
+    cluster.node(dead).kill();
+    let line = format!("group lead 1 --to {to} --endpoints {}", cluster.endpoint(to));
+    let output = until("a follower that names a leader", || {
+        let output = roadstead(&Vec::from_iter(line.split(' ')));
+        let said = String::from_utf8_lossy(&output.stderr);
+        (!said.contains("try again")).then_some(output)
+    });
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(cluster.leader(1), to);
+}

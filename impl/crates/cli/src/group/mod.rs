@@ -105,17 +105,18 @@ fn run_lead(args: &Lead, output: Output) -> Result<(), Failure> {
     let led: Led = block_on(async {
         let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
         let nodes = addresses(&admin, &args.writer.endpoints).await?;
-        let mut leader = group.leader;
+        let leader_and_term = |it: &GroupStatus| Some((it.leader?, it.epoch));
+        let mut leader = leader_and_term(&group);
         if leader.is_none() {
             leader = newest(ask_each(&admin, &nodes, &path).await.said.values())
-                .and_then(|it| it.leader);
+                .and_then(leader_and_term);
         }
-        let leader = leader.ok_or_else(|| {
+        let (leader, term) = leader.ok_or_else(|| {
             let hint = "`roadstead status` says why; try again when it has one";
             Failure::unavailable(format!("group {} has no leader", args.id), hint)
         })?;
         let planned = Move { group: args.id, from: leader, to: args.to };
-        members::leaders::transfer_one(&admin, &nodes, planned).await
+        members::leaders::transfer_one(&admin, &nodes, planned, term).await
     })?;
     output.value(&led, |led| format!("group {}: node {} leads\n", led.id, led.leader))
 }

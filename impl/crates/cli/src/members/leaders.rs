@@ -1,6 +1,6 @@
 //! Evens out leaders, or moves them off a node.
 
-use super::{JOIN, LOOK_AGAIN, Nodes, REPORT, Seen, batch::Batch, is_transient, moves::naming};
+use super::{LOOK_AGAIN, Nodes, REPORT, Seen, batch::Batch, is_transient, moves::naming};
 use crate::{
     admin::Admin,
     copies::{ask_each, newest},
@@ -14,11 +14,13 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_spec::{GroupId, balance::preference, priority::DEFAULT};
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// Transfers at a time. Each stops the writes of its group for some milliseconds.
 const TRANSFERS_MAX: usize = 16;
+/// How long a transfer that has failed looks for other leaders.
+const ELECTION_MAX: Duration = Duration::from_secs(10);
 
 /// The statuses of the nodes, for their priorities.
 struct Priorities(BTreeMap<u32, StatusAnswer>);
@@ -121,8 +123,9 @@ pub(crate) async fn transfer(
     output: Output,
     show: impl FnMut(Move) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
+    let terms = BTreeMap::from_iter(nodes.all().map(|it| (it.status.id, it.status.epoch)));
     let work = async |it: &Move| {
-        let led = transfer_one(&nodes.admin, &nodes.addresses, *it).await;
+        let led = transfer_one(&nodes.admin, &nodes.addresses, *it, terms[&it.group]).await;
         led.map(|_| *it).map_err(|why| naming(it.group, why))
     };
     let failed =
@@ -131,25 +134,42 @@ pub(crate) async fn transfer(
 }
 
 /// Only a leader can transfer, and leaders also move by themselves, as to a node that has come back.
-/// So if `from` does not lead any more, its successor is asked.
+/// So if `from` fails and its `term` is over, the next leader is asked, which may be the same node.
 pub(crate) async fn transfer_one(
     admin: &Admin,
     nodes: &BTreeMap<u32, HostPort>,
     Move { group, mut from, to }: Move,
+    mut term: u64,
 ) -> Result<Led, Failure> {
-    let (path, begun) = (format!("/v1/groups/{group}"), Instant::now());
+    let (path, mut first_failure) = (format!("/v1/groups/{group}"), None);
     loop {
         let (_, address) = pick(nodes, &[from])?.remove(0);
         let error = match admin.post(&address, &format!("{path}/lead"), &NextLeader { to }).await {
-            Err(error) if error.code().is_some_and(is_transient) && begun.elapsed() < JOIN => error,
+            Err(error) if error.code().is_none_or(is_transient) => error,
             answer => return Ok(answer?),
         };
-        sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
-        let copies = ask_each(admin, nodes, &path).await.said;
-        let leading = newest(copies.values()).filter(|it| it.role == Role::Leader);
-        match leading.and_then(|it| it.leader) {
-            Some(leader) if leader == from => return Err(error.into()),
-            leader => from = leader.unwrap_or(from),
+        let since = *first_failure.get_or_insert_with(Instant::now);
+        match leader_and_term(admin, nodes, &path, since).await {
+            Some(now) if now != (from, term) => (from, term) = now,
+            _ => return Err(error.into()),
         }
     }
+}
+
+/// Waits for a node that leads the group at `path`.
+async fn leader_and_term(
+    admin: &Admin,
+    nodes: &BTreeMap<u32, HostPort>,
+    path: &str,
+    since: Instant,
+) -> Option<(u32, u64)> {
+    while since.elapsed() < ELECTION_MAX {
+        let copies = ask_each(admin, nodes, path).await.said;
+        let copy = newest(copies.values())?;
+        if copy.role == Role::Leader {
+            return Some((copy.leader?, copy.epoch));
+        }
+        sleep((since.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+    }
+    None
 }
