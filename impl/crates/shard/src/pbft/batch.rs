@@ -8,9 +8,9 @@
 //! Whether a batch is valid depends on its bytes alone, not on a clock and not on a state: members
 //! must not disagree about it after a view change.
 
+use super::sha256::Sha256;
 use super::signer::{Signer, Statement};
 use bytes::Bytes;
-use ring::digest::{Context, SHA256};
 use roadstead_spec::{
     NodeId, Term,
     pbft::{ChainDigest, Position, View},
@@ -51,13 +51,13 @@ pub(super) fn bytes_of(entries: &[Entry]) -> usize {
 }
 
 fn digest_of(commands: &[Entry]) -> [u8; 32] {
-    let mut hash = Context::new(&SHA256);
+    let mut hash = Sha256::new();
     for command in commands {
         hash.update(&[command.kind as u8]);
         hash.update(&(command.payload.len() as u64).to_le_bytes());
         hash.update(&command.payload);
     }
-    hash.finish().as_ref().try_into().unwrap_or_default()
+    hash.finish()
 }
 
 /// Signs commands of this node's clients. They have no view yet: the primary gives it to them.

@@ -4,7 +4,7 @@
 //! digest(0) = 0      digest(i) = SHA-256(digest(i-1) · view 8 · kind 1 · length 8 · payload)
 //! ```
 
-use ring::digest::{Context, SHA256};
+use super::sha256::Sha256;
 use roadstead_spec::{
     Index, Term,
     pbft::{ChainDigest, Position},
@@ -16,13 +16,13 @@ pub use next_digest as then;
 
 /// The digest of the log with one entry more.
 pub fn next_digest(before: ChainDigest, entry: &Entry) -> ChainDigest {
-    let mut hash = Context::new(&SHA256);
+    let mut hash = Sha256::new();
     hash.update(&before.0);
     hash.update(&entry.term.0.to_le_bytes());
     hash.update(&[entry.kind as u8]);
     hash.update(&(entry.payload.len() as u64).to_le_bytes());
     hash.update(&entry.payload);
-    ChainDigest(hash.finish().as_ref().try_into().unwrap_or_default())
+    ChainDigest(hash.finish())
 }
 
 /// Digests of the entries that are not committed yet: as many as may be open.

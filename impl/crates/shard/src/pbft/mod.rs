@@ -29,6 +29,7 @@ mod quiet;
 mod receive;
 mod record;
 mod send;
+mod sha256;
 pub mod signer;
 mod slow_primary;
 mod state_transfer;
