@@ -21,7 +21,7 @@
 //! batch that names the store's current start counts as synced later: that number is random, and
 //! clients cannot know it. Only peers see it, and only half of its bits.
 
-use super::{advice::REPLACE, meta, witness::Mark};
+use super::{advice::REPLACE, meta, sparse, witness::Mark};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -209,10 +209,24 @@ pub(crate) fn cut_state(state: &Path) -> Result<(), JournalError> {
 /// Reads all journals of a database, oldest first, and changes nothing. `witnessed` is what the
 /// witness remembers.
 pub fn scan(log: &Path, witnessed: Mark) -> Result<Journal, JournalError> {
+    // A young journal is mostly a hole, and reading its 64 MiB of zeros would dominate a start.
+    let journal = scan_with(sparse::read_without_trailing_hole, log, witnessed)?;
+    if journal.damage.is_none() {
+        return Ok(journal);
+    }
+    // Damage can lead to truncation, so it is judged from exactly the bytes that fjall reads.
+    scan_with(|file| fs::read(file), log, witnessed)
+}
+
+fn scan_with(
+    read: fn(&Path) -> io::Result<Vec<u8>>,
+    log: &Path,
+    witnessed: Mark,
+) -> Result<Journal, JournalError> {
     let mut journal = Journal::default();
     for file in files(log)? {
         let bytes =
-            fs::read(&file).map_err(|source| JournalError::Io { path: file.clone(), source })?;
+            read(&file).map_err(|source| JournalError::Io { path: file.clone(), source })?;
         if let Some(damage) = &mut journal.damage {
             damage.intact_behind |= has_later_batch(&bytes, journal.last, witnessed);
             continue;

@@ -39,6 +39,7 @@ pub mod repair;
 mod rounds;
 mod share;
 pub mod space;
+mod sparse;
 pub mod stats;
 pub mod storage;
 pub mod submission;
