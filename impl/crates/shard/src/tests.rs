@@ -15,6 +15,7 @@ mod lies;
 mod lifecycle;
 mod logs;
 mod machine;
+mod partitions;
 mod priorities;
 mod quiet;
 mod requests;

@@ -80,7 +80,7 @@ impl Group {
         self.count(read, 20)
     }
 
-    fn epochs(&self) -> u64 {
+    pub(super) fn epochs(&self) -> u64 {
         self.nodes().into_iter().map(|node| self.status(node).epoch).max().unwrap()
     }
 }
