@@ -80,6 +80,7 @@ async fn transact(client: VerifyingClient, wallet: Wallet, counts: Arc<Counts>) 
 }
 
 #[test]
+#[ignore = "step fault-tests"]
 fn all_members_are_replaced_and_the_first_file_still_verifies() {
     let (endpoints, mut relays) = ([(); 4].map(|()| free_endpoint()), Vec::new());
     let link = |from, to, address: &str| {

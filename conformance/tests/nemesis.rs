@@ -1,7 +1,7 @@
 //! Real nodes under faults: a run in which nothing is violated, and one in which something is.
 
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require, timing_target};
 use serde_json::Value;
 use std::{
     error::Error,
@@ -37,6 +37,7 @@ fn nemesis_in(dir: &Path, args: &[&str]) -> (Output, Value) {
 }
 
 #[test]
+#[ignore = "step fault-tests"]
 fn nothing_is_violated_where_nothing_is_wrong() {
     let (output, outcome) = nemesis(&[
         "--ground",
@@ -67,6 +68,7 @@ fn nothing_is_violated_where_nothing_is_wrong() {
 /// Goal: a node whose data folder was replaced by an older copy takes part again, and replay knows
 /// what it goes on from.
 #[test]
+#[ignore = "step fault-tests"]
 fn a_node_on_an_older_copy_comes_back() {
     let (output, outcome) =
         nemesis(&["--ground", "loopback", "--minutes", "0.05", "--faults", "old-copy"]);
@@ -109,26 +111,25 @@ fn a_sick_disk_costs_no_lease_and_misleads_no_probe() {
 
 /// The outcome of a run in namespaces with one kind of fault, in which nothing is violated.
 #[track_caller]
-fn with_only(fault: &str) -> Option<Value> {
-    if !has(Tool::Root) || !has(Tool::Networks) {
-        return None;
-    }
+fn with_only(fault: &str) -> Value {
+    require(Tool::Root);
+    require(Tool::Networks);
     let (output, outcome) =
         nemesis(&["--ground", "namespaces", "--minutes", "0.16", "--faults", fault]);
     assert!(output.status.success(), "{}\n{outcome:#}", String::from_utf8_lossy(&output.stderr));
-    Some(outcome)
+    outcome
 }
 
 /// Goal: nodes dial where their peers were before, and serve, while the name server hangs.
 #[test]
 #[ignore = "long tier"]
 fn a_name_server_that_hangs_stops_no_group() {
-    let Some(outcome) = with_only("names") else { return };
+    let outcome = with_only("names");
     let seconds = |value: &Value| value.as_f64().unwrap();
     let first = &outcome["faults"][0];
     let hung = seconds(&first["to_seconds"]) - seconds(&first["from_seconds"]);
     assert!(hung > 6.0 && outcome["held_queries"] != 0, "nothing was tried: {outcome:#}");
-    assert!(seconds(&outcome["longest_gap_seconds"]) < hung - 1.0, "{outcome:#}");
+    timing_target!(seconds(&outcome["longest_gap_seconds"]) < hung - 1.0, "{outcome:#}");
 }
 
 /// Goal: nodes refuse writes before their own logs have filled their disks, and none ends.
@@ -137,7 +138,7 @@ fn a_name_server_that_hangs_stops_no_group() {
 #[ignore = "long tier"]
 fn logs_that_grow_fill_no_disk() {
     for runs_left in (0..3).rev() {
-        let Some(outcome) = with_only("log-growth") else { return };
+        let outcome = with_only("log-growth");
         if outcome["errors"].as_object().unwrap().keys().any(|error| error.contains("space")) {
             return;
         }
@@ -148,6 +149,7 @@ fn logs_that_grow_fill_no_disk() {
 /// Goal: stale reads are noticed, while a node is cut off that does not know it. Method: clients
 /// that ask for them, and call them linearizable.
 #[test]
+#[ignore = "step fault-tests"]
 fn stale_reads_are_noticed() {
     let (output, outcome) =
         nemesis(&["--minutes", "0.15", "--faults", "partition", "--stale-reads"]);

@@ -25,6 +25,7 @@ fn the_first_seeds_hold() {
 /// Goal: pbft groups survive what Raft's do, and a member that lies besides. Method: seeds with a
 /// liar and without one, and one in which no view could begin without a member that lacked a state.
 #[test]
+#[ignore = "step sim-tests"]
 fn members_that_lie_change_nothing() {
     for seed in [1, 2, 3, 76] {
         let report = sim::run(&Plan::pbft(seed), None);
@@ -34,6 +35,7 @@ fn members_that_lie_change_nothing() {
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn members_change_under_faults() {
     let mix = Mix { members: true, ..Mix::default() };
     let reports = [1, 3].map(|seed| sim::run(&mix.plan(seed), None));
@@ -41,12 +43,14 @@ fn members_change_under_faults() {
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn pbft_groups_change_their_members_beside_twins() {
     let report = sim::run(&Mix { twins: true, epochs: true, ..Mix::default() }.plan(1), None);
     assert!(report.violation.is_none() && report.epochs > 1, "{report:#?}");
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn aimed_faults_meet_their_moments() {
     let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");
@@ -55,6 +59,7 @@ fn aimed_faults_meet_their_moments() {
 /// Goal: a founder that has forgotten that its groups grew serves no history of its own, once a
 /// peer has refused it. Method: seeds in which it did.
 #[test]
+#[ignore = "step sim-tests"]
 fn a_founder_that_forgot_is_fenced() {
     let lose = vec![Forgetting::Wipe, Forgetting::Replace, Forgetting::OldCopy];
     let mix = Mix { founder: true, lose, ..Mix::default() };
@@ -72,17 +77,20 @@ fn no_member_stops(seed: u64) {
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn a_founder_on_a_copy_ignores_answers_to_its_earlier_start() {
     no_member_stops(131_468_313_779_713);
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
     no_member_stops(131_468_313_783_323);
 }
 
 /// Two of three lose their disks at once, and one of them starts without `--replaces`.
 #[test]
+#[ignore = "step sim-tests"]
 fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
     let plan = Mix { vary: true, ..Mix::default() }.plan(33_815_089_134_910);
     let report = sim::run(&plan.with_only(&[1, 2, 3, 5]), None);
@@ -91,6 +99,7 @@ fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
 
 /// Node 1 starts on a copy and elects node 3, which lacks what node 2 has acknowledged.
 #[test]
+#[ignore = "step sim-tests"]
 fn stale_reads_may_lack_writes_whose_loss_is_excused() {
     let plan = Mix { vary: true, ..Mix::default() }.plan(188_086_617_135_484);
     let report = sim::run(&plan, None);
@@ -98,6 +107,7 @@ fn stale_reads_may_lack_writes_whose_loss_is_excused() {
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn a_half_copied_learner_may_yield_to_its_only_voter_on_a_copy() {
     no_member_stops(54_925_618_753_606);
 }
@@ -111,11 +121,13 @@ fn holds_with_changes_and_losses(seed: u64) {
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn a_founder_on_a_copy_may_send_entries_of_a_term_that_it_leads_again() {
     holds_with_changes_and_losses(432);
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn a_history_with_one_voter_does_not_yield_to_a_founder_on_a_copy() {
     holds_with_changes_and_losses(1124);
 }
@@ -155,6 +167,7 @@ fn drawn_options_can_be_typed() {
 }
 
 #[test]
+#[ignore = "step sim-tests"]
 fn twins_change_nothing_and_are_exposed() {
     let reports = [33, 35, 49].map(|seed| sim::run(&Plan::twins(seed), None));
     assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");
@@ -172,6 +185,7 @@ fn a_pbft_member_that_forgets_a_synced_write_is_noticed() {
 /// Goal: a seed names one run, also in another process, whose memory lies elsewhere and whose hash
 /// maps would be in another order.
 #[test]
+#[ignore = "step sim-tests"]
 fn a_seed_is_one_run() {
     let (here, again) = (sim::run(&Plan::new(7), None), sim::run(&Plan::new(7), None));
     assert_eq!(here, again);
@@ -200,6 +214,7 @@ fn every_seed_has_many_kinds_of_fault() {
 /// Goal: a leader that sends small snapshots gives their views back. It kept each for a minute, and
 /// at the eighth no follower got one any more. Method: the seed that found it.
 #[test]
+#[ignore = "step sim-tests"]
 fn a_snapshot_that_was_sent_leaves_nothing_behind() {
     let plan = Plan::new(108).with_only(&[0, 2, 3]);
     assert_eq!(sim::run(&plan, None).violation, None);
@@ -209,6 +224,7 @@ fn a_snapshot_that_was_sent_leaves_nothing_behind() {
 /// term of the next leader, and the receiver, which knew two leaders of one term then, stopped for
 /// good. Method: the seed that found it.
 #[test]
+#[ignore = "step sim-tests"]
 fn a_deposed_leader_sends_no_snapshot() {
     assert_eq!(sim::run(&Plan::new(3360), None).violation, None);
 }
@@ -216,6 +232,7 @@ fn a_deposed_leader_sends_no_snapshot() {
 /// Goal: each bug is noticed, and as what it is. Method: some of the table;
 /// `roadstead-conformance mutants` runs all, in CI too.
 #[test]
+#[ignore = "step sim-tests"]
 fn injected_bugs_are_noticed() {
     let some: Vec<_> = MUTANTS.iter().step_by(9).collect();
     for one in hunt(&some, 1, |_| {}) {
@@ -226,6 +243,7 @@ fn injected_bugs_are_noticed() {
 /// Goal: the bugs above are not noticed just because something is injected. Method: batches of
 /// frames that are lost, which is no bug.
 #[test]
+#[ignore = "step sim-tests"]
 fn lost_frames_are_stood() {
     for seed in 1..=2 {
         assert_eq!(
@@ -289,6 +307,7 @@ fn the_document_holds_the_table() {
 /// Goal: a run that fails is reported with the faults that it takes, and still fails with them
 /// alone.
 #[test]
+#[ignore = "step sim-tests"]
 fn a_failing_run_is_made_small() {
     let plan = Plan { bug: Some(Bug::LogSyncLies), ..Plan::new(3) };
     let kept = sim::shrink(&plan);

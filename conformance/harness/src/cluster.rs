@@ -551,6 +551,9 @@ pub fn until_within<T>(limit: Duration, what: &str, mut condition: impl FnMut() 
             return value;
         }
         assert!(begun.elapsed() < limit, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(10));
+        // Most conditions send requests, which take CPU time from the nodes that are waited for.
+        std::thread::sleep(
+            (begun.elapsed() / 4).clamp(Duration::from_millis(10), Duration::from_millis(50)),
+        );
     }
 }

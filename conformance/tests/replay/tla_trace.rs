@@ -6,7 +6,7 @@
 use crate::support::Cluster;
 use roadstead_conformance::tla::{Part, module::Window, window};
 use roadstead_spec::{GroupId, Index};
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -138,10 +138,9 @@ fn tell(trace: &Path, from: u64, events: usize) -> Window {
 /// did not happen. Method: an election, writes, reads, a killed leader that comes back; the run
 /// from its beginning, a window in its middle, and the first with changes.
 #[test]
+#[ignore = "needs TLC"]
 fn a_real_run_is_a_behaviour_and_a_changed_one_is_none() {
-    if !has(Tool::Tlc) {
-        return;
-    }
+    require(Tool::Tlc);
     let mut cluster = Cluster::start(&[1]);
     cluster.write(&[1], 12, 20);
     cluster.read(&[1]);

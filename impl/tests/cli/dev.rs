@@ -1,7 +1,7 @@
 //! `roadstead dev` with real nodes: ready, a node killed and started again by hand, an orderly end,
 //! and the supervisor's own violent end.
 
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use serde_json::Value;
 use std::{
     fs,
@@ -20,23 +20,13 @@ struct Cluster {
     lines: BufReader<ChildStdout>,
 }
 
-/// The first of three ports in a row that no other test gets.
-fn free_port() -> u16 {
-    loop {
-        let [first, _, last] = [(); 3].map(|()| roadstead_tools::free_address().port());
-        if last == first + 2 {
-            return first;
-        }
-    }
-}
-
 fn start(groups: &str) -> Cluster {
     start_with(&["--groups", groups])
 }
 
 fn start_with(options: &[&str]) -> Cluster {
     let dir = tempfile::tempdir().unwrap();
-    let port = free_port();
+    let port = roadstead_tools::free_ports(3);
     let mut command = Command::new(PROGRAM);
     command
         .args(["dev", "--port", &port.to_string(), "--dir"])
@@ -179,7 +169,7 @@ fn nodes_stop_when_the_supervisor_is_killed() {
 #[test]
 fn a_port_in_use_is_named_before_anything_starts() {
     let dir = tempfile::tempdir().unwrap();
-    let port = free_port();
+    let port = roadstead_tools::free_ports(3);
     let _taken = TcpListener::bind(("127.0.0.1", port + 1)).unwrap();
     let mut command = Command::new(PROGRAM);
     let output = command
@@ -229,7 +219,7 @@ fn a_node_that_refuses_to_start_ends_the_command_with_its_reason() {
 }
 
 #[test]
-fn with_tls_nodes_serve_their_own_authority_only_and_name_themselves_so() {
+fn with_tls_nodes_serve_their_own_authority_only() {
     let mut cluster = start_with(&["--groups", "1", "--tls"]);
     cluster.line("ready");
     let file = |name: &str| cluster.dir.path().join(name).display().to_string();
@@ -240,14 +230,21 @@ fn with_tls_nodes_serve_their_own_authority_only_and_name_themselves_so() {
     assert!(run(&["certs", "init", &file("other")]).status.success());
     let refused = run(&["status", "--endpoints", &endpoint, "--cacert", &file("other/ca.pem")]);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+}
 
-    if has(Tool::TlsClients) {
-        let url = format!("https://{endpoint}/v3/cluster/member/list");
-        let curl = ["--silent", "--noproxy", "*", "--cacert", &ca, "--data", "{}", &url];
-        let listed = Command::new("curl").args(curl).output().unwrap().stdout;
-        let listed: Value = serde_json::from_slice(&listed).unwrap();
-        for urls in ["peerURLs", "clientURLs"] {
-            assert_eq!(listed["members"][0][urls][0], format!("https://{endpoint}"));
-        }
+#[test]
+#[ignore = "needs curl and openssl"]
+fn with_tls_members_are_listed_with_https_urls() {
+    require(Tool::TlsClients);
+    let mut cluster = start_with(&["--groups", "1", "--tls"]);
+    cluster.line("ready");
+    let ca = cluster.dir.path().join("cluster/tls/ca.pem").display().to_string();
+    let endpoint = format!("127.0.0.1:{}", cluster.port);
+    let url = format!("https://{endpoint}/v3/cluster/member/list");
+    let curl = ["--silent", "--noproxy", "*", "--cacert", &ca, "--data", "{}", &url];
+    let listed = Command::new("curl").args(curl).output().unwrap().stdout;
+    let listed: Value = serde_json::from_slice(&listed).unwrap();
+    for urls in ["peerURLs", "clientURLs"] {
+        assert_eq!(listed["members"][0][urls][0], format!("https://{endpoint}"));
     }
 }

@@ -5,7 +5,7 @@ use roadstead_harness::{
     admin,
     cluster::{Cluster, free_endpoint, roadstead, until},
 };
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use serde_json::Value;
 use std::{
     env,
@@ -117,7 +117,7 @@ fn seen(endpoint: &str) -> Vec<String> {
 
 /// Fills a real etcd, and returns its snapshot and what was seen there.
 fn snapshot(member: &Member) -> (String, Vec<String>) {
-    let etcd = Command::new(env::var_os("ETCD").unwrap_or("etcd".into()));
+    let etcd = roadstead_tools::etcd();
     let _etcd = member.start(etcd, &[member], "--bcrypt-cost 4");
     does(&member.client, "endpoint health");
     let lease = does(&member.client, "lease grant 600").split(' ').nth(1).unwrap().to_owned();
@@ -134,10 +134,9 @@ fn snapshot(member: &Member) -> (String, Vec<String>) {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_snapshot_of_etcd_moves_in_whole() {
-    if !has(Tool::Etcd) {
-        return;
-    }
+    require(Tool::Etcd);
     let dir = TempDir::new().unwrap();
     let member = Member::new(dir.path(), "a");
     let (file, wanted) = snapshot(&member);
@@ -196,10 +195,9 @@ fn a_snapshot_of_etcd_moves_in_whole() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn members_join_and_keep_their_addresses_apart_as_in_etcd() {
-    if !has(Tool::Etcd) {
-        return;
-    }
+    require(Tool::Etcd);
     let dir = TempDir::new().unwrap();
     let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
     let quota = "--quota-backend-bytes 50000";

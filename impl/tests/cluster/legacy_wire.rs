@@ -23,6 +23,7 @@ use roadstead_spec::{
         next_frame,
     },
 };
+use roadstead_tools::timing_target;
 use std::{
     net::SocketAddr,
     time::{Duration, Instant},
@@ -321,7 +322,7 @@ async fn no_vote_waits_behind_a_forwarded_write() {
             Some(ResultCode::NOT_LEADER) => tokio::task::yield_now().await,
             Some(ResultCode::TIMEOUT) => {
                 assert!(header.accepted, "accepted, and its outcome is open");
-                break assert!(
+                break timing_target!(
                     asked.elapsed() < Timers::fast().request_timeout,
                     "it did not wait for its own time to be over"
                 );

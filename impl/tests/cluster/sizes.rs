@@ -11,6 +11,7 @@ use roadstead::{
     shard::Response,
 };
 use roadstead_spec::{GroupId, NodeId, wire::ENTRY_BYTES_MAX};
+use roadstead_tools::timing_target;
 use support::{Cluster, until};
 
 /// Bytes of one entry, or one answer, that every node takes from the others.
@@ -54,7 +55,7 @@ async fn large_answers_to_forwarded_writes_cost_no_link() {
     assert_eq!(answer(sum), "3");
     let Response::Unknown { why } = said else { panic!("{said:?}") };
     assert!(why.contains("the write is committed"), "{why}");
-    assert!(
+    timing_target!(
         begun.elapsed() < roadstead::config::Timers::fast().request_timeout,
         "nobody waited for a deadline"
     );

@@ -3,6 +3,7 @@
 
 use crate::{
     protocols::on_both_protocols,
+    recorded,
     server::Etcd,
     support::{
         Alone, Cluster, NODES, ROUTED, connect, get, get_range, group, put, refusal, until, with,
@@ -21,7 +22,6 @@ use roadstead_proto::{
         watch_client::WatchClient, watch_request::RequestUnion,
     },
 };
-use roadstead_tools::{Tool, has};
 use std::{fmt::Debug, fs, net::SocketAddr, time::Duration};
 use tokio::sync::mpsc;
 use tonic::{
@@ -262,14 +262,7 @@ async fn sessions_are_those_with_etcd(protocol: Protocol) {
     let ours = Alone::start(protocol).await;
     let found = session(ours.address).await;
     assert!(found.len() > 100, "{found:#?}");
-    if has(Tool::Etcd) {
-        let etcd = Etcd::start();
-        let expected = session(etcd.address).await;
-        let both = found.iter().zip(&expected).enumerate();
-        let differ: Vec<_> = both.filter(|(_, (found, expected))| found != expected).collect();
-        assert!(differ.is_empty(), "ours, etcd: {differ:#?}");
-        assert_eq!(found.len(), expected.len());
-    }
+    recorded::compare("auth", &found);
     ours.shutdown().await;
 }
 
@@ -365,14 +358,6 @@ async fn jwts_end_with_their_time_and_their_password(protocol: Protocol) {
     let first = s.token.clone().unwrap();
     read(&first).await.unwrap();
 
-    if has(Tool::Etcd) {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&file, &private).unwrap();
-        let option = format!("jwt,sign-method=ES256,priv-key={}", file.path().display());
-        let etcd = Etcd::with(&["--auth-token", &option]);
-        read(&as_root(etcd.address).await.token.unwrap()).await.unwrap();
-    }
-
     let (name, password) = (ROOT.to_owned(), "other".to_owned());
     let change = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
     drop(ask!(s.auth.user_change_password(change)).unwrap());
@@ -389,7 +374,26 @@ async fn jwts_end_with_their_time_and_their_password(protocol: Protocol) {
     ours.shutdown().await;
 }
 
+async fn a_jwt_signed_by_etcd_is_accepted(protocol: Protocol) {
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let (public, private) = (pair.public_key_pem(), pair.serialize_pem());
+    let ttl = Duration::from_secs(300);
+    let jwt = Jwt::new("ES256", public.as_bytes(), Some(private.as_bytes()), ttl).unwrap();
+    let ours = Alone::with(protocol, EtcdConfig { jwt: Some(jwt), ..EtcdConfig::default() }).await;
+    let mut kv = as_root(ours.address).await.kv;
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, &private).unwrap();
+    let option = format!("jwt,sign-method=ES256,priv-key={}", file.path().display());
+    let etcd = Etcd::with(&["--auth-token", &option]);
+    let token = as_root(etcd.address).await.token.unwrap();
+    kv.range(with("token", &token, get("a"))).await.unwrap();
+    ours.shutdown().await;
+}
+
 on_both_protocols! {
+    #[ignore = "needs etcd"]
+    a_jwt_signed_by_etcd_is_accepted,
     jwts_end_with_their_time_and_their_password,
     users_hold_everywhere,
     sessions_are_those_with_etcd,

@@ -7,7 +7,7 @@ use roadstead_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, lease_client::LeaseClient,
     maintenance_client::MaintenanceClient,
 };
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use std::{
     fs,
     net::SocketAddr,
@@ -28,10 +28,8 @@ async fn hash(channel: &Channel) -> u32 {
     maintenance.hash(pb::HashRequest {}).await.unwrap().into_inner().hash
 }
 
-async fn a_snapshot_can_be_restored(protocol: Protocol) {
-    let (folder, origin, new) =
-        (TempDir::new().unwrap(), Alone::start(protocol).await, Alone::start(protocol).await);
-    let channel = connect(origin.address).await;
+/// Writes 100 keys with lease 7, and downloads a snapshot.
+async fn fill_and_save(channel: &Channel) -> Vec<u8> {
     let mut kv = KvClient::new(channel.clone());
     LeaseClient::new(channel.clone())
         .lease_grant(pb::LeaseGrantRequest { ttl: 1_000, id: 7 })
@@ -48,16 +46,17 @@ async fn a_snapshot_can_be_restored(protocol: Protocol) {
     while let Some(piece) = pieces.message().await.unwrap() {
         snapshot.extend_from_slice(&piece.blob);
     }
+    snapshot
+}
+
+async fn a_snapshot_can_be_restored(protocol: Protocol) {
+    let (folder, origin, new) =
+        (TempDir::new().unwrap(), Alone::start(protocol).await, Alone::start(protocol).await);
+    let channel = connect(origin.address).await;
+    let mut kv = KvClient::new(channel.clone());
+    let snapshot = fill_and_save(&channel).await;
     let file = folder.path().join("snapshot");
     fs::write(&file, &snapshot).unwrap();
-    if has(Tool::Etcd) {
-        let again = folder.path().join("by-etcdctl");
-        let mut save = Command::new("etcdctl");
-        save.env("ETCDCTL_API", "3").args(["--endpoints", &origin.address.to_string()]);
-        let saved = save.args(["snapshot", "save"]).arg(&again).output().unwrap();
-        assert!(saved.status.success(), "{saved:?}");
-        assert_eq!(fs::read(again).unwrap(), snapshot);
-    }
 
     for damaged in [&snapshot[..snapshot.len() - 512], &snapshot[..100], b"", b"another file"] {
         fs::write(folder.path().join("damaged"), damaged).unwrap();
@@ -87,6 +86,21 @@ async fn a_snapshot_can_be_restored(protocol: Protocol) {
     new.shutdown().await;
 }
 
+async fn etcdctl_saves_the_same_snapshot(protocol: Protocol) {
+    require(Tool::Etcdctl);
+    let (folder, origin) = (TempDir::new().unwrap(), Alone::start(protocol).await);
+    let snapshot = fill_and_save(&connect(origin.address).await).await;
+    let file = folder.path().join("snapshot");
+    let mut save = Command::new("etcdctl");
+    save.env("ETCDCTL_API", "3").args(["--endpoints", &origin.address.to_string()]);
+    let saved = save.args(["snapshot", "save"]).arg(&file).output().unwrap();
+    assert!(saved.status.success(), "{saved:?}");
+    assert_eq!(fs::read(file).unwrap(), snapshot);
+    origin.shutdown().await;
+}
+
 on_both_protocols! {
+    #[ignore = "needs etcdctl"]
+    etcdctl_saves_the_same_snapshot,
     a_snapshot_can_be_restored,
 }

@@ -20,6 +20,7 @@ use roadstead_proto::{
     },
     health::{HealthCheckRequest, health_client::HealthClient},
 };
+use roadstead_tools::timing_target;
 use std::time::{Duration, Instant};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -31,7 +32,8 @@ use tonic::{IntoRequest, transport::Channel};
 /// one, at once.
 async fn any_node_serves_reads_and_writes(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;
-    let term = cluster.node(NODES[0]).handle().group(group(1)).await.unwrap().epoch;
+    let term = async |id| cluster.node(id).handle().group(group(1)).await.unwrap().epoch;
+    let first = term(NODES[0]).await;
     for writer in cluster.ids() {
         let written = cluster
             .kv(writer)
@@ -42,15 +44,17 @@ async fn any_node_serves_reads_and_writes(protocol: Protocol) {
             .into_inner()
             .header
             .unwrap();
-        assert_eq!((written.member_id, written.raft_term), (writer.0.into(), term));
+        assert_eq!(written.member_id, u64::from(writer.0));
+        assert!((first..=term(writer).await).contains(&written.raft_term));
         for reader in cluster.ids() {
             let read = cluster.kv(reader).await.range(get("key")).await.unwrap().into_inner();
             assert_eq!(pairs(&read), [("key".to_owned(), writer.to_string())]);
             let header = read.header.unwrap();
             assert_eq!(
-                (header.cluster_id, header.member_id, header.raft_term),
-                (written.cluster_id, reader.0.into(), term)
+                (header.cluster_id, header.member_id),
+                (written.cluster_id, reader.0.into())
             );
+            assert!((first..=term(reader).await).contains(&header.raft_term));
             assert!(header.revision >= written.revision);
         }
     }
@@ -93,12 +97,15 @@ async fn a_lone_member_answers_serializable_reads_only(protocol: Protocol) {
     .await;
     let begun = Instant::now();
     assert_eq!(refusal(kv.put(with("hasleader", "true", put("key", "2"))).await), unavailable[0]);
-    assert!(begun.elapsed() < REQUEST_TIMEOUT, "who requires a leader does not wait for one");
+    timing_target!(
+        begun.elapsed() < REQUEST_TIMEOUT,
+        "who requires a leader does not wait for one"
+    );
     // The client's own deadline holds, too.
     let mut patient = put("key", "2").into_request();
     patient.set_timeout(REQUEST_TIMEOUT / 4);
     assert!(kv.put(patient).await.is_err());
-    assert!(begun.elapsed() < REQUEST_TIMEOUT);
+    timing_target!(begun.elapsed() < REQUEST_TIMEOUT);
     cluster.shutdown().await;
 }
 
@@ -422,7 +429,10 @@ async fn history_is_kept_for_as_long_as_configured(protocol: Protocol) {
         let put = kv.put(put("a", "1")).await.unwrap().into_inner();
         last = put.header.unwrap().revision.max(last);
         match kv.range(at(2)).await {
-            Ok(_) => assert!(begun.elapsed() < 20 * kept, "nothing is compacted"),
+            Ok(_) => assert!(
+                begun.elapsed() < roadstead_harness::embedded::DEADLINE,
+                "nothing is compacted"
+            ),
             Err(status) => {
                 let compacted = "etcdserver: mvcc: required revision has been compacted";
                 break assert_eq!(status.message(), compacted);

@@ -14,7 +14,6 @@ use crate::{
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::config::Protocol;
-use roadstead_tools::{Tool, has};
 use std::{collections::BTreeMap, env, iter, net::SocketAddr};
 
 /// Random requests in each layout and with each protocol, beside the cases.
@@ -183,9 +182,6 @@ fn short(text: &str) -> &str {
 }
 
 async fn answers_are_those_of_etcd_in(protocol: Protocol, layout: Layout) {
-    if !has(Tool::Etcd) {
-        return;
-    }
     let mut pair = Pair::start(protocol, layout).await;
     pair.cases().await;
     pair.random(RANDOM).await;
@@ -197,16 +193,19 @@ async fn answers_are_those_of_etcd(protocol: Protocol) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_follower_answers_as_etcds() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Follower).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn changing_members_answer_as_etcds() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Changing).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn tls_users_and_routes_change_no_answer() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Guarded).await;
 }
@@ -231,9 +230,6 @@ async fn sessions(address: SocketAddr) -> Vec<String> {
 /// Goal: streams and calls that wait cannot tell a follower from one etcd. Method: a single etcd,
 /// since a follower of etcd passes some of these calls to a leader that may not have applied yet.
 async fn sessions_with_a_follower_are_those_with_etcd(protocol: Protocol) {
-    if !has(Tool::Etcd) {
-        return;
-    }
     let etcd = Etcd::start();
     let expected = sessions(etcd.address).await;
     let same = |found: &[String], expected: &[String]| {
@@ -258,7 +254,9 @@ async fn sessions_with_a_follower_are_those_with_etcd(protocol: Protocol) {
 }
 
 on_both_protocols! {
+    #[ignore = "needs etcd"]
     answers_are_those_of_etcd,
+    #[ignore = "needs etcd"]
     sessions_with_a_follower_are_those_with_etcd,
 }
 
@@ -266,9 +264,6 @@ on_both_protocols! {
 #[tokio::test]
 #[ignore = "long tier"]
 async fn a_hundred_thousand_random_requests_get_etcds_answers() {
-    if !has(Tool::Etcd) {
-        return;
-    }
     let mut pair = Pair::start(Protocol::Raft, Layout::Changing).await;
     pair.random(100_000).await;
     pair.finish().await;

@@ -1,9 +1,8 @@
 //! The interface as JSON: the same requests to a real etcd and to a node of ours.
 
 use crate::protocols::on_both_protocols;
-use crate::{server::Etcd, support::Alone};
+use crate::{recorded, support::Alone};
 use roadstead::config::Protocol;
-use roadstead_tools::{Tool, has};
 use serde_json::Value;
 use std::{net::SocketAddr, time::Duration};
 use tokio::{
@@ -122,28 +121,25 @@ async fn watch(address: SocketAddr) -> Vec<Value> {
     results
 }
 
+/// The response to each request, and the messages of a watch.
+pub(crate) async fn session(address: SocketAddr) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (path, body) in REQUESTS {
+        lines.push(format!("{path} {body} -> {}", ask(address, path, body).await));
+    }
+    let watched = watch(address).await;
+    assert_eq!(watched[1]["result"]["events"][0]["kv"]["value"], "MQ==");
+    lines.extend(watched.iter().map(ToString::to_string));
+    lines
+}
+
 async fn answers_are_those_of_etcd(protocol: Protocol) {
     let alone = Alone::start(protocol).await;
     let ours = alone.address;
-    let etcd = has(Tool::Etcd).then(Etcd::start);
-    for (path, body) in REQUESTS {
-        let found = ask(ours, path, body).await;
-        if let Some(etcd) = &etcd {
-            // We answer as etcd 3.5, from which 3.4 differs in two errors.
-            let expected = ask(etcd.address, path, body).await;
-            let expected =
-                expected.replace("412 code", "400 code").replace("404 null", "404 code 5");
-            assert_eq!(found, expected, "{path} {body}");
-        }
-    }
+    recorded::compare("gateway", &session(ours).await);
     // Releases of etcd disagree: 3.4 refuses an unknown name, 3.5.16 takes the default for it.
     let sideways = r#"{"key": "Zm9v", "sort_order": "SIDEWAYS"}"#;
     assert_eq!(ask(ours, "/v3/kv/range", sideways).await, "400 code 3");
-    let found = watch(ours).await;
-    assert_eq!(found[1]["result"]["events"][0]["kv"]["value"], "MQ==");
-    if let Some(etcd) = &etcd {
-        assert_eq!(found, watch(etcd.address).await);
-    }
     let large = format!(r#"{{"key": "{}"}}"#, "A".repeat(100 << 20));
     assert!(ask(ours, "/v3/kv/range", &large).await.starts_with("413"));
     alone.shutdown().await;

@@ -2,7 +2,7 @@
 
 use crate::{
     protocols::on_both_protocols,
-    server::Etcd,
+    recorded,
     support::{Alone, Cluster, connect, get, until},
 };
 use roadstead::config::Protocol;
@@ -11,7 +11,6 @@ use roadstead_proto::{
     v3electionpb::{self as election, election_client::ElectionClient},
     v3lockpb::{self as lock, lock_client::LockClient},
 };
-use roadstead_tools::{Tool, has};
 use std::{net::SocketAddr, time::Duration};
 use tokio::time::timeout;
 use tonic::{Status, transport::Channel};
@@ -138,11 +137,7 @@ async fn sessions_are_those_with_etcd(protocol: Protocol) {
             "job/c"
         ]
     );
-    if has(Tool::Etcd) {
-        let etcd = Etcd::start();
-        let expected = [locks(etcd.address).await, elections(etcd.address).await];
-        assert_eq!(found, expected, "\nours: {found:#?}\netcd: {expected:#?}");
-    }
+    recorded::compare("locks", &found.concat());
     ours.shutdown().await;
 }
 

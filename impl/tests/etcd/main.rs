@@ -25,6 +25,7 @@ mod permissions;
 mod proxy;
 mod random;
 mod range_stream;
+mod recorded;
 mod routed;
 #[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]

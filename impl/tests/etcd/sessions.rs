@@ -3,15 +3,15 @@
 //!
 //! A line of a `console` block that begins with `$ ` is a command; the lines below it are what it
 //! prints, standard error included. After a change,
-//! `ROADSTEAD_REWRITE=1 cargo test -p roadstead --test etcd sessions` rewrites the pages; the
-//! difference is then reviewed like code.
+//! `ROADSTEAD_REWRITE=1 cargo test -p roadstead --test etcd -- --ignored the_sessions`
+//! rewrites the pages; the difference is then reviewed like code.
 
 use roadstead::{
     config::{NodeConfig, Timers},
     launcher::Launcher,
     node::{Data, NodeOptions},
 };
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr, TcpListener},
@@ -148,10 +148,9 @@ fn comparable(text: &str) -> String {
 /// Goal: the pages show what is printed. Method: every command of a page, in order, against a new
 /// node.
 #[test]
+#[ignore = "needs etcdctl"]
 fn the_sessions_of_the_document_are_what_etcdctl_prints() {
-    if !has(Tool::Etcdctl) {
-        return;
-    }
+    require(Tool::Etcdctl);
     check_transcripts("use/etcdctl.md", 40);
     check_transcripts("operate/users.md", 10);
 }
@@ -201,9 +200,7 @@ fn check_transcripts(page: &str, commands_min: usize) {
 #[test]
 #[ignore = "long tier"]
 fn check_perf_runs() {
-    if !has(Tool::Etcdctl) {
-        return;
-    }
+    require(Tool::Etcdctl);
     let printed = Node::start().run("etcdctl check perf --load=s");
     assert!(
         printed.contains("Throughput")

@@ -2,7 +2,7 @@
 
 use crate::{
     protocols::on_both_protocols,
-    server::Etcd,
+    recorded,
     support::{Alone, Cluster, ROUTED, connect, put, refusal, with},
 };
 use roadstead::config::{EtcdConfig, Protocol};
@@ -13,7 +13,6 @@ use roadstead_proto::{
     },
     mvccpb::Event,
 };
-use roadstead_tools::{Tool, has};
 use std::time::Duration;
 use tokio::{sync::mpsc, time::timeout};
 use tonic::{Streaming, codegen::tokio_stream::wrappers::ReceiverStream, transport::Channel};
@@ -189,11 +188,7 @@ async fn sessions_are_those_with_etcd(protocol: Protocol) {
     let ours = Alone::start(protocol).await;
     let found = session(ours.address).await;
     assert!(found.len() > 20, "{found:#?}");
-    if has(Tool::Etcd) {
-        let etcd = Etcd::start();
-        let expected = timeout(6 * PATIENCE, session(etcd.address)).await.expect("etcd answers");
-        assert_eq!(found, expected, "\nours: {found:#?}\netcd: {expected:#?}");
-    }
+    recorded::compare("watch", &found);
     ours.shutdown().await;
 }
 

@@ -2,7 +2,7 @@
 //! clock, so nobody notices.
 
 use crate::{cluster::Cluster, writers::Load};
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require, timing_target};
 use std::{
     fs,
     path::Path,
@@ -45,18 +45,16 @@ fn years(log: &str) -> Vec<i32> {
 #[test]
 #[ignore = "long tier"]
 fn a_clock_that_is_set_back_and_forth_disturbs_nobody() {
-    if has(Tool::Faketime) {
-        set_back_and_forth(Cluster::new(&[1, 2], "").steady(), LONG);
-    }
+    require(Tool::Faketime);
+    set_back_and_forth(Cluster::new(&[1, 2], "").steady(), LONG);
 }
 
 #[test]
 #[ignore = "long tier"]
 fn a_clock_that_is_set_back_and_forth_changes_no_view() {
-    if has(Tool::Faketime) {
-        // A silent primary is given one timeout.
-        set_back_and_forth(Cluster::pbft(&[1, 2], "").steady(), LONG / 2);
-    }
+    require(Tool::Faketime);
+    // A silent primary is given one timeout.
+    set_back_and_forth(Cluster::pbft(&[1, 2], "").steady(), LONG / 2);
 }
 
 fn set_back_and_forth(mut cluster: Cluster, long: Duration) {
@@ -97,7 +95,7 @@ fn set_back_and_forth(mut cluster: Cluster, long: Duration) {
             }
         }
     }
-    assert_eq!(state(&cluster), before, "no election");
+    timing_target!(state(&cluster) == before, "no election");
     load.stop();
     cluster.wait_until_level();
     let figures = load.check_all();

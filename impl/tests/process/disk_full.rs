@@ -11,7 +11,7 @@ use roadstead::{
     client::{Client, ClientOptions, Consistency, KvFailure, Rejected},
     service::kv::{PutRequest, RangeRequest},
 };
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use std::{
     process::Command,
     time::{Duration, Instant},
@@ -115,7 +115,7 @@ fn etcdctl_tells_of_it(endpoint: &str) {
 #[ignore = "long tier"]
 fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
     let mut cluster = Cluster::new(&[1], "");
-    let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
+    let disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.start_all();
     let data = [1, 2, 3].map(|id: usize| cluster.nodes[id - 1].data());
     let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
@@ -136,9 +136,8 @@ fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
         );
     }
     reads_go_on(&cluster, &load);
-    if has(Tool::Etcdctl) {
-        etcdctl_tells_of_it(cluster.endpoint(1));
-    }
+    require(Tool::Etcdctl);
+    etcdctl_tells_of_it(cluster.endpoint(1));
     let endpoints = cluster.endpoints().join(",");
     let put = roadstead(&["kv", "put", "key", "value", "--endpoints", &endpoints]);
     let said = String::from_utf8(put.stderr).unwrap();
@@ -178,7 +177,7 @@ fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
 #[ignore = "long tier"]
 fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
     let mut cluster = Cluster::new(&[1], "");
-    let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
+    let disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.start_all();
     let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
     load.start();
@@ -237,7 +236,7 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
 #[ignore = "long tier"]
 fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     let mut cluster = Cluster::new(&[1], "");
-    let Some(disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
+    let disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.start_all();
     let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
     load.start();
@@ -298,9 +297,10 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "needs mount namespaces"]
 fn a_reserve_larger_than_half_of_the_disk_is_a_configuration_error() {
     let mut cluster = Cluster::new(&[1], "[storage]\nreserve_bytes = 200_000_000\n");
-    let Some(_disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
+    let _disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     let (code, said) = cluster.node(1).refused();
     assert!(
         code == Some(2)

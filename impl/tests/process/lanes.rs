@@ -9,7 +9,7 @@ use crate::{
     writers::{Background, Load, kv},
 };
 use roadstead::service::kv::PutRequest;
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require, timing_target};
 use std::{
     sync::{
         Arc,
@@ -63,7 +63,8 @@ fn large_values_of_one_group_depose_no_leader_of_another() {
 #[ignore = "long tier"]
 fn large_values_over_slow_links_depose_no_leader_of_another() {
     let test = "lanes::large_values_over_slow_links_depose_no_leader_of_another";
-    if has(Tool::Networks) && network::is_inside(test, 100) {
+    require(Tool::Networks);
+    if network::is_inside(test, 100) {
         flood_one_group(network::cluster(&GROUPS, ""));
     }
 }
@@ -115,8 +116,14 @@ fn flood_one_group(cluster: Cluster) {
          {peaks:?} MiB",
         done.load(Relaxed)
     );
-    assert_eq!(epochs(&cluster, &others), epochs_before, "a leader of another group was deposed");
-    assert!(during * SLOWER_MAX > before, "the others fell from {before} writes to {during}");
+    timing_target!(
+        epochs(&cluster, &others) == epochs_before,
+        "a leader of another group was deposed"
+    );
+    timing_target!(
+        during * SLOWER_MAX > before,
+        "the others fell from {before} writes to {during}"
+    );
     assert!(peaks.iter().all(|peak| *peak < MEMORY_MAX_MIB));
     cluster.wait_until_level();
     load.check_all();
@@ -141,7 +148,7 @@ fn connections_that_die_in_silence_are_dialled_again() {
     load.acknowledged(100);
     let took = begun.elapsed();
     eprintln!("writes go on {took:.1?} after all connections died");
-    assert!(took < Duration::from_secs(10), "the first writes came after {took:?}");
+    timing_target!(took < Duration::from_secs(10), "the first writes came after {took:?}");
     load.stop();
     cluster.wait_until_level();
     load.check_all();

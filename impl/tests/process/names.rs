@@ -7,7 +7,7 @@ use crate::{
     writers::{Load, kv},
 };
 use roadstead::service::kv::PutRequest;
-use roadstead_tools::{Tool, dns, has};
+use roadstead_tools::{Tool, dns, require};
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
@@ -30,12 +30,10 @@ struct NameServer {
 }
 
 impl NameServer {
-    /// `None` where the test may not have the port of name servers, or nodes that ask it alone.
     #[track_caller]
-    fn start() -> Option<Self> {
-        if !has(Tool::Root) || !has(Tool::SmallDisks) {
-            return None;
-        }
+    fn start() -> Self {
+        require(Tool::Root);
+        require(Tool::SmallDisks);
         let [.., high, low] = std::process::id().to_be_bytes();
         // Tests of one process, and processes, are served side by side.
         static STARTED: AtomicU8 = AtomicU8::new(0);
@@ -55,7 +53,7 @@ impl NameServer {
                 }
             }
         });
-        Some(Self { address, over })
+        Self { address, over }
     }
 
     /// The nodes ask this server and no other.
@@ -87,8 +85,9 @@ fn port(address: &str) -> &str {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn slow_name_servers_keep_no_nodes_apart() {
-    let Some(server) = NameServer::start() else { return };
+    let server = NameServer::start();
     let mut cluster =
         Cluster::linked(&[1], "", |_, peer, address| format!("n{peer}.example:{}", port(address)));
     let _mounts = server.serve(&mut cluster);
@@ -104,8 +103,9 @@ fn slow_name_servers_keep_no_nodes_apart() {
 /// peers with silent names than it ever had threads to share; a member that was away needs entries
 /// that only the others' disks have.
 #[test]
+#[ignore = "needs root"]
 fn silent_name_servers_stop_no_group() {
-    let Some(server) = NameServer::start() else { return };
+    let server = NameServer::start();
     let silent: String = (11..=20)
         .map(|id| format!("[[peer]]\nid = {id}\naddr = \"n{id}.silent:7400\"\n"))
         .collect();

@@ -36,7 +36,7 @@ fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
     let alone = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n[limits]\n\
                  snapshot_bytes = 16_777_216\n";
     let mut cluster = Cluster::new(&[], alone);
-    let Some(_disks) = SmallDisks::mount(&mut cluster, DISK_MIB) else { return };
+    let _disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.node(1).start();
     cluster.node(1).wait_until_up();
     let load = Load::new(&cluster, &[1], 0, PATIENCE);

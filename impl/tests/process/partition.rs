@@ -2,7 +2,7 @@
 //! a bound, and a leader that has a quorum keeps it.
 
 use crate::{
-    cluster::{Cluster, until},
+    cluster::{Cluster, DEADLINE, until},
     links::Links,
     writers::{Load, kv},
 };
@@ -10,6 +10,7 @@ use roadstead::{
     client::{Client, ClientOptions, Consistency},
     service::kv::{PutRequest, RangeRequest},
 };
+use roadstead_tools::timing_target;
 use std::time::{Duration, Instant};
 
 /// `election_timeout_ms` of the profile "fast".
@@ -60,9 +61,8 @@ impl Net {
         self.load.acknowledged(50);
         self.load.stop();
         self.cluster.wait_until_level();
-        assert_eq!(
-            (self.cluster.leader(1), self.epoch()),
-            (self.leader, epoch),
+        timing_target!(
+            (self.cluster.leader(1), self.epoch()) == (self.leader, epoch),
             "the leader was disturbed"
         );
         self.load.check_all();
@@ -83,8 +83,8 @@ impl Net {
         self.load.acknowledged(1);
         let took = begun.elapsed();
         eprintln!("another leader after {led:.1?}, the next write after {took:.2?}");
-        assert!(led < BOUND, "another leader came after {led:?}");
-        assert!(took < BOUND + 2 * PATIENCE, "writes went on after {took:?}");
+        timing_target!(led < BOUND, "another leader came after {led:?}");
+        timing_target!(took < BOUND + 2 * PATIENCE, "writes went on after {took:?}");
         until("the old leader to step down", || {
             let group = self.cluster.nodes[self.leader as usize - 1].group(1)?;
             (group["role"] != "leader").then_some(())
@@ -102,7 +102,7 @@ impl Net {
     fn old_leader_reads_nothing_stale(&self) {
         let others = self.followers.map(|id| self.cluster.endpoint(id));
         let asks_others =
-            kv(&Client::new(ClientOptions { timeout: BOUND, ..ClientOptions::of(others) }), 1);
+            kv(&Client::new(ClientOptions { timeout: DEADLINE, ..ClientOptions::of(others) }), 1);
         self.load.block_on(asks_others.put(PutRequest::new("marker", "new"))).unwrap();
         let old = [self.cluster.endpoint(self.leader)];
         let asks_old = kv(

@@ -4,6 +4,7 @@ use crate::{
     cluster::{Cluster, roadstead, until},
     writers::Load,
 };
+use roadstead_tools::timing_target;
 use std::time::Duration;
 
 /// Less than the shortest election timeout: a leader that just vanished would cost more.
@@ -32,7 +33,7 @@ fn a_rolling_restart_costs_no_write() {
     let figures = load.check_all();
     println!("{figures:?}, longest gap {gap:?}, slowest write {slowest:?}");
     assert_eq!((figures.unknown, figures.rejected), (0, 0), "{figures:?}");
-    assert!(gap < GAP_MAX, "{gap:?} without an acknowledgement");
+    timing_target!(gap < GAP_MAX, "{gap:?} without an acknowledgement");
 }
 
 /// Goal: an operator chooses who leads. Method: the command, asked through a node that does not

@@ -1,7 +1,7 @@
 //! A small disk for each node: tmpfs that nobody else sees.
 
 use crate::{cluster::Cluster, mounts::Mounts};
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use rustix::fs::FallocateFlags;
 use std::{
     fs::{self, File},
@@ -14,12 +14,9 @@ pub(crate) struct SmallDisks(Mounts);
 
 impl SmallDisks {
     /// Mounts a disk of so many MiB for each node's data. The nodes have not been started yet.
-    /// `None` where that is not allowed.
     #[track_caller]
-    pub(crate) fn mount(cluster: &mut Cluster, mib: u64) -> Option<Self> {
-        if !has(Tool::SmallDisks) {
-            return None;
-        }
+    pub(crate) fn mount(cluster: &mut Cluster, mib: u64) -> Self {
+        require(Tool::SmallDisks);
         let mut script = String::new();
         for node in &cluster.nodes {
             fs::create_dir(node.data()).unwrap();
@@ -28,7 +25,7 @@ impl SmallDisks {
                 node.data().display()
             );
         }
-        Some(Self(Mounts::hold(cluster, &script)))
+        Self(Mounts::hold(cluster, &script))
     }
 
     fn filler(&self, data: &Path) -> PathBuf {

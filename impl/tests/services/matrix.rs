@@ -1,5 +1,5 @@
 //! Every service on every protocol, with processes and through the command line. A service is a
-//! row; all rows go through all columns. `SERVICE=utxo` runs one row.
+//! row; all rows go through all columns.
 
 use crate::{
     cluster::{Cluster, Node, until},
@@ -10,9 +10,7 @@ use roadstead::{config::Protocol, keys::SecretKey, service};
 use roadstead_backup::file::{Reader, Record};
 use std::{
     fs,
-    io::{self, Write},
     os::unix::fs::PermissionsExt,
-    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     process::{Command, Output},
     sync::mpsc,
@@ -102,38 +100,45 @@ fn every_service_has_a_row() {
     assert!(service::names().eq(ROWS.iter().map(|row| row.service)));
 }
 
-#[test]
-fn services_live_on_raft() {
-    table(Protocol::Raft, Cluster::new);
-}
+/// Makes a test of each row, per protocol.
+macro_rules! life_cycles {
+    ($($test:ident: $service:literal,)*) => {
+        #[test]
+        fn every_service_has_a_test() {
+            assert!(service::names().eq([$($service),*]));
+        }
 
-#[test]
-#[ignore = "long tier"]
-fn services_live_on_pbft() {
-    table(Protocol::Pbft, Cluster::pbft);
-}
+        mod on_raft {
+            $(#[test]
+            fn $test() {
+                super::life_cycle($service, super::Protocol::Raft, super::Cluster::new);
+            })*
+        }
 
-fn table(protocol: Protocol, cluster: fn(&[i32], &str) -> Cluster) {
-    let line = |head: &str, cells: Vec<&str>| {
-        String::from_iter([head].into_iter().chain(cells).map(|cell| format!("{cell:10}"))) + "\n"
+        mod on_pbft {
+            $(#[test]
+            #[ignore = "long tier"]
+            fn $test() {
+                super::life_cycle($service, super::Protocol::Pbft, super::Cluster::pbft);
+            })*
+        }
     };
-    let mut table = line(protocol.name(), COLUMNS.iter().map(|(name, _)| *name).collect());
-    let only = std::env::var("SERVICE").ok();
-    for row in ROWS.iter().filter(|row| only.as_ref().is_none_or(|only| only == row.service)) {
-        let mut cells = Vec::new();
-        let lived = catch_unwind(AssertUnwindSafe(|| {
-            let mut life = Life::new(row, protocol, cluster(&[GROUP], SMALL));
-            for (_, column) in COLUMNS {
-                column(&mut life);
-                cells.push("ok");
-            }
-        }));
-        cells.extend(lived.err().map(|_| "FAILED"));
-        table += &line(row.service, cells);
+}
+
+life_cycles! {
+    life_cycle_of_kv: "kv",
+    life_cycle_of_contract: "contract",
+    life_cycle_of_utxo: "utxo",
+    life_cycle_of_ledger: "ledger",
+}
+
+fn life_cycle(service: &str, protocol: Protocol, cluster: fn(&[i32], &str) -> Cluster) {
+    let row = ROWS.iter().find(|row| row.service == service).unwrap();
+    let mut life = Life::new(row, protocol, cluster(&[GROUP], SMALL));
+    for (name, column) in COLUMNS {
+        println!("{name}");
+        column(&mut life);
     }
-    // Not by `println`, which the test runner shows only of tests that fail.
-    io::stderr().write_all(format!("\n{table}").as_bytes()).unwrap();
-    assert!(table.contains("ok") && !table.contains("FAILED"));
 }
 
 struct Life {

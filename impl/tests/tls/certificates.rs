@@ -11,7 +11,7 @@ use roadstead::{
     tls::{ClientTls, Demands, NodeTls, Protection, TlsOptions},
 };
 use roadstead_harness::cluster::roadstead;
-use roadstead_tools::{Tool, free_address, has};
+use roadstead_tools::{Tool, free_address, require};
 use rustls::{
     AlertDescription, ClientConfig, ClientConnection, RootCertStore, StreamOwned,
     SupportedProtocolVersion,
@@ -261,10 +261,9 @@ impl Openssl {
 
 /// Each row has a curve with a hash that ring lacks, in a chain or in a handshake.
 #[tokio::test]
+#[ignore = "needs curl and openssl"]
 async fn p521_and_sha512_serve_authorities_nodes_and_clients() {
-    if !has(Tool::TlsClients) {
-        return;
-    }
+    require(Tool::TlsClients);
     for (ca, hash, node, client) in [
         (P256, "sha512", P256, P521),
         (P384, "sha512", P521, P256),
@@ -296,10 +295,9 @@ async fn p521_and_sha512_serve_authorities_nodes_and_clients() {
 
 /// A node checks its own certificate as its peers will, and uses the words of their logs.
 #[test]
+#[ignore = "needs curl and openssl"]
 fn what_is_not_supported_is_refused_with_its_cause() {
-    if !has(Tool::TlsClients) {
-        return;
-    }
+    require(Tool::TlsClients);
     let (k256, short) =
         ("ecparam -genkey -name secp256k1", "genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:1024");
     for (ca, hash, key, cause) in [

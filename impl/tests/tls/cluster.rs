@@ -9,7 +9,7 @@ use roadstead::{
     tls::{Demands, Protection, TlsError, TlsOptions},
 };
 use roadstead_harness::{cluster::roadstead, embedded::Nodes};
-use roadstead_tools::{Tool, free_address, has};
+use roadstead_tools::{Tool, free_address, require};
 use std::{
     fs,
     path::PathBuf,
@@ -73,7 +73,6 @@ async fn three_nodes_elect_write_and_lose_their_leader() {
     assert_eq!(kv.get("large").await.unwrap().unwrap(), large);
 }
 
-/// The command line and etcd's own, with the same files.
 #[tokio::test]
 async fn commands_speak_tls() {
     let cluster = Cluster::start().await;
@@ -97,29 +96,35 @@ async fn commands_speak_tls() {
         + &String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && words.contains("need a client certificate"), "{words}");
     done(&add, &own);
+}
 
-    if has(Tool::Etcdctl) {
-        let etcdctl = |args: &[&str]| {
-            let output = Command::new("etcdctl")
-                .env("ETCDCTL_API", "3")
-                .args(["--endpoints", &endpoints, "--cacert", ca, "--cert", cert, "--key", key])
-                .args(args)
-                .output()
-                .unwrap();
-            assert!(output.status.success(), "{args:?}: {output:?}");
-            String::from_utf8(output.stdout).unwrap()
-        };
-        assert_eq!(etcdctl(&["put", "greeting", "hello"]), "OK\n");
-        assert_eq!(etcdctl(&["get", "greeting", "--print-value-only"]), "hello\n");
-    }
+#[tokio::test]
+#[ignore = "needs etcdctl"]
+async fn etcdctl_speaks_tls() {
+    require(Tool::Etcdctl);
+    let cluster = Cluster::start().await;
+    let endpoints = format!("https://{}", cluster.nodes.endpoints().join(",https://"));
+    let (ca, (cert, key)) = (cluster.certificates.ca(), cluster.identity());
+    let [ca, cert, key] = [&ca, &cert, &key].map(|file| file.to_str().unwrap());
+    let etcdctl = |args: &[&str]| {
+        let output = Command::new("etcdctl")
+            .env("ETCDCTL_API", "3")
+            .args(["--endpoints", &endpoints, "--cacert", ca, "--cert", cert, "--key", key])
+            .args(args)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{args:?}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    assert_eq!(etcdctl(&["put", "greeting", "hello"]), "OK\n");
+    assert_eq!(etcdctl(&["get", "greeting", "--print-value-only"]), "hello\n");
 }
 
 /// Programs that know nothing of us verify a node, and are let in with their certificates.
 #[tokio::test]
+#[ignore = "needs curl and openssl"]
 async fn other_programs_speak_tls() {
-    if !has(Tool::TlsClients) {
-        return;
-    }
+    require(Tool::TlsClients);
     let cluster = Cluster::start().await;
     let address = cluster.nodes.endpoints()[0].clone();
     let (ca, (cert, key)) = (cluster.certificates.ca(), cluster.identity());
@@ -152,10 +157,9 @@ async fn other_programs_speak_tls() {
 
 /// Calls of gRPC need what `clients` asks for, as everything else of etcd's interface does.
 #[tokio::test]
+#[ignore = "needs curl and openssl"]
 async fn grpc_needs_a_certificate_where_clients_do() {
-    if !has(Tool::TlsClients) {
-        return;
-    }
+    require(Tool::TlsClients);
     let certificates = Certificates::new();
     let address = free_address();
     let demands = Demands { clients: Protection::Certificate, ..Demands::STRICT };

@@ -36,6 +36,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Goal: the two agree within small bounds. Method: each configuration both ways.
 #[test]
+#[ignore = "needs TLC"]
 fn elections_agree() {
     agree(&ELECTIONS);
 }
@@ -47,6 +48,7 @@ fn replication_agrees() {
 }
 
 #[test]
+#[ignore = "needs TLC"]
 fn a_crash_agrees() {
     agree(&CRASH);
 }
@@ -67,7 +69,7 @@ fn conflicts_are_allowed() {
 fn agree(configuration: &Configuration) {
     configuration.is_told_to_tlc();
     let ours = every_step_is_allowed(configuration);
-    let Some(theirs) = tlc::vectors(configuration.small.name) else { return };
+    let theirs = tlc::vectors(configuration.small.name);
     let more: Vec<&Vector> = ours.difference(&theirs).collect();
     assert!(more.is_empty(), "{}: TLC does not reach {more:#?}", configuration.small.name);
     let unexplained = unexplained(configuration, &theirs, &ours);
@@ -209,6 +211,7 @@ fn refused(change: Option<(&str, &str)>, build: Build) -> Refused {
 /// Goal: a model that reaches too little is seen, though each of its steps is allowed. Method:
 /// nobody hears a pre-vote of a second term.
 #[test]
+#[ignore = "needs TLC"]
 fn a_model_that_reaches_too_little_is_seen() {
     fn deaf(params: &Params, state: &mut State, event: Event, out: &mut Vec<Effect>) {
         if !matches!(
@@ -228,7 +231,7 @@ fn a_model_that_reaches_too_little_is_seen() {
             explored.unwrap_or_else(|refused| panic!("{}\n{}", refused.told, refused.why)).vectors,
         );
     }
-    let Some(theirs) = tlc::vectors(ELECTIONS.small.name) else { return };
+    let theirs = tlc::vectors(ELECTIONS.small.name);
     let unexplained = unexplained(&ELECTIONS, &theirs, &ours);
     let is_later = |vector: &&Vector| vector.0.iter().any(|member| member.term == 2);
     assert!(unexplained.len() > 10 && unexplained.iter().all(is_later), "{unexplained:#?}");

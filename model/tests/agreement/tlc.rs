@@ -2,16 +2,14 @@
 //! PyPI.
 
 use super::{checker::modules, vector::Vector};
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use serde_json::Value;
 use std::{collections::BTreeSet, process::Command};
 
-/// The vectors of all states of a configuration; `None` where TLC is missing.
+/// The vectors of all states of a configuration.
 #[track_caller]
-pub(crate) fn vectors(name: &str) -> Option<BTreeSet<Vector>> {
-    if !has(Tool::Tlc) {
-        return None;
-    }
+pub(crate) fn vectors(name: &str) -> BTreeSet<Vector> {
+    require(Tool::Tlc);
     let done = Command::new(modules().join("check"))
         .args(["agree", name, "--json"])
         .output()
@@ -23,5 +21,5 @@ pub(crate) fn vectors(name: &str) -> Option<BTreeSet<Vector>> {
     );
     let row: Value = serde_json::from_slice(&done.stdout).expect("one configuration has this name");
     println!("TLC, {name}: {} states, {} s", row["distinct"], row["seconds"]);
-    Some(row["vectors"].as_array().expect("vectors").iter().map(Vector::read).collect())
+    row["vectors"].as_array().expect("vectors").iter().map(Vector::read).collect()
 }

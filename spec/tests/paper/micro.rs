@@ -1,5 +1,5 @@
 //! What a step costs: time over many groups, and that nothing grows with the number of entries.
-//! Figures:
+//! For figures, set `ROADSTEAD_TIMING=1` and run
 //! `cargo test --release -p roadstead-spec --test paper micro -- --nocapture --test-threads 1`.
 
 use roadstead_spec::{
@@ -62,9 +62,13 @@ fn per_step(name: &str, groups: &mut Groups, mut work: impl FnMut(&mut Groups)) 
     each
 }
 
+fn is_measured() -> bool {
+    std::env::var_os("ROADSTEAD_TIMING").is_some()
+}
+
 #[test]
 fn a_step_is_cheap() {
-    let rounds = if cfg!(debug_assertions) { 3 } else { 100 };
+    let rounds = if is_measured() { 100 } else { 3 };
     for count in [1, 10_000] {
         let mut groups = Groups::new(count);
         per_step(&format!("{count} groups, election"), &mut groups, |groups| {
@@ -97,7 +101,7 @@ fn a_step_is_cheap() {
 #[test]
 fn a_step_alone_is_cheap() {
     let count = 10_000;
-    let repeat: u64 = if cfg!(debug_assertions) { 3 } else { 100 };
+    let repeat: u64 = if is_measured() { 100 } else { 3 };
     let mut groups = Groups::new(count);
     (0..count).for_each(|group| groups.run(group, NodeId(1), Event::ElectionTimeout));
     let Groups { params, states, effects, .. } = &mut groups;

@@ -62,8 +62,9 @@ impl Nodes {
 
     pub(crate) fn launch(&mut self, node: u32) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_sqlite-tenants"));
-        self.running
-            .insert(node, command.arg("node").arg(self.path(node, "toml")).spawn().unwrap());
+        let log = fs::File::options().create(true).append(true).open(self.path(node, "log"));
+        command.arg("node").arg(self.path(node, "toml")).stderr(log.unwrap());
+        self.running.insert(node, command.spawn().unwrap());
     }
 
     /// With SIGKILL.
@@ -107,6 +108,11 @@ impl Nodes {
 
 impl Drop for Nodes {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            for node in 1..=4 {
+                eprintln!("{}", fs::read_to_string(self.path(node, "log")).unwrap_or_default());
+            }
+        }
         Vec::from_iter(self.running.keys().copied()).into_iter().for_each(|node| self.kill(node));
     }
 }

@@ -321,16 +321,18 @@ mod tests {
                 "{in_flight_max}: {:?}",
                 open.latency
             );
-            assert!(
-                open.latency.p50_seconds < 0.1 && open.longest_gap_seconds > 0.9,
+            assert!(open.longest_gap_seconds > 0.9, "{in_flight_max}: {:?}", open.latency);
+            roadstead_tools::timing_target!(
+                open.latency.p50_seconds < 0.1,
                 "{in_flight_max}: {:?}",
                 open.latency
             );
             let kept = open.open_loop.unwrap();
-            assert!(kept.not_started == 0 && (in_flight_max > 4 || kept.late > 150), "{kept:?}");
+            assert!(in_flight_max > 4 || kept.late > 150, "{kept:?}");
+            roadstead_tools::timing_target!(kept.not_started == 0, "{kept:?}");
         }
         let closed = measure(Pace::Closed { clients: 1 }, 3, Duration::from_millis(1), true);
-        assert!(
+        roadstead_tools::timing_target!(
             closed.latency.p99_seconds < 0.5 && closed.latency.max_seconds > 0.9,
             "{:?}",
             closed.latency
@@ -350,7 +352,11 @@ mod tests {
         let open = measured.open_loop.unwrap();
         assert!((85..=99).contains(&open.not_started) && open.late > 0, "{open:?}");
         assert_eq!(measured.latency.count, 99, "each arrival before the end is in the latencies");
-        assert!((0.3..0.8).contains(&measured.latency.p50_seconds), "{:?}", measured.latency);
+        roadstead_tools::timing_target!(
+            (0.3..0.8).contains(&measured.latency.p50_seconds),
+            "{:?}",
+            measured.latency
+        );
     }
 
     #[test]

@@ -3,11 +3,10 @@
 use crate::support::{connect, until as eventually};
 use roadstead_harness::cluster::until;
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_client::MaintenanceClient};
-use roadstead_tools::free_address;
+use roadstead_tools::{Tool, etcd, free_address, require};
 use std::{
-    env,
     net::{SocketAddr, TcpStream},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
 };
 use tempfile::TempDir;
 
@@ -50,13 +49,14 @@ impl Etcd {
     }
 
     fn members(count: usize, options: &[&str]) -> Vec<Self> {
+        require(Tool::Etcd);
         let peers: Vec<_> = (0..count).map(|_| format!("http://{}", free_address())).collect();
         let named = peers.iter().enumerate().map(|(number, peer)| format!("m{number}={peer}"));
         let all = named.collect::<Vec<_>>().join(",");
         let spawn = |(number, peer): (usize, &String)| {
             let (folder, address) = (TempDir::new().unwrap(), free_address());
             let client = format!("http://{address}");
-            let process = Command::new(env::var_os("ETCD").unwrap_or_else(|| "etcd".into()))
+            let process = etcd()
                 .arg("--data-dir")
                 .arg(folder.path())
                 .args(["--name", &format!("m{number}"), "--initial-cluster", &all])

@@ -18,7 +18,7 @@ use roadstead::{
         repair::{repair, reset_group},
     },
 };
-use roadstead_tools::{Tool, has};
+use roadstead_tools::{Tool, require};
 use std::{
     fs,
     ops::Range,
@@ -155,10 +155,9 @@ fn a_migration_that_breaks_off_at_any_step_goes_on_at_the_next_start() {
 }
 
 #[test]
+#[ignore = "needs mount namespaces"]
 fn a_migration_without_room_does_not_begin() {
-    if !has(Tool::SmallDisks) {
-        return;
-    }
+    require(Tool::SmallDisks);
     let old = Old::new();
     let script = "mkdir small && mount -t tmpfs -o size=8m small small && cp -r n2/. small && cd \
                   small && sed -i 's/ADDRESS_\\(.\\)/127.0.0.1:\\1/' node.toml && ! \"$0\" node \

@@ -369,12 +369,8 @@ mod tests {
     use super::{Args, Layout};
     use crate::failure::Failure;
     use roadstead_config::{NodeConfig, Protocol};
-    use std::{
-        fs,
-        net::TcpListener,
-        path::Path,
-        sync::atomic::{AtomicU16, Ordering},
-    };
+    use roadstead_tools::free_ports;
+    use std::{fs, net::TcpListener, path::Path};
 
     fn args(dir: &Path) -> Args {
         Args {
@@ -388,19 +384,6 @@ mod tests {
             tls: false,
             trace: None,
         }
-    }
-
-    /// The first of eight ports in a row that are free now. They lie below those that the system
-    /// gives to the connections of other tests.
-    fn free_port() -> u16 {
-        static NEXT: AtomicU16 = AtomicU16::new(0);
-        let start = (std::process::id() % 1_000) as u16 * 16;
-        let candidates =
-            (0..1_000).map(|_| 10_000 + (start + NEXT.fetch_add(8, Ordering::Relaxed)) % 20_000);
-        let free = |port: &u16| {
-            (*port..port + 8).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
-        };
-        candidates.into_iter().find(free).unwrap()
     }
 
     fn prepare(args: &Args) -> Layout {
@@ -422,7 +405,7 @@ mod tests {
     fn a_folder_remembers_its_cluster_and_fresh_forgets_it() {
         let dir = tempfile::tempdir().unwrap();
         let first =
-            Args { nodes: Some(5), groups: Some(2), port: Some(free_port()), ..args(dir.path()) };
+            Args { nodes: Some(5), groups: Some(2), port: Some(free_ports(8)), ..args(dir.path()) };
         let made = prepare(&first);
         assert_eq!((made.nodes.len(), made.groups), (5, vec![1, 2]));
         let config = NodeConfig::load(&made.nodes[4].config()).unwrap();
@@ -460,7 +443,7 @@ mod tests {
     #[test]
     fn a_folder_remembers_its_certificates() {
         let dir = tempfile::tempdir().unwrap();
-        let port = Some(free_port());
+        let port = Some(free_ports(8));
         let plain = prepare(&Args { port, ..args(dir.path()) });
         assert_eq!(plain.tls, None);
         let made = prepare(&Args { tls: true, ..args(dir.path()) });
@@ -478,7 +461,7 @@ mod tests {
     #[test]
     fn a_folder_remembers_its_protocol_and_keys() {
         let dir = tempfile::tempdir().unwrap();
-        let port = Some(free_port());
+        let port = Some(free_ports(8));
         let pbft = Args { protocol: Some(Protocol::Pbft), port, ..args(dir.path()) };
         let made = prepare(&pbft);
         let load = |at: usize| NodeConfig::load(&made.nodes[at].config()).unwrap();
@@ -497,7 +480,7 @@ mod tests {
     #[test]
     fn changes_by_hand_stay() {
         let dir = tempfile::tempdir().unwrap();
-        let first = Args { port: Some(free_port()), ..args(dir.path()) };
+        let first = Args { port: Some(free_ports(8)), ..args(dir.path()) };
         let file = prepare(&first).nodes[0].config();
         let edited = fs::read_to_string(&file).unwrap() + "[log]\nlevel = \"debug\"\n";
         fs::write(&file, &edited).unwrap();
