@@ -27,8 +27,8 @@ STEPS = {step.name: step for part in PARTS.values() for step in part}
 # The short tier runs one piece each of so many steps of the long tier.
 SHARE = 4
 PIECE_MINUTES = 6
-# It begins none after this time, so that it ends within 30 minutes on a slow machine, too.
-SHARE_UNTIL_MINUTES = 24
+# It begins none after this time, so that it ends within 22 minutes.
+SHARE_UNTIL_MINUTES = 18
 # One step beside would leave a core idle whenever it has a single thread.
 BESIDE_MAX = 2
 # A node keeps 1 GiB as its reserve, and tests write beside it.

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from selection import ignored, timed
+
 ROOT = Path(__file__).resolve().parents[2]
 DEBUG, CHECKED = "target/debug", "target/checked"
 # Workspaces of their own. Cargo locks a folder, and a step beside must not hold up the others.
@@ -82,7 +84,15 @@ NEMESES = [
 RANDOM_REQUESTS = "a_hundred_thousand_random_requests"
 # Each keeps two cores busy for minutes, and has deadlines, so no other test runs meanwhile.
 HEAVY_TESTS = ("many_keys_give_memory", "a_thousand_groups_go")
-LONG_TESTS = " --skip ".join(["--ignored", RANDOM_REQUESTS, *HEAVY_TESTS])
+TOOL_TESTS, SIM_TESTS, FAULT_TESTS = ignored("needs"), ignored("step sim-tests"), ignored("step fault-tests")
+# Every ignored test that no other step runs.
+LONG_TESTS = " --skip ".join(["--ignored", RANDOM_REQUESTS, *HEAVY_TESTS, *TOOL_TESTS, *SIM_TESTS, *FAULT_TESTS])
+CARGO_TEST = "cargo test --workspace --tests --no-fail-fast --"
+
+
+def ignored_tests(name: str, about: str, tests: list[str]) -> Step:
+    run = f"{CARGO_TEST} --ignored --test-threads 2"
+    return Step(name, about, f"{run} {' '.join(tests)}", 15, BUILT, pieces=lambda: [f"{run} {it}" for it in tests])
 
 
 def simulation_pieces() -> list[str]:
@@ -152,6 +162,7 @@ ALWAYS = [
     ),
     Step("scripts", "ruff, mypy, shellcheck and actionlint find nothing", ".ci/lint", 5),
     Step("frozen", "the records of what was released have only grown", ".ci/frozen", 1),
+    Step("pure-rust", "the library needs no C compiler", ".ci/pure-rust", 2),
     Step("proof", "the protocols are proved", "model/proof/check", 10, ("tools",), beside=True),
     Step(
         "tla-short",
@@ -187,7 +198,27 @@ ALWAYS = [
         beside=True,
     ),
     Step("tests", "the README's test command", readme_tests(), 40, BUILT),
-    Step("nemesis-short", "fault injection on real nodes", nemesis(DEBUG, "--minutes 0.3"), 5, BUILT),
+    Step(
+        "tool-tests",
+        "the tests that need etcd, TLC, root or another tool",
+        f"{CARGO_TEST} --ignored {' '.join(TOOL_TESTS)}",
+        15,
+        BUILT,
+    ),
+    Step(
+        "readme",
+        "README and tutorial print what they show: model checker, counterexample, trace replay",
+        ".ci/transcript README.md docs/tutorial.md",
+        5,
+        BUILT,
+    ),
+    Step(
+        "nemesis-short",
+        "fault injection on real nodes, and a replay of its trace",
+        nemesis(DEBUG, "--minutes 0.3"),
+        5,
+        BUILT,
+    ),
     Step(
         "program",
         "Traefik sees the same from a follower as from etcd",
@@ -234,12 +265,13 @@ PARTS = {
             "rustdoc finds nothing, private items included",
             "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --document-private-items",
         ),
-        light("readme", "every command of the README works", ".ci/readme-dev", BUILT),
         light("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", BUILT),
+        ignored_tests("sim-tests", "the simulation's regressions and injected bugs", SIM_TESTS),
+        ignored_tests("fault-tests", "fault injection detects what it should; PBFT replaces all members", FAULT_TESTS),
         Step(
             "long-tests",
             "floods, full disks, thousands of groups, long searches",
-            f"cargo test --workspace --tests --no-fail-fast -- {LONG_TESTS}",
+            f"{CARGO_TEST} --test-threads 2 {LONG_TESTS}",
             35,
             BUILT,
             pieces=each(
@@ -285,6 +317,15 @@ PARTS = {
             15,
             BUILT,
             pieces=lambda: ["conformance/monitoring/run rules"],
+        ),
+    ],
+    "timing": [
+        Step(
+            "timing",
+            "on an idle machine, real nodes meet the timing targets of the tests' scenarios",
+            f"ROADSTEAD_TIMING=1 {CARGO_TEST} --include-ignored --test-threads 1 {' '.join(timed())}",
+            20,
+            BUILT,
         ),
     ],
     "etcd": [

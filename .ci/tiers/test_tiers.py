@@ -8,6 +8,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from run import STEPS, Run, with_needs
+from selection import ignored_in, timed_in
 from steps import PARTS, ROOT, Step
 
 
@@ -67,3 +68,13 @@ class Tiers(unittest.TestCase):
 
     def test_the_nightly_workflow_has_every_part(self):
         self.assertIn(f"part: [{', '.join(PARTS)}]", (ROOT / ".github/workflows/long.yml").read_text())
+
+    def test_ignored_tests_are_found_by_their_reason(self):
+        source = '#[ignore = "needs etcd"]\nasync fn one() {}\n#[ignore = "long tier"]\nfn other() {}\n'
+        source += '    #[ignore = "needs root"]\n    listed,\n#[ignore = "needs TLC"]\n#[test]\nfn last() {}\n'
+        self.assertEqual(ignored_in(source, "needs"), {"one", "listed", "last"})
+
+    def test_timing_targets_are_traced_to_their_tests(self):
+        source = "fn helper() {\n    timing_target!(a);\n}\nfn indirect() {\n    helper();\n}\nfn plain() {\n}\n"
+        source += "mod tests {\n    async fn direct() {\n        timing_target!(b);\n    }\n}\n"
+        self.assertEqual(timed_in(source), {"indirect", "direct"})
