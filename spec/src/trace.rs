@@ -32,6 +32,7 @@
 //! that a stream that a kill ends has nothing missing before its end.
 
 mod digest;
+pub mod file;
 mod pbft;
 
 pub use digest::Digest;

@@ -1,19 +1,16 @@
-//! The dump file, with a node's last trace records before a failure: [`DUMP_MAGIC`], a frame with
-//! the [`DumpHeader`], a frame per record, as in a trace.
+//! Writes dump files: a node's last trace records before a failure.
 
-use super::format::{BadFrame, Header, encode_frame, parse_headed};
-use roadstead_spec::NodeId;
+use roadstead_spec::{
+    NodeId,
+    trace::file::{DUMP_MAGIC, DumpHeader, Header, encode_frame},
+};
 use roadstead_store::private_folder;
-use serde::{Deserialize, Serialize};
 use std::{
     ffi::OsStr,
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
-
-/// First bytes of a dump.
-pub const DUMP_MAGIC: [u8; 8] = *b"ROADRNG2";
 
 /// Dumps of a node that its folder takes, over all boots. None is ever deleted or overwritten,
 /// since the first ones tell most about a node that fails again and again; so there must be an end.
@@ -32,15 +29,6 @@ pub struct Dump {
     pub reason: String,
     /// A frame per record.
     pub frames: Vec<u8>,
-}
-
-/// Whose records these are, and why they were written.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DumpHeader {
-    /// As in a trace.
-    pub of: Header,
-    /// What happened.
-    pub reason: String,
 }
 
 /// Where a node puts its dumps.
@@ -110,17 +98,10 @@ fn shortened(reason: &str) -> String {
     reason.get(..reason.floor_char_boundary(REASON_BYTES_MAX)).unwrap_or_default().to_owned()
 }
 
-/// The header of a dump, and where its records begin.
-///
-/// # Errors
-/// When it is no dump, or another release's.
-pub fn parse_dump_head(bytes: &[u8]) -> Result<(DumpHeader, usize), BadFrame> {
-    parse_headed(DUMP_MAGIC, bytes, |header: &DumpHeader| header.of.format)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::trace::parse_dump_head;
 
     fn dumps(folder: &Path, boot: u64) -> Dumps {
         Dumps::new(folder.join("dumps"), Header::new(NodeId(2), 5, boot))

@@ -16,18 +16,17 @@
 //! ([`Dumps`]).
 
 mod dump;
-mod format;
 mod keeper;
 mod recorder;
 mod ring;
 mod writer;
 
-pub use dump::{DUMP_MAGIC, DUMPS_MAX, Dump, DumpHeader, Dumps, parse_dump_head};
-pub use format::{
-    BadFrame, Header, MAGIC, RECORD_BYTES_MAX, encode_frame, file_name, parse_frame, parse_head,
-    parse_record,
-};
+pub use dump::{DUMPS_MAX, Dump, Dumps};
 pub use ring::RING_BYTES;
+pub use roadstead_spec::trace::file::{
+    BadFrame, DUMP_MAGIC, DumpHeader, Header, MAGIC, RECORD_BYTES_MAX, encode_frame, file_name,
+    parse_dump_head, parse_frame, parse_head, parse_record,
+};
 pub use writer::TraceFile;
 
 pub(crate) use keeper::Keeper;

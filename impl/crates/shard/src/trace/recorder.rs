@@ -1,10 +1,9 @@
 //! Encodes trace records into a buffer. It writes no file, since the shard does no I/O.
 
-use super::format::encode_record;
 use roadstead_spec::{
     GroupId, Incarnation,
     raft::Event,
-    trace::{Digest, Dispatched, FORMAT, Fact, Linked, PbftFact},
+    trace::{Digest, Dispatched, FORMAT, Fact, Linked, PbftFact, file::encode_record},
 };
 use serde::Serialize;
 

@@ -14,10 +14,16 @@
 
 use super::{
     dump::{DUMPS_MAX, Dump},
-    format::{FRAME_HEAD_BYTES, seal_frame, write_length},
     recorder::{Step, What},
 };
-use roadstead_spec::{GroupId, Incarnation, raft::Event, trace::Fact};
+use roadstead_spec::{
+    GroupId, Incarnation,
+    raft::Event,
+    trace::{
+        Fact,
+        file::{FRAME_HEAD_BYTES, seal_frame, write_length},
+    },
+};
 use serde::Serialize;
 use std::mem;
 

@@ -1,6 +1,6 @@
 //! Appends to the trace file of one boot.
 
-use super::format::{Header, MAGIC, encode_frame, file_name};
+use roadstead_spec::trace::file::{Header, MAGIC, encode_frame, file_name};
 use roadstead_store::private_folder;
 use std::{
     fs::{File, OpenOptions},

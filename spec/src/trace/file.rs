@@ -1,4 +1,5 @@
 //! The format of a trace file, one per boot: [`MAGIC`], a [`Header`] frame, a frame per record.
+//! A dump has [`DUMP_MAGIC`] and a [`DumpHeader`] instead.
 //!
 //! ```text
 //! frame: u32 length of the payload, u32 CRC-32 of those four bytes, u32 CRC-32 of the payload
@@ -9,20 +10,23 @@
 //! The length has a checksum of its own: otherwise one flipped bit in it would look like a record
 //! that a kill cut off, and the rest of the file like no evidence.
 
-use roadstead_spec::{
-    NodeId,
-    trace::{FORMAT, What},
-};
+use super::{FORMAT, What};
+use crate::NodeId;
+use alloc::{borrow::ToOwned, format, string::String, vec::Vec};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// First bytes of a file.
 pub const MAGIC: [u8; 8] = *b"ROADTRC2";
 
+/// First bytes of a dump.
+pub const DUMP_MAGIC: [u8; 8] = *b"ROADRNG2";
+
 /// Largest payload that a reader believes. A record holds at most some thousand entries of eleven
 /// bytes, or a log's runs.
 pub const RECORD_BYTES_MAX: usize = 64 << 20;
 
-pub(super) const FRAME_HEAD_BYTES: usize = 12;
+/// Bytes of a frame before its payload.
+pub const FRAME_HEAD_BYTES: usize = 12;
 
 /// Whose records these are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,15 @@ impl Header {
     pub fn new(node: NodeId, store: u128, boot: u64) -> Self {
         Self { format: FORMAT, node, store, boot, release: env!("CARGO_PKG_VERSION").to_owned() }
     }
+}
+
+/// Whose records these are, and why they were written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DumpHeader {
+    /// As in a trace.
+    pub of: Header,
+    /// What happened.
+    pub reason: String,
 }
 
 /// The file's name: files sort by node and boot.
@@ -69,7 +82,7 @@ pub enum BadFrame {
 pub fn encode_frame(payload: &impl Serialize, out: &mut Vec<u8>) -> Result<(), postcard::Error> {
     let start = out.len();
     out.extend_from_slice(&[0; FRAME_HEAD_BYTES]);
-    let begun = std::mem::take(out);
+    let begun = core::mem::take(out);
     *out = postcard::to_extend(payload, begun)?;
     let length = out.len() - start - FRAME_HEAD_BYTES;
     if let Some(frame) = out.get_mut(start..) {
@@ -80,7 +93,7 @@ pub fn encode_frame(payload: &impl Serialize, out: &mut Vec<u8>) -> Result<(), p
 }
 
 /// Notes the length of the payload in a head whose checksums [`seal_frame`] adds.
-pub(super) fn write_length(length: usize, head: &mut [u8]) {
+pub fn write_length(length: usize, head: &mut [u8]) {
     if let Some(place) = head.first_chunk_mut() {
         *place = (length as u32).to_le_bytes();
     }
@@ -88,7 +101,7 @@ pub(super) fn write_length(length: usize, head: &mut [u8]) {
 
 /// Gives the frame at the start of `bytes`, whose length is there, its checksums; returns the
 /// frame's length.
-pub(super) fn seal_frame(bytes: &mut [u8]) -> Option<usize> {
+pub fn seal_frame(bytes: &mut [u8]) -> Option<usize> {
     let (head, rest) = bytes.split_first_chunk_mut::<FRAME_HEAD_BYTES>()?;
     let ([length, length_crc, payload_crc], []) = head.as_chunks_mut() else { return None };
     let size = u32::from_le_bytes(*length) as usize;
@@ -122,16 +135,30 @@ pub fn parse_head(bytes: &[u8]) -> Result<(Header, usize), BadFrame> {
     parse_headed(MAGIC, bytes, |header: &Header| header.format)
 }
 
+/// The header of a dump, and where its records begin.
+///
+/// # Errors
+/// When it is no dump, or another release's.
+pub fn parse_dump_head(bytes: &[u8]) -> Result<(DumpHeader, usize), BadFrame> {
+    parse_headed(DUMP_MAGIC, bytes, |header: &DumpHeader| header.of.format)
+}
+
+/// The header of a trace or dump whose records may have another [`FORMAT`], for error messages.
+pub fn parse_any_head(bytes: &[u8]) -> Option<Header> {
+    let rest = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&DUMP_MAGIC))?;
+    postcard::from_bytes(parse_frame(rest).ok()?.0).ok()
+}
+
 /// The header behind `expected`, and where the records begin.
-pub(super) fn parse_headed<H: DeserializeOwned>(
+fn parse_headed<H: DeserializeOwned>(
     expected: [u8; 8],
     bytes: &[u8],
     format: impl FnOnce(&H) -> u32,
 ) -> Result<(H, usize), BadFrame> {
     let rest = match bytes.split_at_checked(expected.len()) {
         Some((magic, rest)) if magic == expected => rest,
-        Some(_) => return Err(BadFrame::Foreign),
-        None => return Err(BadFrame::Short),
+        None if expected.starts_with(bytes) => return Err(BadFrame::Short),
+        _ => return Err(BadFrame::Foreign),
     };
     let (payload, length) = parse_frame(rest)?;
     let header: H = postcard::from_bytes(payload).map_err(|_| BadFrame::Foreign)?;
@@ -141,8 +168,8 @@ pub(super) fn parse_headed<H: DeserializeOwned>(
     Ok((header, expected.len() + length))
 }
 
-/// A record's payload.
-pub(super) fn encode_record(
+/// Appends the frame of a record.
+pub fn encode_record(
     sequence: u64,
     what: &impl Serialize,
     out: &mut Vec<u8>,
