@@ -3,13 +3,14 @@
 
 mod disturb;
 mod mutants;
+mod outcomes;
 mod simulate;
 
 use clap::{Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use roadstead_conformance::{
     Options,
-    coverage::{Coverage, page},
+    coverage::Coverage,
     dump::Dump,
     files::{self, Unreadable},
     replay, steps,
@@ -17,6 +18,7 @@ use roadstead_conformance::{
     tla::{self, NoModule, Part},
     verdict::Verdict,
 };
+use roadstead_model::raft::coverage::{Outcome, Tally};
 use roadstead_spec::{GroupId, trace::Record};
 use std::{
     fs,
@@ -191,6 +193,7 @@ fn print_steps(folder: &Path, group: GroupId) -> Result<ExitCode, NoModule> {
 
 fn check(folders: &[PathBuf], json: bool, outcomes: Option<&Path>) -> Result<ExitCode, Unreadable> {
     let (mut runs, mut met, mut conforms) = (Vec::new(), Coverage::default(), true);
+    let mut all_decided = Vec::new();
     for folder in folders {
         let progress = io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template(
@@ -198,10 +201,17 @@ fn check(folders: &[PathBuf], json: bool, outcomes: Option<&Path>) -> Result<Exi
             );
             ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
         });
-        let options = Options { progress, outcomes: outcomes.is_some() };
+        let tally = outcomes.map(|_| Tally::begin());
+        let build = tally.as_ref().map(outcomes::counting).unwrap_or_default();
+        let options = Options { progress, build };
         let verdict = replay(folder, &options)?;
         options.progress.iter().for_each(ProgressBar::finish_and_clear);
+        let decided = tally.map(|tally| tally.outcomes()).unwrap_or_default();
         let written = if json {
+            let mut verdict = serde_json::json!(verdict);
+            if !decided.is_empty() {
+                verdict["coverage"]["outcomes"] = serde_json::json!(decided);
+            }
             serde_json::to_writer_pretty(io::stdout(), &verdict)
                 .map_err(io::Error::from)
                 .map(|()| println!())
@@ -209,24 +219,25 @@ fn check(folders: &[PathBuf], json: bool, outcomes: Option<&Path>) -> Result<Exi
             if folders.len() > 1 {
                 println!("{}", folder.display());
             }
-            tell(&verdict)
+            tell(&verdict, &decided)
         };
         written.map_err(|source| Unreadable::Io { path: "(stdout)".into(), source })?;
         conforms &= verdict.conforms;
         met.join(&verdict.coverage);
+        outcomes::join(&mut all_decided, decided);
         runs.push((
             folder.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             verdict.figures,
         ));
     }
     if let Some(path) = outcomes {
-        fs::write(path, page(&runs, &met))
+        fs::write(path, outcomes::page(&runs, &met, &all_decided))
             .map_err(|source| Unreadable::Io { path: path.to_owned(), source })?;
     }
     Ok(ExitCode::from(u8::from(!conforms)))
 }
 
-fn tell(verdict: &Verdict) -> io::Result<()> {
+fn tell(verdict: &Verdict, decided: &[(Outcome, u64)]) -> io::Result<()> {
     let (figures, mut out) = (&verdict.figures, io::stdout().lock());
     writeln!(
         out,
@@ -243,6 +254,9 @@ fn tell(verdict: &Verdict) -> io::Result<()> {
         figures.rate()
     )?;
     write!(out, "{}", verdict.coverage)?;
+    if !decided.is_empty() {
+        writeln!(out, "  {}", outcomes::summary(decided))?;
+    }
     if figures.unwitnessed > 0 {
         writeln!(
             out,

@@ -9,6 +9,7 @@ mod dispatch;
 mod dump;
 mod links;
 mod mutants;
+mod pbft;
 mod recorded_run;
 mod stream;
 mod support;

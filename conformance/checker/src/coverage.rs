@@ -1,11 +1,6 @@
 //! What a run made use of: kinds of facts, events, messages and effects. A replay of a run in which
 //! nothing happened proves nothing.
 
-mod page;
-
-pub use page::page;
-
-use roadstead_model::raft::coverage::Outcome;
 use roadstead_spec::{
     dispatch::Unroutable,
     raft::{Effect, Event, Message},
@@ -97,8 +92,6 @@ kinds!(effect_kind, EFFECTS, Effect,
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
     tables: [(&'static str, Vec<(&'static str, u64)>); 6],
-    /// How often each rule decided how, in which role; empty unless that was counted.
-    pub outcomes: Vec<(Outcome, u64)>,
 }
 
 impl Default for Coverage {
@@ -113,7 +106,7 @@ impl Default for Coverage {
             table("dispatcher", DISPATCHED),
             table("links", LINKS),
         ];
-        Self { tables, outcomes: Vec::new() }
+        Self { tables }
     }
 }
 
@@ -152,14 +145,13 @@ impl Coverage {
         for ((_, mine), (_, theirs)) in self.tables.iter_mut().zip(&other.tables) {
             mine.iter_mut().zip(theirs).for_each(|((_, count), (_, more))| *count += more);
         }
-        if self.outcomes.is_empty() {
-            self.outcomes.clone_from(&other.outcomes);
-        } else {
-            self.outcomes
-                .iter_mut()
-                .zip(&other.outcomes)
-                .for_each(|((_, count), (_, more))| *count += more);
-        }
+    }
+
+    /// Every kind with its table and its count, as `(table, kind, count)`.
+    pub fn counts(&self) -> impl Iterator<Item = (&'static str, &'static str, u64)> {
+        self.tables
+            .iter()
+            .flat_map(|(name, table)| table.iter().map(|(kind, count)| (*name, *kind, *count)))
     }
 
     fn add(&mut self, table: usize, kind: &'static str) {
@@ -197,36 +189,7 @@ impl fmt::Display for Coverage {
                 }
             )?;
         }
-        if self.outcomes.is_empty() {
-            return Ok(());
-        }
-        let of = |fits: fn(&(Outcome, u64)) -> bool| {
-            self.outcomes.iter().filter(|one| fits(one)).count()
-        };
-        let (all, met, excused) = (
-            self.outcomes.len(),
-            of(|(_, count)| *count > 0),
-            of(|(one, count)| *count == 0 && one.excuse.is_some()),
-        );
-        write!(f, "  outcomes of rules by role: {met} of {all} met, {excused} cannot be")?;
-        let missing: Vec<_> = self
-            .outcomes
-            .iter()
-            .filter(|(one, count)| *count == 0 && one.excuse.is_none())
-            .collect();
-        let missing: Vec<_> = missing
-            .iter()
-            .map(|(one, _)| format!("{} ({}, {})", one.rule, one.outcome, one.role))
-            .collect();
-        writeln!(
-            f,
-            "{}",
-            if missing.is_empty() {
-                String::new()
-            } else {
-                format!("; not met: {}", missing.join(", "))
-            }
-        )
+        Ok(())
     }
 }
 
@@ -239,9 +202,6 @@ impl Serialize for Coverage {
         self.tables
             .iter()
             .try_for_each(|(name, kinds)| map.serialize_entry(name, &table(kinds)))?;
-        if !self.outcomes.is_empty() {
-            map.serialize_entry("outcomes", &self.outcomes)?;
-        }
         map.end()
     }
 }

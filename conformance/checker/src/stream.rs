@@ -1,7 +1,7 @@
 //! One node's records, boot after boot, in bounded memory.
 
 use crate::files::{BootFile, Unreadable};
-use roadstead::trace::{BadFrame, parse_frame, parse_record};
+use roadstead_spec::trace::file::{BadFrame, parse_frame, parse_record};
 use roadstead_spec::{
     NodeId,
     trace::{Record, What},

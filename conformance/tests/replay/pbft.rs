@@ -1,6 +1,6 @@
 //! A simulated run conforms, and does not with one record changed.
 
-use crate::{
+use roadstead_conformance::{
     checker::Checker,
     files,
     sim::{self, plan::Plan},

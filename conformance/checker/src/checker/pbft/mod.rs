@@ -1,8 +1,6 @@
 //! One PBFT group on all nodes that left records. A node that lies must leave none here.
 
 mod member;
-#[cfg(test)]
-mod tests;
 
 use super::{contents::Contents, history::History};
 use crate::verdict::{Broken, Rule, ensure};

@@ -1,4 +1,4 @@
-//! The last records of a node on which something was wrong (`roadstead::trace`), as a trace.
+//! The last records of a node on which something was wrong (`roadstead_spec::trace::file`), as a trace.
 //!
 //! A dump begins in the middle: nobody knows what its messages rest on, so it is not checked. It
 //! holds the events of steps, and not what they gave. But the state of a group is among its
@@ -11,7 +11,7 @@ use crate::{
     print,
     stream::{End, Next, Stream},
 };
-use roadstead::trace::{BadFrame, DumpHeader, parse_dump_head};
+use roadstead_spec::trace::file::{BadFrame, DumpHeader, parse_dump_head};
 use roadstead_spec::{
     GroupId,
     raft::{self, Params, State},

@@ -2,14 +2,13 @@
 //! it is received, and lets the checker hear them.
 
 use crate::{
-    checker::{Checker, Seat, seat},
+    checker::{Build, Checker, Seat, seat},
     files::{self, Unreadable},
     print,
     stream::{End, Next, Place, Stream},
     verdict::{Broken, Figures, Rejection, Verdict},
 };
 use indicatif::ProgressBar;
-use roadstead_model::raft::coverage::Tally;
 use roadstead_spec::{NodeId, trace::Record};
 use std::{
     collections::{HashMap, VecDeque},
@@ -28,8 +27,8 @@ const TIMELINE_MAX: usize = 10;
 pub struct Options {
     /// Shows how far it is, in bytes.
     pub progress: Option<ProgressBar>,
-    /// Counts how each rule decided, in which role.
-    pub outcomes: bool,
+    /// The functions that replay a step.
+    pub build: Build,
 }
 
 /// Checks the traces of a folder.
@@ -39,13 +38,9 @@ pub struct Options {
 pub fn replay(folder: &Path, options: &Options) -> Result<Verdict, Unreadable> {
     let run = files::find(folder)?;
     let begun = Instant::now();
-    let tally = options.outcomes.then(Tally::begin);
     let checker = Checker::new(run.keys().copied().collect());
     let mut replay = Replay {
-        checker: match &tally {
-            Some(tally) => checker.deciding(tally.build()),
-            None => checker,
-        },
+        checker: checker.deciding(options.build),
         figures: Figures {
             nodes: run.len(),
             boots: run.values().map(Vec::len).sum(),
@@ -67,8 +62,7 @@ pub fn replay(folder: &Path, options: &Options) -> Result<Verdict, Unreadable> {
         );
     }
     let rejection = replay.run(options)?;
-    let Replay { mut checker, mut figures, notes, streams, .. } = replay;
-    checker.coverage.outcomes = tally.map_or_else(Vec::new, |tally| tally.outcomes());
+    let Replay { checker, mut figures, notes, streams, .. } = replay;
     figures.bytes = streams.iter().map(|stream| stream.bytes_read).sum();
     figures.seconds = begun.elapsed().as_secs_f64();
     (figures.steps, figures.recoveries) = (checker.steps, checker.recoveries);

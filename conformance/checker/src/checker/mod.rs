@@ -1,6 +1,7 @@
 //! The checker: hears records one by one, in an order in which every message is heard as sent
 //! before it is heard as received.
 
+mod build;
 mod committed;
 mod contents;
 mod disk;
@@ -14,6 +15,8 @@ mod pbft;
 mod sends;
 mod whole;
 
+pub use build::Build;
+
 use crate::{
     coverage::Coverage,
     verdict::{Broken, Rule, ensure},
@@ -26,7 +29,6 @@ use history::History;
 use links::Links;
 use mail::{Mail, Parcel};
 use member::Member;
-use roadstead_model::raft::Build;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     invariants::check_pair,
@@ -58,7 +60,7 @@ pub struct Checker {
     witnesses: BTreeSet<NodeId>,
     /// Nodes that have run unaware of a loss of data. As sole voters they may have led a term twice,
     /// so their entries are compared only once they reach another node's log.
-    pub(crate) unaware: BTreeSet<NodeId>,
+    pub unaware: BTreeSet<NodeId>,
     members: HashMap<Seat, Member>,
     /// By node and the boot that begins on it: data folders that were copied, and come back later.
     copies: HashMap<(NodeId, usize), Copied>,
@@ -88,7 +90,7 @@ impl Checker {
     /// A checker of a run of these nodes.
     pub fn new(witnesses: BTreeSet<NodeId>) -> Self {
         Self {
-            build: Build::PAPER,
+            build: Build::default(),
             witnesses,
             unaware: BTreeSet::new(),
             members: HashMap::new(),

@@ -1,12 +1,11 @@
 //! One group's life on one node: its core and outbox executed again, and what the runtime did
 //! beside what they allowed.
 
-use super::{disk::Disk, forgot::Asking, sends::Sends};
+use super::{Build, disk::Disk, forgot::Asking, sends::Sends};
 use crate::{
     print,
     verdict::{Broken, Rule, ensure},
 };
-use roadstead_model::raft::Build;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     invariants::{Transition, check_state, check_transition, configurations_match},

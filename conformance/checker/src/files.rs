@@ -1,8 +1,8 @@
 //! The trace files of a folder: which node, which boot.
 
 use crate::dump::no_dump;
-use roadstead::trace::{BadFrame, Header, parse_head};
 use roadstead_spec::NodeId;
+use roadstead_spec::trace::file::{BadFrame, Header, parse_head};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
