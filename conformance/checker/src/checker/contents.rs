@@ -1,15 +1,12 @@
 //! DUTY-4: an entry has one content, on every node, wherever it is seen.
 
+use super::ENTRIES_MAX;
 use crate::verdict::{Broken, Rule, ensure};
 use roadstead_spec::{
     Index, NodeId, Term,
     trace::{Content, Digest},
 };
 use std::collections::{BTreeMap, VecDeque};
-
-/// Entries that are remembered, per group. Older ones are applied nearly everywhere; one that comes
-/// again is taken as it is.
-const REMEMBERED_MAX: usize = 1 << 18;
 
 /// The contents of one group's entries.
 #[derive(Debug, Default)]
@@ -66,7 +63,7 @@ impl Contents {
             return Ok(());
         }
         let place = index.0 - self.first.0;
-        if place >= (self.newest.len() + REMEMBERED_MAX) as u64 {
+        if place >= (self.newest.len() + ENTRIES_MAX) as u64 {
             // Far ahead, as behind a snapshot: nothing in between will be compared.
             (self.first, self.newest, self.others) = (index, VecDeque::new(), BTreeMap::new());
             self.newest.push_back(Some((term, digest)));
@@ -88,19 +85,19 @@ impl Contents {
         };
         ensure(Rule::Duty4, known == digest, || {
             format!("entry {index}@{term} was {:016x} before and is {:016x} now", known.0, digest.0)
-        })?;
-        self.forget();
-        Ok(())
+        })
     }
 
-    fn forget(&mut self) {
-        while self.newest.len() > REMEMBERED_MAX {
+    /// Keeps the newest `window` entries. An older one that is seen again is not compared.
+    pub(super) fn trim(&mut self, window: usize) {
+        while self.newest.len() > window {
             self.newest.pop_front();
             self.first = self.first.next();
             while self.others.first_key_value().is_some_and(|((index, _), _)| *index < self.first) {
                 self.others.pop_first();
             }
         }
+        self.newest.shrink_to(4 * window);
     }
 }
 
@@ -145,10 +142,11 @@ mod tests {
     #[test]
     fn memory_is_bounded() {
         let mut contents = Contents::default();
-        for index in 1..=REMEMBERED_MAX as u64 + 5 {
+        for index in 1..=ENTRIES_MAX as u64 + 5 {
             assert!(see(&mut contents, index, &[(1, index)]));
+            contents.trim(ENTRIES_MAX);
         }
-        assert_eq!((contents.newest.len(), contents.first), (REMEMBERED_MAX, Index(6)));
+        assert_eq!((contents.newest.len(), contents.first), (ENTRIES_MAX, Index(6)));
         assert!(see(&mut contents, 3, &[(1, 999)]), "forgotten");
         assert!(see(&mut contents, 1 << 40, &[(9, 1)]) && contents.newest.len() == 1);
     }

@@ -9,7 +9,10 @@ use roadstead_spec::{
     raft::{HardState, LogShape, Run, State},
     trace::{Content, Written},
 };
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::RangeInclusive};
+
+/// Compactions that are kept one by one.
+const COMPACTIONS_MAX: usize = 256;
 
 /// A group's part of a disk, as far as it is known to be durable, and what is on its way there.
 #[derive(Clone, Debug)]
@@ -18,7 +21,7 @@ pub(super) struct Disk {
     pending: VecDeque<Pending>,
     /// Where the log may begin instead of where it begins for sure: compactions need not be
     /// durable.
-    given_up: Vec<Index>,
+    given_up: Vec<RangeInclusive<Index>>,
     /// It is an older copy of itself, and does not say so yet.
     is_older: bool,
 }
@@ -71,7 +74,7 @@ impl Disk {
         }
         self.is_older &= self.held.hard.held != HardState::UNKNOWN;
         let base = self.held.base.index;
-        self.given_up.retain(|index| *index > base);
+        self.given_up.retain(|range| *range.end() > base);
         may_lose
     }
 
@@ -100,7 +103,12 @@ impl Disk {
     }
 
     pub(super) fn give_up(&mut self, through: Index) {
-        self.given_up.push(through);
+        if self.given_up.len() == COMPACTIONS_MAX {
+            // Merging the oldest two bounds memory, and rejects no log that was possible before.
+            let oldest = self.given_up.remove(0);
+            self.given_up[0] = *oldest.start()..=*self.given_up[0].end();
+        }
+        self.given_up.push(through..=through);
     }
 
     /// Whether a boot may find this state: all that was durable, and any number of the writes
@@ -203,13 +211,14 @@ impl Held {
         self.base = at;
     }
 
-    fn is(&self, given_up: &[Index], state: &State) -> bool {
+    fn is(&self, given_up: &[RangeInclusive<Index>], state: &State) -> bool {
         if self.hard != state.hard || self.last != state.log.last() {
             return false;
         }
         let base = state.log.base();
         let begins = base == self.base
-            || given_up.contains(&base.index) && self.term_at(base.index) == Some(base.term);
+            || given_up.iter().any(|range| range.contains(&base.index))
+                && self.term_at(base.index) == Some(base.term);
         let mut found = self.clone();
         if begins && base.index > self.base.index {
             found.begin_behind(base);
@@ -287,6 +296,15 @@ mod tests {
         );
         disk.give_up(Index(9));
         assert!(disk.may_leave(&state(3, (2, 9), &[], 9)));
+    }
+
+    #[test]
+    fn old_compactions_are_merged() {
+        let mut disk = Disk::found(&state(1, (0, 0), &[(1, 1)], 5_000));
+        (1..=1_000).for_each(|number| disk.give_up(Index(2 * number)));
+        assert_eq!(disk.given_up.len(), COMPACTIONS_MAX);
+        let may = |base| disk.may_leave(&state(1, (1, base), &[(1, base + 1)], 5_000));
+        assert_eq!([1, 2, 600, 1_999, 2_000].map(may), [false, true, true, false, true]);
     }
 
     #[test]

@@ -4,9 +4,6 @@ use crate::verdict::{Broken, Rule, ensure};
 use roadstead_spec::{EntryId, Index, NodeId, Term, trace::Content};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Applied entries that are remembered.
-const REMEMBERED_MAX: usize = 1 << 18;
-
 /// Who led and what was applied.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -23,6 +20,13 @@ impl History {
         ensure(Rule::Invariant, first == node, || {
             format!("I-R1 is violated: nodes {first} and {node} both led term {term}")
         })
+    }
+
+    /// Keeps the newest `window` applied entries.
+    pub(super) fn trim(&mut self, window: usize) {
+        let excess = self.applied.len().saturating_sub(window);
+        self.applied.drain(..excess);
+        self.first = self.first.plus(excess as u64);
     }
 
     /// I-R5, State Machine Safety (Raft paper fig. 3): one entry per index, on every node.
@@ -50,10 +54,6 @@ impl History {
                 None => {
                     (self.first, self.applied) = (index, VecDeque::from([*term]));
                 }
-            }
-            if self.applied.len() > REMEMBERED_MAX {
-                self.applied.pop_front();
-                self.first = self.first.next();
             }
         }
         Ok(())
@@ -88,6 +88,16 @@ mod tests {
         assert!(
             history.leads(Term(2), NodeId(1)).is_ok() && history.leads(Term(2), NodeId(2)).is_err()
         );
+    }
+
+    #[test]
+    fn trimming_keeps_the_newest_entries() {
+        let mut history = History::default();
+        history
+            .applied(&Content::new(Index(1), (1..=5).map(|term| (Term(term), Digest(0)))))
+            .unwrap();
+        history.trim(2);
+        assert_eq!((history.first, history.applied), (Index(4), [Term(4), Term(5)].into()));
     }
 
     #[test]

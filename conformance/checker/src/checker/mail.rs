@@ -12,6 +12,9 @@ use std::{
 /// meanwhile. What lies further back is lost.
 const OVERTAKEN_MAX: usize = 1 << 14;
 
+/// Unreceived messages that are kept per way. Without a limit, heartbeats to a dead node pile up.
+const IN_FLIGHT_MAX: usize = 2 * OVERTAKEN_MAX;
+
 /// From node, to node, of a group.
 type Way = (NodeId, NodeId, GroupId, Incarnation);
 
@@ -41,7 +44,11 @@ pub(super) struct Mail {
 
 impl Mail {
     pub(super) fn put(&mut self, parcel: &Parcel) {
-        self.ways.entry(parcel.way).or_default().push_back(parcel.digest);
+        let way = self.ways.entry(parcel.way).or_default();
+        if way.len() == IN_FLIGHT_MAX {
+            way.pop_front();
+        }
+        way.push_back(parcel.digest);
     }
 
     pub(super) fn holds(&self, parcel: &Parcel) -> bool {
@@ -84,6 +91,13 @@ mod tests {
         mail.put(&parcel(1, 7));
         assert!(!mail.take(&parcel(2, 7)), "somebody else's");
         assert!(mail.take(&parcel(1, 7)) && mail.take(&parcel(1, 7)) && !mail.take(&parcel(1, 7)));
+    }
+
+    #[test]
+    fn messages_to_a_dead_node_do_not_pile_up() {
+        let mut mail = Mail::default();
+        (0..=IN_FLIGHT_MAX as u64).for_each(|number| mail.put(&parcel(1, number)));
+        assert!(!mail.holds(&parcel(1, 0)) && mail.holds(&parcel(1, 1)));
     }
 
     #[test]

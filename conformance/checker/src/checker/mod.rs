@@ -38,6 +38,12 @@ use roadstead_spec::{
 use std::collections::{BTreeSet, HashMap};
 use whole::Before;
 
+/// Recent entries that are kept for comparison, shared equally by all groups. One less than a power
+/// of two, so that a full queue takes the next entry without doubling.
+const ENTRIES_MAX: usize = (1 << 18) - 1;
+/// The smallest share of a group.
+const GROUP_ENTRIES_MIN: usize = (1 << 10) - 1;
+
 /// A group's life on a node.
 pub type Seat = (NodeId, GroupId, Incarnation);
 
@@ -187,7 +193,9 @@ impl Checker {
             }
             What::Ended => Ok(()),
             What::Pbft { group, incarnation, fact } => {
+                let window = self.window();
                 let group = self.pbft.entry((group, incarnation)).or_default();
+                group.trim(window);
                 self.steps += u64::from(matches!(fact, PbftFact::Stepped { .. }));
                 self.recoveries +=
                     u64::from(matches!(fact, PbftFact::Recovered { .. }) && group.knows(node));
@@ -261,6 +269,11 @@ impl Checker {
         Ok(())
     }
 
+    /// How many recent entries each group keeps.
+    fn window(&self) -> usize {
+        (ENTRIES_MAX / (self.contents.len() + self.pbft.len()).max(1)).max(GROUP_ENTRIES_MIN)
+    }
+
     fn follows(&mut self, record: &Record) -> Result<(), Broken> {
         let (number, is_next) = (record.sequence, self.is_next(record));
         let before = self.expected.insert(record.node, (record.boot, number + 1));
@@ -287,7 +300,9 @@ impl Checker {
 
     fn fact(&mut self, seat: Seat, fact: Fact) -> Result<(), Broken> {
         let (node, group, incarnation) = seat;
+        let window = self.window();
         let contents = self.contents.entry((group, incarnation)).or_default();
+        contents.trim(window);
         match &fact {
             Fact::Received { from, .. } if self.unaware.contains(from) => {}
             Fact::Issued { content, .. } => contents.see_issued(node, content)?,
@@ -302,7 +317,9 @@ impl Checker {
         match &fact {
             Fact::Sent { to, message, content, translated: false, .. } => {
                 carries(message, content)?;
-                self.mail.put(&Parcel::new((node, *to, group, incarnation), message, content));
+                if self.witnesses.contains(to) {
+                    self.mail.put(&Parcel::new((node, *to, group, incarnation), message, content));
+                }
             }
             Fact::Received { from, message, content, translated } => {
                 carries(message, content)?;
@@ -316,7 +333,9 @@ impl Checker {
                 self.unwitnessed += u64::from(!self.witnesses.contains(from));
             }
             Fact::Applied { content } => {
-                self.histories.entry((group, incarnation)).or_default().applied(content)?
+                let history = self.histories.entry((group, incarnation)).or_default();
+                history.trim(window);
+                history.applied(content)?;
             }
             Fact::Installed { at } => {
                 self.histories.entry((group, incarnation)).or_default().installed(*at)?

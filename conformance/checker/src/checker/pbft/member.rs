@@ -1,5 +1,6 @@
 //! One boot of one member: its core executed again, and what its disk holds meanwhile.
 
+use super::signed::hash;
 use crate::verdict::{Broken, Rule, ensure};
 use roadstead_spec::{
     Index,
@@ -28,8 +29,8 @@ pub(super) struct Member {
     durable: (u64, Disk),
     /// The disk behind each later write.
     pending: VecDeque<Disk>,
-    /// What the core wants signed, and the last write before that.
-    said: BTreeMap<Message, u64>,
+    /// Hashes of what the core wants signed, and the last write before that.
+    said: BTreeMap<u64, u64>,
     applied: Index,
 }
 
@@ -38,7 +39,7 @@ impl Member {
         let (hard, last) = (state.hard, state.log.last());
         // Between two views it says again that it has left.
         let again = (!hard.entered)
-            .then_some((Message::ViewChange { view: hard.view, lock: hard.lock }, 0));
+            .then_some((hash(&Message::ViewChange { view: hard.view, lock: hard.lock }), 0));
         Self {
             params: params.clone(),
             state: state.clone(),
@@ -140,7 +141,7 @@ impl Member {
                 Effect::Restore { at } => self.pending.push_back(ending(at)),
                 Effect::Broadcast { message, .. } => {
                     let issued = self.issued();
-                    self.said.entry(message).or_insert(issued);
+                    self.said.entry(hash(&message)).or_insert(issued);
                 }
                 Effect::Halt { invariant } => {
                     return Err(Broken { rule: Rule::Invariant, why: format!("{invariant:?}") });
@@ -153,7 +154,7 @@ impl Member {
 
     /// The kind of a message decides what it waits for, whatever gate the core has named.
     fn signed(&mut self, message: &Message) -> Result<(), Broken> {
-        let after = self.said.get(message).copied();
+        let after = self.said.get(&hash(message)).copied();
         if self.said.len() > SAID_MAX {
             self.said.retain(|_, after| *after + SAID_MAX as u64 / 4 > self.durable.0);
         }

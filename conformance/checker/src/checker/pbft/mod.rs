@@ -1,6 +1,7 @@
 //! One PBFT group on all nodes that left records. A node that lies must leave none here.
 
 mod member;
+mod signed;
 
 use super::{contents::Contents, history::History};
 use crate::verdict::{Broken, Rule, ensure};
@@ -10,19 +11,13 @@ use roadstead_spec::{
     pbft::{ChainDigest, Event, Message, Params, Position, epoch},
     trace::PbftFact,
 };
-use std::{
-    collections::{BTreeMap, HashSet},
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-};
-
-/// Committed positions that are remembered.
-const REMEMBERED_MAX: usize = 1 << 16;
+use signed::Signed;
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Group {
     members: BTreeMap<NodeId, Member>,
-    /// All that was signed, eight bytes each: anybody may bring it at any time.
-    signed: HashSet<u64>,
+    signed: BTreeMap<NodeId, Signed>,
     committed: BTreeMap<Index, ChainDigest>,
     applied: (History, Contents),
     /// Where each epoch but the first begins, and its members.
@@ -43,13 +38,18 @@ pub(super) fn heard(fact: &PbftFact) -> Vec<(NodeId, Message)> {
     heard
 }
 
-fn name(by: NodeId, message: &Message) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one((by, message))
-}
-
 impl Group {
     pub(super) fn has_signed(&self, by: NodeId, message: &Message) -> bool {
-        self.signed.contains(&name(by, message))
+        self.signed.get(&by).is_some_and(|signed| signed.may_contain(message))
+    }
+
+    /// Keeps the newest `window` entries, and a quarter as many commits, which are larger.
+    pub(super) fn trim(&mut self, window: usize) {
+        self.applied.0.trim(window);
+        self.applied.1.trim(window);
+        while self.committed.len() > window / 4 {
+            self.committed.pop_first();
+        }
     }
 
     /// Whether the node has come up before.
@@ -68,7 +68,7 @@ impl Group {
                 let before = self.members.insert(node, Member::new(params, state, applied.index));
                 before.map_or(Ok(()), |before| before.may_leave(state))?;
             }
-            PbftFact::Signed(message) => drop(self.signed.insert(name(node, message))),
+            PbftFact::Signed(message) => self.signed.entry(node).or_default().insert(message),
             PbftFact::Applied(content) => {
                 self.applied.0.applied(content)?;
                 self.applied.1.see(content)?;
@@ -93,9 +93,6 @@ impl Group {
             format!("I-E2 is violated: epoch {epoch} has committed {}, behind its end", at.index)
         })?;
         let first = *self.committed.entry(at.index).or_insert(at.digest);
-        if self.committed.len() > REMEMBERED_MAX {
-            self.committed.pop_first();
-        }
         ensure(Rule::Invariant, first == at.digest, || {
             format!(
                 "I-B4 is violated: the log through {} is committed as {first:?} and as {:?}",
