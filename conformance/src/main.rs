@@ -8,18 +8,17 @@ mod simulate;
 
 use clap::{Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
+use roadstead_checker::show;
 use roadstead_conformance::{
     Options,
     coverage::Coverage,
-    dump::Dump,
-    files::{self, Unreadable},
+    files::Unreadable,
     replay, steps,
-    stream::{Next, Stream},
     tla::{self, NoModule, Part},
     verdict::Verdict,
 };
 use roadstead_model::raft::coverage::{Outcome, Tally};
-use roadstead_spec::{GroupId, trace::Record};
+use roadstead_spec::GroupId;
 use std::{
     fs,
     io::{self, BufWriter, IsTerminal, Write},
@@ -141,15 +140,14 @@ fn main() -> ExitCode {
         Command::Mutants(options) => return mutants::run(&options),
         Command::Nemesis(told) => return disturb::run(&told),
         Command::NemesisNode(host) => return disturb::host(&host),
-        Command::Replay { folders, to_json: true, .. } => folders
-            .iter()
-            .try_for_each(|folder| print_records(folder))
-            .map(|()| ExitCode::SUCCESS)
-            .map_err(NoModule::from),
+        Command::Replay { folders, to_json: true, .. } => {
+            let mut codes = folders.iter().map(|folder| print_records(folder, None, true));
+            return codes.find(|code| *code != ExitCode::SUCCESS).unwrap_or(ExitCode::SUCCESS);
+        }
         Command::Replay { folders, json, outcomes, .. } => {
             check(&folders, json, outcomes.as_deref()).map_err(NoModule::from)
         }
-        Command::Show { file, group, json } => show(&file, group, json).map_err(NoModule::from),
+        Command::Show { file, group, json } => return print_records(&file, group, json),
         Command::Tla { folder, group, out, from, events } => {
             write_module(&folder, &out, group, from, events)
         }
@@ -257,22 +255,6 @@ fn tell(verdict: &Verdict, decided: &[(Outcome, u64)]) -> io::Result<()> {
     if !decided.is_empty() {
         writeln!(out, "  {}", outcomes::summary(decided))?;
     }
-    if figures.unwitnessed > 0 {
-        writeln!(
-            out,
-            "  {} messages came from nodes whose traces are not here: whether they were sent is \
-             not checked",
-            figures.unwitnessed
-        )?;
-    }
-    if figures.translated > 0 {
-        writeln!(
-            out,
-            "  {} messages came in the legacy header's bodies: whether they were sent so is not \
-             checked",
-            figures.translated
-        )?;
-    }
     for note in &verdict.notes {
         writeln!(out, "  {note}")?;
     }
@@ -282,57 +264,17 @@ fn tell(verdict: &Verdict, decided: &[(Outcome, u64)]) -> io::Result<()> {
     }
 }
 
-fn show(file: &Path, group: Option<GroupId>, json: bool) -> Result<ExitCode, Unreadable> {
-    let dump = Dump::read(file)?;
-    let mut out = BufWriter::new(io::stdout().lock());
-    let told = if json {
-        write_json(&mut out, &dump.tell().records)
-    } else {
-        tell_dump(&mut out, &dump, group)
-    };
-    let code = told.and_then(|code| out.flush().map(|()| code));
-    code.map_err(|source| Unreadable::Io { path: "(stdout)".into(), source })
-}
-
-fn tell_dump(out: &mut impl Write, dump: &Dump, group: Option<GroupId>) -> io::Result<ExitCode> {
-    let of = &dump.header.of;
-    writeln!(
-        out,
-        "node {}, boot {}, release {}: {}",
-        of.node, of.boot, of.release, dump.header.reason
-    )?;
-    let told = dump.tell();
-    told.timeline(group).try_for_each(|line| writeln!(out, "  {line}"))?;
-    if dump.torn > 0 {
-        writeln!(out, "{} bytes of a torn record at the end are left out", dump.torn)?;
-    }
-    for ((_, group, _), again) in &told.groups {
-        writeln!(out, "group {group}: {again}")?;
-    }
-    Ok(ExitCode::from(u8::from(!told.is_sound())))
-}
-
-fn write_json(out: &mut impl Write, records: &[Record]) -> io::Result<ExitCode> {
-    for record in records {
-        serde_json::to_writer(&mut *out, record)?;
-        out.write_all(b"\n")?;
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-fn print_records(folder: &Path) -> Result<(), Unreadable> {
-    let mut out = BufWriter::new(io::stdout().lock());
-    let failed = |source| Unreadable::Io { path: "(stdout)".into(), source };
-    for (node, boots) in files::find(folder)? {
-        let mut stream = Stream::new(node, boots);
-        while stream.peek()?.is_some() {
-            if let Some(Next::Record(_, record)) = stream.take() {
-                serde_json::to_writer(&mut out, &record)
-                    .map_err(io::Error::from)
-                    .map_err(failed)?;
-                out.write_all(b"\n").map_err(failed)?;
-            }
+fn print_records(path: &Path, group: Option<GroupId>, json: bool) -> ExitCode {
+    let mut options = show::Options::default();
+    (options.group, options.json) = (group, json);
+    match show::show(path, &options, &mut BufWriter::new(io::stdout().lock())) {
+        Ok(shown) => {
+            shown.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+            ExitCode::from(u8::from(shown.diverges && !json))
+        }
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::from(2)
         }
     }
-    out.flush().map_err(failed)
 }

@@ -7,17 +7,15 @@
 
 use crate::{
     checker::{Seat, seat},
-    files::{BootFile, Unreadable},
-    print,
+    files::{BootFile, Unreadable, read_head},
     stream::{End, Next, Stream},
 };
-use roadstead_spec::trace::file::{BadFrame, DumpHeader, parse_dump_head};
+use roadstead_spec::trace::file::{DumpHeader, parse_dump_head};
 use roadstead_spec::{
-    GroupId,
     raft::{self, Params, State},
     trace::{Digest, Fact, Record, What},
 };
-use std::{collections::BTreeMap, fmt, fs, path::Path};
+use std::{collections::BTreeMap, fmt, path::Path};
 
 /// A dump.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,14 +56,14 @@ impl Dump {
     /// # Errors
     /// When it is none, or damaged.
     pub fn read(path: &Path) -> Result<Self, Unreadable> {
-        let bytes = fs::read(path).map_err(Unreadable::io(path))?;
-        let (header, start) = parse_dump_head(&bytes)
-            .map_err(|why| Unreadable::NoDump { path: path.to_owned(), why })?;
+        let (head, bytes) = read_head(path)?;
+        let (header, start) =
+            parse_dump_head(&head).map_err(|why| Unreadable::head(path, &head, why))?;
         let boot = BootFile {
             path: path.to_owned(),
             header: header.of.clone(),
             start: start as u64,
-            bytes: bytes.len() as u64,
+            bytes,
             copy: 0,
         };
         let mut stream = Stream::new(header.of.node, vec![boot]);
@@ -127,25 +125,6 @@ impl Again {
 }
 
 impl Told {
-    /// The records as lines, those of one group or all.
-    pub fn timeline(&self, group: Option<GroupId>) -> impl Iterator<Item = String> {
-        let missing = |pair: &[Record]| match pair {
-            [one, next] if next.sequence > one.sequence + 1 => Some(format!(
-                "... records {} to {} were too large to be kept",
-                one.sequence + 1,
-                next.sequence - 1
-            )),
-            _ => None,
-        };
-        let gaps = std::iter::once(None).chain(self.records.windows(2).map(missing));
-        let is_told = move |record: &Record| {
-            group.is_none_or(|group| seat(record).is_some_and(|(_, of, _)| of == group))
-        };
-        gaps.zip(&self.records).flat_map(move |(gap, record)| {
-            gap.into_iter().chain(is_told(record).then(|| print::kept(record)))
-        })
-    }
-
     /// Whether no state is another one than the steps before it give.
     pub fn is_sound(&self) -> bool {
         self.groups.values().all(|again| again.differs.is_none())
@@ -154,7 +133,7 @@ impl Told {
 
 impl fmt::Display for Again {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} steps executed again, {} states compared", self.steps, self.compared)?;
+        write!(f, "{} steps replayed, {} states compared", self.steps, self.compared)?;
         if self.before > 0 {
             write!(
                 f,
@@ -168,17 +147,6 @@ impl fmt::Display for Again {
                 "; the state at record {record} is WRONG: the steps before it give another one"
             ),
             None => Ok(()),
-        }
-    }
-}
-
-/// Why a file is no dump.
-pub(crate) fn no_dump(why: BadFrame) -> &'static str {
-    match why {
-        BadFrame::Short => "it ends within its first line",
-        BadFrame::Damaged => "its beginning is damaged",
-        BadFrame::Foreign => {
-            "it is something else, or another release's; traces (*.trace) are for `replay`"
         }
     }
 }

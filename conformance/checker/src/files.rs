@@ -1,8 +1,13 @@
 //! The trace files of a folder: which node, which boot.
 
-use crate::dump::no_dump;
-use roadstead_spec::NodeId;
-use roadstead_spec::trace::file::{BadFrame, Header, parse_head};
+use crate::print::escaped;
+use roadstead_spec::{
+    NodeId,
+    trace::{
+        FORMAT,
+        file::{BadFrame, Header, parse_any_head, parse_head},
+    },
+};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
@@ -26,23 +31,50 @@ pub enum Unreadable {
     },
     /// There is nothing to check.
     #[error(
-        "{}: no trace file (*.trace) is here; nodes write them when started with --trace. A dump \
-         (*.ring) begins in the middle and cannot be checked: `show` prints it",
+        "{}: no trace files (*.trace) with records; name the directory that was given to \
+         `roadstead dev --trace` or `roadstead node --trace`",
         .0.display()
     )]
     Empty(PathBuf),
+    /// A directory of dumps.
+    #[error(
+        "{}: a dump begins in the middle and cannot be checked; print it with `roadstead trace \
+         show FILE`",
+        .0.display()
+    )]
+    OnlyDumps(PathBuf),
+    /// A file where a run is expected.
+    #[error("{}: not a directory; name the directory with the traces of all nodes", .0.display())]
+    NoDirectory(PathBuf),
     /// The beginning of a file.
-    #[error("{}: not a trace of this release: {why}", path.display())]
+    #[error("{}: {}", path.display(), match why {
+        BadFrame::Short => "truncated within its header; copy it from the node again",
+        BadFrame::Damaged => "its header is corrupt; copy it from the node again",
+        BadFrame::Foreign => "not a trace file that this release can read",
+    })]
     Head {
         /// Which file.
         path: PathBuf,
         /// Why.
         why: BadFrame,
     },
+    /// An older or newer format.
+    #[error(
+        "{}: trace format {}, but this release reads format {}; use roadstead {}, which wrote it",
+        path.display(),
+        header.format,
+        FORMAT,
+        header.release.escape_debug()
+    )]
+    OtherFormat {
+        /// Which file.
+        path: PathBuf,
+        /// Its header.
+        header: Header,
+    },
     /// Bytes within a file, not at its end.
     #[error(
-        "{}: the record at byte {offset} is unreadable: {why}; the file was damaged after it was \
-         written",
+        "{}: corrupt record at byte {offset}: {why}; copy the file from the node again",
         path.display()
     )]
     Damaged {
@@ -53,17 +85,10 @@ pub enum Unreadable {
         /// Why.
         why: BadFrame,
     },
-    /// A file that is no dump.
-    #[error("{}: not a dump: {}", path.display(), no_dump(*why))]
-    NoDump {
-        /// Which file.
-        path: PathBuf,
-        /// Why.
-        why: BadFrame,
-    },
-    /// Two runs in one folder.
+    /// Two runs in one directory.
     #[error(
-        "{} and {} are of one node and of different runs; keep each run in a folder of its own",
+        "{} and {} are from different runs of one node, or duplicates; keep each run in a \
+         directory of its own",
         .0.display(),
         .1.display()
     )]
@@ -75,6 +100,30 @@ impl Unreadable {
         let path = path.to_owned();
         move |source| Self::Io { path, source }
     }
+
+    /// The error for a file that begins with `head`.
+    pub(crate) fn head(path: &Path, head: &[u8], why: BadFrame) -> Self {
+        let path = path.to_owned();
+        match parse_any_head(head) {
+            Some(header) if header.format != FORMAT => Self::OtherFormat { path, header },
+            _ => Self::Head { path, why },
+        }
+    }
+}
+
+/// The first bytes of a file, and its size.
+pub(crate) fn read_head(path: &Path) -> Result<(Vec<u8>, u64), Unreadable> {
+    let metadata = fs::metadata(path).map_err(Unreadable::io(path))?;
+    // Opening a named pipe would block.
+    if !metadata.is_file() {
+        return Err(Unreadable::io(path)(io::Error::other("not a regular file")));
+    }
+    let file = File::open(path).map_err(Unreadable::io(path))?;
+    let mut head = Vec::new();
+    file.take(metadata.len().min(HEAD_BYTES_MAX))
+        .read_to_end(&mut head)
+        .map_err(Unreadable::io(path))?;
+    Ok((head, metadata.len()))
 }
 
 /// The file of one boot.
@@ -86,7 +135,7 @@ pub struct BootFile {
     pub header: Header,
     /// Where its records begin.
     pub start: u64,
-    /// Its size.
+    /// Its size when it was found. Nothing beyond that is read, so that reading ends.
     pub bytes: u64,
     /// How often the node's data folder had been replaced by an older copy of itself: the file lies
     /// in [`older_copy`].
@@ -94,29 +143,26 @@ pub struct BootFile {
 }
 
 impl BootFile {
-    /// Reads the head of a file; `None` if the process was killed while it wrote that, so that
-    /// there is nothing behind it.
+    /// Reads the header of a file.
     ///
     /// # Errors
-    /// When it is no trace.
-    pub fn open(path: &Path, copy: u32) -> Result<Option<Self>, Unreadable> {
-        let file = File::open(path).map_err(Unreadable::io(path))?;
-        let bytes = file.metadata().map_err(Unreadable::io(path))?.len();
-        let mut head = Vec::new();
-        file.take(HEAD_BYTES_MAX).read_to_end(&mut head).map_err(Unreadable::io(path))?;
-        match parse_head(&head) {
-            Ok((header, start)) => {
-                Ok(Some(Self { path: path.to_owned(), header, start: start as u64, bytes, copy }))
-            }
-            Err(BadFrame::Short) => Ok(None),
-            Err(why) => Err(Unreadable::Head { path: path.to_owned(), why }),
-        }
+    /// When it is not a trace.
+    pub fn open(path: &Path, copy: u32) -> Result<Self, Unreadable> {
+        let (head, bytes) = read_head(path)?;
+        let (header, start) =
+            parse_head(&head).map_err(|why| Unreadable::head(path, &head, why))?;
+        Ok(Self { path: path.to_owned(), header, start: start as u64, bytes, copy })
+    }
+
+    /// Whether its node has written more since the file was found.
+    pub(crate) fn has_grown(&self) -> bool {
+        fs::metadata(&self.path).is_ok_and(|now| now.len() > self.bytes)
     }
 
     /// The file's name within the run, for people.
     pub fn name(&self) -> String {
         let name = Path::new(self.path.file_name().unwrap_or(self.path.as_os_str()));
-        older_copy(Path::new(""), self.copy).join(name).display().to_string()
+        escaped(&older_copy(Path::new(""), self.copy).join(name).to_string_lossy())
     }
 }
 
@@ -152,20 +198,37 @@ pub type Run = BTreeMap<NodeId, Vec<BootFile>>;
 /// When there are none, when one is no trace, or when a node has two data folders or writes one
 /// boot twice.
 pub fn find(folder: &Path) -> Result<Run, Unreadable> {
-    let mut run = Run::new();
+    scan(folder).map(|(run, _)| run)
+}
+
+/// [`find`], with a warning for each file that it skips.
+pub(crate) fn scan(folder: &Path) -> Result<(Run, Vec<String>), Unreadable> {
+    if folder.is_file() {
+        return Err(Unreadable::NoDirectory(folder.to_owned()));
+    }
+    let (mut run, mut warnings) = (Run::new(), Vec::new());
     for copy in 0.. {
         let folder = older_copy(folder, copy);
         if copy > 0 && !folder.is_dir() {
             break;
         }
-        for path in traces(&folder)? {
-            if let Some(boot) = BootFile::open(&path, copy)? {
+        for path in list(&folder, "trace")? {
+            // The header is one small write: a kill leaves all of it or nothing.
+            if fs::metadata(&path).is_ok_and(|it| it.is_file() && it.len() == 0) {
+                let path = escaped(&path.to_string_lossy());
+                warnings
+                    .push(format!("{path} is empty: truncated, or its node was killed at startup"));
+            } else {
+                let boot = BootFile::open(&path, copy)?;
                 run.entry(boot.header.node).or_default().push(boot);
             }
         }
     }
     if run.is_empty() {
-        return Err(Unreadable::Empty(folder.to_owned()));
+        let dump = list(folder, "ring")?.pop();
+        return Err(
+            dump.map_or_else(|| Unreadable::Empty(folder.to_owned()), Unreadable::OnlyDumps)
+        );
     }
     for boots in run.values_mut() {
         boots.sort_by_key(|boot| (boot.copy, boot.header.boot));
@@ -178,14 +241,19 @@ pub fn find(folder: &Path) -> Result<Run, Unreadable> {
             }
         }
     }
-    Ok(run)
+    Ok((run, warnings))
 }
 
-fn traces(folder: &Path) -> Result<Vec<PathBuf>, Unreadable> {
+/// Bytes of all records of a run.
+pub(crate) fn record_bytes(run: &Run) -> u64 {
+    run.values().flatten().map(|boot| boot.bytes - boot.start).sum()
+}
+
+fn list(folder: &Path, extension: &str) -> Result<Vec<PathBuf>, Unreadable> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(folder).map_err(Unreadable::io(folder))? {
         let path = entry.map_err(Unreadable::io(folder))?.path();
-        if path.extension().is_some_and(|extension| extension == "trace") {
+        if path.extension().is_some_and(|it| it == extension) {
             paths.push(path);
         }
     }

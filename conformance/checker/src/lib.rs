@@ -14,8 +14,10 @@ pub mod checker;
 pub mod coverage;
 pub mod dump;
 pub mod files;
+pub mod gaps;
 pub mod print;
 pub mod replay;
+pub mod show;
 pub mod stream;
 pub mod verdict;
 

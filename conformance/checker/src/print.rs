@@ -1,24 +1,38 @@
 //! Records in a line each, for people.
 
+pub(crate) mod pbft;
+
 use roadstead_spec::{
     EntryId, Index,
-    outbox::Write,
+    outbox::{Ticket, Write},
     raft::{Append, Effect, Event, Gate, HardState, Message, Role, Slice},
     trace::{Content, Dispatched, Fact, Linked, Record, What, Written},
     wire::Version,
 };
 
+/// Text from a file, with everything escaped that could control a terminal or begin a line.
+pub(crate) fn escaped(text: &str) -> String {
+    let mut shown = String::new();
+    for it in text.chars() {
+        match it {
+            '"' | '\'' | '\\' => shown.push(it),
+            _ => shown.extend(it.escape_debug()),
+        }
+    }
+    shown
+}
+
 /// A whole record.
 pub fn record(record: &Record) -> String {
     let what = match &record.what {
-        What::Booted { .. } => "the process starts".to_owned(),
-        What::Ended => "the process ends in order".to_owned(),
+        What::Booted { .. } => "starts".to_owned(),
+        What::Ended => "shuts down".to_owned(),
         What::Group { group, fact, .. } => format!("group {group}: {}", self::fact(fact)),
-        What::Pbft { group, fact, .. } => format!("group {group}: {fact:?}"),
+        What::Pbft { group, fact, .. } => format!("group {group}: {}", pbft::fact(fact)),
         What::Dispatched(step) => dispatched(step),
         What::Linked(Linked { peer, boot, dialled, version }) => format!(
-            "{} node {peer}{}, and both speak the {} header",
-            if *dialled { "has dialled" } else { "was dialled by" },
+            "{} node {peer}{}, {} header",
+            if *dialled { "connects to" } else { "accepts" },
             boot.map_or_else(String::new, |boot| format!(" (boot {boot})")),
             if *version == Version::Extended { "extended" } else { "legacy" }
         ),
@@ -71,32 +85,42 @@ fn dispatched(step: &Dispatched) -> String {
 fn fact(fact: &Fact) -> String {
     match fact {
         Fact::Recovered { state, .. } => format!(
-            "comes up in {}, log {} to {}, applied {}",
+            "recovers {}, log {} to {}, applied {}",
             hard(&state.hard),
             id(state.log.base()),
             id(state.log.last_id()),
             state.applied
         ),
         Fact::Stepped { event, effects, .. } => {
-            format!("steps {} -> [{}]", self::event(event), self::effects(effects))
+            format!("on {} -> [{}]", self::event(event), self::effects(effects))
         }
+        Fact::Issued {
+            ticket,
+            write: Written::Persist { hard: None, truncate_from: None },
+            content,
+        } => format!("starts write {ticket}: {}", self::content(content)),
         Fact::Issued { ticket, write, content } => {
-            format!("issues write {ticket}: {}, {}", written(write), self::content(content))
+            format!("starts write {ticket}: {}, {}", written(write), self::content(content))
         }
-        Fact::Compacted { through } => format!("gives up the log through {through}"),
-        Fact::Durable { through } => format!("learns that write {through} is durable"),
+        Fact::Compacted { through } => format!("compacts the log through {through}"),
+        Fact::Durable { through } => format!("write {through} is durable"),
         Fact::Sent { to, message, after, .. } => {
-            format!("sends to {to} behind write {after}: {}", self::message(message))
+            format!("sends {} to node {to}{}", self::message(message), gate(*after))
         }
         Fact::Dropped { to, message, after } => {
-            format!("drops what goes to {to} behind write {after}: {}", self::message(message))
+            format!("drops {} to node {to}{}", self::message(message), gate(*after))
         }
         Fact::Received { from, message, .. } => {
-            format!("receives from {from}: {}", self::message(message))
+            format!("receives {} from node {from}", self::message(message))
         }
-        Fact::Applied { content } => format!("has applied {}", self::content(content)),
-        Fact::Installed { at } => format!("goes on from snapshot {}", id(*at)),
+        Fact::Applied { content } => format!("applies {}", self::content(content)),
+        Fact::Installed { at } => format!("installs snapshot {}", id(*at)),
     }
+}
+
+/// The write that a message waited for, if any.
+pub(crate) fn gate(after: Ticket) -> String {
+    if after == Ticket::NONE { String::new() } else { format!(" after write {after}") }
 }
 
 fn id(id: EntryId) -> String {
@@ -105,7 +129,7 @@ fn id(id: EntryId) -> String {
 
 fn hard(hard: &HardState) -> String {
     format!(
-        "term {} with a vote for {}",
+        "term {}, voted for {}",
         hard.term,
         hard.vote.map_or("nobody".to_owned(), |vote| vote.to_string())
     )
@@ -126,9 +150,9 @@ pub fn content(content: &Content) -> String {
 
 fn slice(slice: &Slice) -> String {
     if slice.is_empty() {
-        format!("no entries behind {}", id(slice.prev))
+        format!("no entries after {}", id(slice.prev))
     } else {
-        format!("entries behind {} to {}", id(slice.prev), id(slice.last_id()))
+        format!("entries after {} through {}", id(slice.prev), id(slice.last_id()))
     }
 }
 
@@ -157,7 +181,7 @@ pub fn message(message: &Message) -> String {
         }
         Message::AppendEntriesResponse { term, result: Err(behind), round } => {
             format!(
-                "AppendEntriesResponse(term {term}, behind at {}, round {})",
+                "AppendEntriesResponse(term {term}, rejected, last index {}, round {})",
                 behind.last, round.0
             )
         }
@@ -185,7 +209,7 @@ pub fn message(message: &Message) -> String {
 pub fn event(event: &Event) -> String {
     match event {
         Event::Receive { from, message } => {
-            format!("Receive from {from} {}", self::message(message))
+            format!("{} from node {from}", self::message(message))
         }
         Event::Recover { nonce } => format!("Recover({nonce:x})"),
         Event::Propose { count } => format!("Propose({count})"),
@@ -221,7 +245,7 @@ fn effect(effect: &Effect) -> String {
         }
         Effect::InstallSnapshot { at, .. } => format!("InstallSnapshot({})", id(*at)),
         Effect::Send { to, message, gate } => {
-            let gate = if *gate == Gate::AfterPersist { ", gated" } else { "" };
+            let gate = if *gate == Gate::AfterPersist { " once durable" } else { "" };
             format!("Send(to {to}{gate}, {})", self::message(message))
         }
         Effect::Apply { through } => format!("Apply({through})"),
@@ -260,7 +284,7 @@ pub fn write(write: &Write) -> String {
             persist(*hard, *truncate_from, append.as_ref())
         }
         Write::InstallSnapshot { at, keep_suffix, .. } => {
-            format!("install snapshot {}, keep what is behind it: {keep_suffix}", id(*at))
+            format!("install snapshot {}, keep later entries: {keep_suffix}", id(*at))
         }
     }
 }
@@ -270,7 +294,7 @@ pub fn written(written: &Written) -> String {
     match written {
         Written::Persist { hard, truncate_from } => persist(*hard, *truncate_from, None),
         Written::Install { at, keep_suffix, .. } => {
-            format!("install snapshot {}, keep what is behind it: {keep_suffix}", id(*at))
+            format!("install snapshot {}, keep later entries: {keep_suffix}", id(*at))
         }
     }
 }

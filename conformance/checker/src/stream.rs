@@ -1,19 +1,21 @@
 //! One node's records, boot after boot, in bounded memory.
 
 use crate::files::{BootFile, Unreadable};
-use roadstead_spec::trace::file::{BadFrame, parse_frame, parse_record};
 use roadstead_spec::{
     NodeId,
-    trace::{Record, What},
+    trace::{
+        Fact, PbftFact, Record, What,
+        file::{BadFrame, parse_frame, parse_record},
+    },
 };
 use std::{
     collections::VecDeque,
     fs::File,
-    io::{Read, Seek, SeekFrom},
+    io::{Read, Seek, SeekFrom, Take},
 };
 
 /// Bytes that are read at once.
-const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 64 << 10;
 
 /// Where a record lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -65,7 +67,7 @@ pub struct Stream {
 /// The frames of one file.
 #[derive(Debug)]
 struct Frames {
-    file: File,
+    file: Take<File>,
     buffer: Vec<u8>,
     at: usize,
     /// Offset of `buffer[at]` in the file.
@@ -147,6 +149,7 @@ impl Frames {
     fn open(boot: &BootFile, offset: u64) -> Result<Self, Unreadable> {
         let mut file = File::open(&boot.path).map_err(Unreadable::io(&boot.path))?;
         file.seek(SeekFrom::Start(offset)).map_err(Unreadable::io(&boot.path))?;
+        let file = file.take(boot.bytes.saturating_sub(offset));
         Ok(Self { file, buffer: Vec::new(), at: 0, offset, ended: false, in_order: false })
     }
 
@@ -154,12 +157,14 @@ impl Frames {
     fn next(&mut self, boot: &BootFile) -> Result<Result<(u64, Record), u64>, Unreadable> {
         loop {
             let rest = self.buffer.get(self.at..).unwrap_or_default();
-            let damaged =
-                |why| Unreadable::Damaged { path: boot.path.clone(), offset: self.offset, why };
+            let offset = self.offset;
+            let damaged = |why| Unreadable::Damaged { path: boot.path.clone(), offset, why };
             match parse_frame(rest) {
                 Ok((payload, length)) => {
                     let (sequence, what) = parse_record(payload).map_err(damaged)?;
-                    let offset = self.offset;
+                    if !is_in_range(sequence, &what) {
+                        return Err(damaged(BadFrame::Foreign));
+                    }
                     self.at += length;
                     self.offset += length as u64;
                     return Ok(Ok((
@@ -168,17 +173,29 @@ impl Frames {
                     )));
                 }
                 Err(BadFrame::Short) if self.ended => return Ok(Err(rest.len() as u64)),
-                // Blocks that a file system had promised and not filled when the machine stopped.
-                Err(BadFrame::Damaged) if self.ended && rest.iter().all(|byte| *byte == 0) => {
-                    return Ok(Err(rest.len() as u64));
-                }
-                Err(BadFrame::Damaged) if !self.ended && rest.iter().all(|byte| *byte == 0) => {
-                    self.fill(boot)?
-                }
                 Err(BadFrame::Short) => self.fill(boot)?,
-                Err(why) => return Err(damaged(why)),
+                Err(why) => {
+                    // Blocks that a file system had allocated and not filled when the machine stopped.
+                    let is_unwritten = self.is_rest_zero(boot)?;
+                    return if is_unwritten {
+                        Ok(Err(boot.bytes - offset))
+                    } else {
+                        Err(damaged(why))
+                    };
+                }
             }
         }
+    }
+
+    fn is_rest_zero(&mut self, boot: &BootFile) -> Result<bool, Unreadable> {
+        while self.buffer[self.at..].iter().all(|byte| *byte == 0) {
+            if self.ended {
+                return Ok(true);
+            }
+            self.at = self.buffer.len();
+            self.fill(boot)?;
+        }
+        Ok(false)
     }
 
     fn fill(&mut self, boot: &BootFile) -> Result<(), Unreadable> {
@@ -194,4 +211,21 @@ impl Frames {
         self.ended = read == 0 || self.buffer.len() - before < READ_BYTES;
         Ok(())
     }
+}
+
+/// Whether one can count on from a record's numbers without overflow. No node gets near the limit.
+fn is_in_range(sequence: u64, what: &What) -> bool {
+    let first = match what {
+        What::Group {
+            fact:
+                Fact::Issued { content, .. }
+                | Fact::Sent { content, .. }
+                | Fact::Received { content, .. }
+                | Fact::Applied { content },
+            ..
+        }
+        | What::Pbft { fact: PbftFact::Applied(content), .. } => content.first.0,
+        _ => 0,
+    };
+    sequence.max(first) < 1 << 63
 }

@@ -1,6 +1,6 @@
 //! What a replay finds.
 
-use crate::coverage::Coverage;
+use crate::{coverage::Coverage, gaps::Gap};
 use roadstead_spec::{GroupId, Incarnation, NodeId};
 use serde::Serialize;
 use std::fmt;
@@ -37,18 +37,18 @@ pub enum Rule {
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Stream => "STREAM (records without a gap)",
-            Self::Step => "STEP (executed again, it is the same)",
+            Self::Stream => "STREAM (records have no gaps)",
+            Self::Step => "STEP (every step matches the specification)",
             Self::Invariant => "INVARIANT",
-            Self::Duty1 => "DUTY-1 (no gated send before its write is durable)",
-            Self::Duty2 => "DUTY-2 (writes durable in order, a crash loses a suffix only)",
-            Self::Duty3 => "DUTY-3 (persisted means synced)",
-            Self::Duty4 => "DUTY-4 (bytes and ids belong together)",
-            Self::Duty5 => "DUTY-5 (each effect once, commands in order)",
-            Self::Duty6 => "DUTY-6 (received means sent)",
-            Self::Duty7 => "DUTY-7 (heard means signed)",
-            Self::Link => "LINK (both ends speak one version; only who is linked is heard)",
-            Self::Dispatch => "DISPATCH (to registered groups, and refused for a reason)",
+            Self::Duty1 => "DUTY-1 (a node sends only what was decided and is durable)",
+            Self::Duty2 => "DUTY-2 (writes become durable as decided, and in order)",
+            Self::Duty3 => "DUTY-3 (only synced writes are reported as persisted)",
+            Self::Duty4 => "DUTY-4 (an entry has the same bytes everywhere)",
+            Self::Duty5 => "DUTY-5 (effects run once, entries are applied in order)",
+            Self::Duty6 => "DUTY-6 (every received message was sent)",
+            Self::Duty7 => "DUTY-7 (every accepted message was signed)",
+            Self::Link => "LINK (messages use a connection and its negotiated version)",
+            Self::Dispatch => "DISPATCH (messages reach only registered groups)",
         })
     }
 }
@@ -78,25 +78,33 @@ pub struct Rejection {
     pub node: NodeId,
     /// Which group, if it is about one.
     pub group: Option<(GroupId, Incarnation)>,
+    /// The group's latest step on this node, counted from 1 over all boots; 0 before the first.
+    pub step: Option<u64>,
     /// Which rule.
     pub rule: Rule,
     /// How it is broken.
     pub why: String,
     /// The last records of this group on this node, the rejected one last.
     pub timeline: Vec<String>,
+    /// Missing records that would explain it.
+    pub gap: Option<Gap>,
 }
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: record {} (node {}", self.file, self.record, self.node)?;
-        if let Some((group, _)) = self.group {
-            write!(f, ", group {group}")?;
+        write!(f, "violation: {}\n  at node {}", self.rule, self.node)?;
+        if let (Some((group, _)), Some(step)) = (self.group, self.step) {
+            write!(f, ", group {group}, step {step}")?;
         }
-        writeln!(f, ")\n  breaks {}\n  {}", self.rule, self.why)?;
+        writeln!(f, " (record {} of {})", self.record, self.file)?;
+        self.why.lines().try_for_each(|line| writeln!(f, "  {line}"))?;
+        if let Some(gap) = &self.gap {
+            writeln!(f, "  note: {gap}")?;
+        }
         if !self.timeline.is_empty() {
-            writeln!(f, "  what came before it there:")?;
+            writeln!(f, "last records of this replica:")?;
         }
-        self.timeline.iter().try_for_each(|line| writeln!(f, "    {line}"))
+        self.timeline.iter().try_for_each(|line| writeln!(f, "  {line}"))
     }
 }
 
@@ -111,6 +119,8 @@ pub struct Figures {
     pub steps: u64,
     /// Nodes.
     pub nodes: usize,
+    /// Groups.
+    pub groups: usize,
     /// Starts of nodes.
     pub boots: usize,
     /// Starts that were compared with what the boot before must have left on the disk.
@@ -142,7 +152,7 @@ pub struct Verdict {
     pub rejection: Option<Rejection>,
     /// What was checked.
     pub figures: Figures,
-    /// What is worth knowing and breaks nothing.
+    /// Warnings about what could not be checked.
     pub notes: Vec<String>,
     /// What the run made use of.
     pub coverage: Coverage,

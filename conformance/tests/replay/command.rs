@@ -41,7 +41,7 @@ fn a_run_that_conforms_ends_with_0() {
             && out.ends_with("verdict: conforms\n"),
         "{out}"
     );
-    assert!(out.contains("node 1: boots 2 to 2 are not in the folder"), "{out}");
+    assert!(out.contains("no trace of node 1, boot 2"), "{out}");
     let (code, out, _) = replay(folder.path(), &["--json"]);
     let verdict: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(
@@ -61,7 +61,7 @@ fn a_rejected_run_ends_with_1_and_names_file_and_record() {
     let (code, out, _) = replay(folder.path(), &[]);
     assert_eq!(code, Some(1));
     assert!(
-        out.contains("node-001-boot-000001.trace: record 2 (node 1)")
+        out.contains("at node 1 (record 2 of node-001-boot-000001.trace)")
             && out.contains("record 1 is missing"),
         "{out}"
     );
@@ -77,13 +77,16 @@ fn what_cannot_be_read_ends_with_2() {
     assert!(code == Some(2) && error.contains("no trace file"), "{error}");
     fs::write(folder.path().join("node-001-boot-000001.trace"), "something else entirely").unwrap();
     let (code, _, error) = replay(folder.path(), &[]);
-    assert!(code == Some(2) && error.contains("not a trace of this release"), "{error}");
+    assert!(code == Some(2) && error.contains("not a trace file"), "{error}");
     fs::remove_file(folder.path().join("node-001-boot-000001.trace")).unwrap();
     boot(folder.path(), 1, 1, [0, 1]);
     fs::copy(folder.path().join(file_name(NodeId(1), 1)), folder.path().join("copy.trace"))
         .unwrap();
     let (code, _, error) = replay(folder.path(), &[]);
-    assert!(code == Some(2) && error.contains("keep each run in a folder of its own"), "{error}");
+    assert!(
+        code == Some(2) && error.contains("keep each run in a directory of its own"),
+        "{error}"
+    );
     assert_eq!(replay(folder.path(), &["--sideways"]).0, Some(2));
 }
 

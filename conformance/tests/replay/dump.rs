@@ -87,12 +87,12 @@ fn a_dump_is_printed_and_its_steps_are_executed_again() {
     );
     assert!(lines[1].starts_with("  0 node 1 group 1: is a follower in term 0"), "{out}");
     assert!(
-        lines[2].starts_with("  1 node 1 group 1: steps ElectionTimeout -> [ResetElectionTimer; "),
+        lines[2].starts_with("  1 node 1 group 1: on ElectionTimeout -> [ResetElectionTimer; "),
         "{out}"
     );
     assert_eq!(
         lines[facts.len() + 1],
-        format!("group 1: {steps} steps executed again, 1 states compared")
+        format!("group 1: {steps} steps replayed, 1 states compared")
     );
     let (code, out, _) = show(&dump(folder.path(), 0, &facts), &["--group", "2"]);
     assert!(code == Some(0) && !out.contains("is a follower"), "{out}");
@@ -106,7 +106,7 @@ fn a_dump_that_begins_in_the_middle_says_so() {
     let (code, out, _) = show(&path, &[]);
     let steps = facts.len() - 2;
     let last = format!(
-        "group 1: 0 steps executed again, 0 states compared; of {steps} steps before the first \
+        "group 1: 0 steps replayed, 0 states compared; of {steps} steps before the first \
          state only the events are known"
     );
     assert_eq!((code, out.lines().last()), (Some(0), Some(last.as_str())));
@@ -136,7 +136,7 @@ fn a_missing_record_is_reported_and_ends_what_can_be_executed() {
     assert_eq!(code, Some(0));
     assert!(out.contains("\n  ... records 1 to 2 were too large to be kept\n"), "{out}");
     assert!(out.contains("3 bytes of a torn record at the end are left out"), "{out}");
-    assert!(out.contains("group 1: 0 steps executed again, 0 states compared; of"), "{out}");
+    assert!(out.contains("group 1: 0 steps replayed, 0 states compared; of"), "{out}");
 }
 
 #[test]
@@ -162,9 +162,9 @@ fn what_is_no_dump_ends_with_2() {
     let path = dump(folder.path(), 0, &facts());
     let bytes = fs::read(&path).unwrap();
     for (damaged, why) in [
-        (b"something else entirely".to_vec(), "it is something else"),
-        (bytes[..20].to_vec(), "it ends within"),
-        ([&bytes[..30], &[!bytes[30]], &bytes[31..]].concat(), "its beginning is damaged"),
+        (b"something else entirely".to_vec(), "not a trace file"),
+        (bytes[..20].to_vec(), "truncated within its header"),
+        ([&bytes[..30], &[!bytes[30]], &bytes[31..]].concat(), "its header is corrupt"),
     ] {
         let path = folder.path().join("damaged");
         fs::write(&path, damaged).unwrap();

@@ -130,8 +130,7 @@ impl Disk {
         let newest = runs.last().map_or(base.term, |run| run.term);
         let vote = hard.vote.map_or("nobody".to_owned(), |vote| vote.to_string());
         format!(
-            "term {} with a vote for {vote}, entries {base} to {last}@{newest}, and {} writes on \
-             their way",
+            "term {}, voted for {vote}, log {base} to {last}@{newest}, {} pending writes",
             hard.term,
             self.pending.len()
         )

@@ -57,7 +57,7 @@ impl Member {
         let member = Self::begin(build, params, state);
         let again = raft::recover(node, state.hard, state.log.clone(), state.applied);
         ensure(Rule::Step, again.as_ref() == Ok(state), || {
-            "the group did not come up as a follower that knows its disk and nothing else".into()
+            "the recovered state does not follow from the disk".into()
         })?;
         check_state(params, state)
             .map_err(|broken| Broken { rule: Rule::Invariant, why: broken.to_string() })?;
@@ -122,7 +122,7 @@ impl Member {
         }
         ensure(Rule::Duty2, self.disk.may_leave(state), || {
             format!(
-                "the boot before left {}; this one found {}",
+                "on disk:   {}\nrecovered: {}",
                 self.disk.describe(),
                 Disk::found(state).describe()
             )
@@ -132,7 +132,7 @@ impl Member {
             && applied <= self.apply_through.max(state.log.base().index);
         ensure(Rule::Duty5, possible, || {
             format!(
-                "the state machine comes up with {applied} applied; {} was durable, and {} the \
+                "the state machine recovers with {applied} applied; {} was durable, and {} the \
                  last that it was allowed to apply",
                 self.applied_durably, self.apply_through
             )
@@ -140,7 +140,7 @@ impl Member {
         let kept = configurations_match(old, state).and(configurations_match(state, old));
         kept.map_err(|broken| Broken { rule: Rule::Invariant, why: broken.to_string() })?;
         ensure(Rule::Step, self.params.founders() == params.founders(), || {
-            "the group comes up with other members".into()
+            "the group recovers with other members".into()
         })?;
         let is_older = self.disk.is_older();
         *self = Self::new(self.build, node, params, state)?;
@@ -203,7 +203,7 @@ impl Member {
                 let allowed = self.compactions.pop_front_if(|next| *next == through).is_some();
                 self.disk.give_up(through);
                 ensure(Rule::Duty5, allowed, || {
-                    format!("the outbox has not let the log be compacted through {through}")
+                    format!("a compaction through {through} was not decided")
                 })?;
                 ensure(Rule::Invariant, through <= self.applied_durably, || {
                     format!(
@@ -246,7 +246,10 @@ impl Member {
         if let Some((ticket, write)) = self.writes.front() {
             return Err(Broken {
                 rule: Rule::Duty2,
-                why: format!("write {ticket} was let out and not issued: {}", print::write(write)),
+                why: format!(
+                    "write {ticket} was decided but never started: {}",
+                    print::write(write)
+                ),
             });
         }
         if let Some(late) = self.sends.late() {
@@ -259,7 +262,7 @@ impl Member {
             });
         }
         let owed = self.persisted.map(|mark| {
-            format!("the core is owed the news that {}@{} is durable", mark.index, mark.term)
+            format!("the core was not notified that {}@{} is durable", mark.index, mark.term)
         });
         owed.map_or(Ok(()), |why| Err(Broken { rule: Rule::Duty3, why }))
     }
@@ -278,7 +281,7 @@ impl Member {
         (self.build.step)(&self.params, &mut self.state, event.clone(), &mut self.effects);
         ensure(Rule::Step, self.effects == effects, || {
             format!(
-                "{} gives [{}]; the node recorded [{}]",
+                "event:    {}\nexpected: [{}]\nrecorded: [{}]",
                 print::event(&event),
                 print::effects(&self.effects),
                 print::effects(effects)
@@ -325,7 +328,7 @@ impl Member {
                     .is_some();
                 ensure(Rule::Duty6, came, || {
                     format!(
-                        "the core heard {} of node {from}, which did not come in just then",
+                        "the core handled {} from node {from}, which was not received",
                         print::message(message)
                     )
                 })
@@ -347,14 +350,14 @@ impl Member {
         let released = self.writes.pop_front();
         let (due, released) = released.ok_or_else(|| Broken {
             rule: Rule::Duty2,
-            why: format!("write {ticket} was issued and not let out"),
+            why: format!("write {ticket} was started but never decided"),
         })?;
         ensure(Rule::Duty2, due == ticket, || {
             format!("write {due} was due, and {ticket} was issued")
         })?;
         ensure(Rule::Duty2, Written::from(&released) == write, || {
             format!(
-                "{} was let out, and {} issued",
+                "expected write: {}\nrecorded write: {}",
                 print::write(&released),
                 print::written(&write)
             )
@@ -378,7 +381,7 @@ impl Member {
         };
         ensure(Rule::Duty4, terms_fit, || {
             format!(
-                "{} was let out, and {} issued with it",
+                "expected write: {}\nrecorded write: {}",
                 print::write(&released),
                 print::content(content)
             )
@@ -404,12 +407,12 @@ impl Member {
 
     fn apply(&mut self, content: &Content) -> Result<(), Broken> {
         ensure(Rule::Duty5, content.first == self.applied.next(), || {
-            format!("entries from {} on were applied behind {}", content.first, self.applied)
+            format!("entries from {} on were applied after {}", content.first, self.applied)
         })?;
         self.applied = self.applied.plus(content.entries.len() as u64);
         ensure(Rule::Duty5, self.applied <= self.apply_through, || {
             format!(
-                "entries through {} were applied; the outbox has let out {}",
+                "entries through {} were applied; only {} was allowed",
                 self.applied, self.apply_through
             )
         })?;

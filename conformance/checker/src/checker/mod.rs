@@ -38,11 +38,10 @@ use roadstead_spec::{
 use std::collections::{BTreeSet, HashMap};
 use whole::Before;
 
-/// Recent entries that are kept for comparison, shared equally by all groups. One less than a power
-/// of two, so that a full queue takes the next entry without doubling.
-const ENTRIES_MAX: usize = (1 << 18) - 1;
+/// Recent entries that are kept for comparison, shared equally by all groups.
+const ENTRIES_MAX: usize = 200_000;
 /// The smallest share of a group.
-const GROUP_ENTRIES_MIN: usize = (1 << 10) - 1;
+const GROUP_ENTRIES_MIN: usize = 1_000;
 
 /// A group's life on a node.
 pub type Seat = (NodeId, GroupId, Incarnation);
@@ -157,16 +156,39 @@ impl Checker {
         }
     }
 
+    /// Whether `record` sends or signs the message that `waiting` receives.
+    pub(crate) fn sends(record: &Record, waiting: &Record) -> bool {
+        let group = |record| seat(record).map(|(_, group, incarnation)| (group, incarnation));
+        if group(record) != group(waiting) || Self::waits_for(waiting) != Some(record.node) {
+            return false;
+        }
+        match (&record.what, &waiting.what) {
+            (
+                What::Group {
+                    fact: Fact::Sent { to, message: sent, content: entries, .. }, ..
+                },
+                What::Group { fact: Fact::Received { message, content, .. }, .. },
+            ) => (*to, sent, entries) == (waiting.node, message, content),
+            (What::Pbft { fact: PbftFact::Signed(signed), .. }, What::Pbft { fact, .. }) => {
+                pbft::heard(fact).first().is_some_and(|(_, message)| message == signed)
+            }
+            _ => false,
+        }
+    }
+
     /// What is wrong with a record that waits in vain.
     pub fn nobody_sent(record: &Record) -> Broken {
         let what = match &record.what {
             What::Group { fact: Fact::Received { from, message, .. }, .. } => format!(
-                "node {from} sent no such message to this node, group and incarnation, or it was \
-                 received before: {}",
+                "node {from} did not send {}, or it was received twice",
                 crate::print::message(message)
             ),
             What::Pbft { fact, .. } => {
-                let why = format!("not all of this was signed: {:?}", pbft::heard(fact));
+                let describe = |(by, message)| {
+                    format!("{} by node {by}", crate::print::pbft::message(&message))
+                };
+                let all: Vec<_> = pbft::heard(fact).into_iter().map(describe).collect();
+                let why = format!("never signed: {}", all.join(", or "));
                 return Broken { rule: Rule::Duty7, why };
             }
             _ => "a record that waits for nothing".into(),

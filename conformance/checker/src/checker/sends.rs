@@ -88,7 +88,7 @@ impl Sends {
     pub(super) fn late(&self) -> Option<String> {
         self.others.front().map(|(to, message, _)| {
             format!(
-                "{} to node {to} was let out and neither sent nor dropped",
+                "{} to node {to} was decided but neither sent nor dropped",
                 print::message(message)
             )
         })
@@ -155,9 +155,9 @@ impl Appends {
 
 fn out_of_turn(to: NodeId, message: &Message, after: Ticket) -> String {
     format!(
-        "the outbox has not let out {} to node {to} behind write {after}, or not in this order, or \
-         it is gone already",
-        print::message(message)
+        "the specification does not allow {} to node {to}{} here",
+        print::message(message),
+        print::gate(after)
     )
 }
 

@@ -1,7 +1,10 @@
 //! One boot of one member: its core executed again, and what its disk holds meanwhile.
 
 use super::signed::hash;
-use crate::verdict::{Broken, Rule, ensure};
+use crate::{
+    print::pbft as print,
+    verdict::{Broken, Rule, ensure},
+};
 use roadstead_spec::{
     Index,
     pbft::{self, ChainDigest, Effect, Event, Hard, Message, Params, Position, State},
@@ -70,7 +73,7 @@ impl Member {
             disks.skip_while(|disk| !fits(disk)).any(|disk| disk.hard.lock == hard.lock);
         ensure(Rule::Duty2, is_possible, || {
             format!(
-                "the boot before left {:?}; this one found {hard:?} and {last:?}",
+                "the previous boot left {:?}; this one found {hard:?} and {last:?}",
                 self.durable.1
             )
         })
@@ -100,10 +103,7 @@ impl Member {
             PbftFact::Signed(message) => self.signed(&message),
             PbftFact::Applied(content) => {
                 ensure(Rule::Duty5, content.first == self.applied.next(), || {
-                    format!(
-                        "entries from {} on were applied behind {}",
-                        content.first, self.applied
-                    )
+                    format!("entries from {} on were applied after {}", content.first, self.applied)
                 })?;
                 self.apply(self.applied.plus(content.entries.len() as u64))
             }
@@ -118,9 +118,17 @@ impl Member {
     fn stepped(&mut self, event: &Event, recorded: &[Effect], after: Digest) -> Result<(), Broken> {
         let mut effects = Vec::new();
         pbft::step(&self.params, &mut self.state, event.clone(), &mut effects);
-        ensure(Rule::Step, effects == recorded && Digest::of_state(&self.state) == after, || {
+        ensure(Rule::Step, effects == recorded, || {
+            let (expected, recorded) = (print::effects(&effects), print::effects(recorded));
             format!(
-                "{event:?} gives {effects:?} and {:?}; the node recorded something else",
+                "event:    {}\nexpected: [{expected}]\nrecorded: [{recorded}]",
+                print::event(event)
+            )
+        })?;
+        ensure(Rule::Step, Digest::of_state(&self.state) == after, || {
+            format!(
+                "{} leads to {:?}; the node recorded another state",
+                print::event(event),
                 self.state
             )
         })?;
@@ -144,7 +152,10 @@ impl Member {
                     self.said.entry(hash(&message)).or_insert(issued);
                 }
                 Effect::Halt { invariant } => {
-                    return Err(Broken { rule: Rule::Invariant, why: format!("{invariant:?}") });
+                    return Err(Broken {
+                        rule: Rule::Invariant,
+                        why: format!("I-B4 is violated: {invariant:?}"),
+                    });
                 }
                 Effect::Fetch { .. } | Effect::Apply { .. } | Effect::Refuse { .. } => {}
             }
@@ -164,9 +175,7 @@ impl Member {
             _ => after.is_some_and(|after| after <= self.durable.0),
         };
         ensure(Rule::Duty1, may, || {
-            format!(
-                "{message:?} is signed, and the core has not said it, or its write is not durable"
-            )
+            format!("{} was signed, but not decided or not durable", print::message(message))
         })
     }
 
