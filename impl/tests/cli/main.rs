@@ -11,4 +11,5 @@ mod node;
 mod old_nodes;
 mod silent;
 mod store;
+mod trace;
 mod usage;

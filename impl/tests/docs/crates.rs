@@ -27,6 +27,14 @@ fn the_shard_reaches_no_runtime_network_or_service() {
     }
 }
 
+#[test]
+fn the_checker_reaches_nothing_of_ours_but_the_spec() {
+    let graph = locked();
+    let mut reached = reachable(&graph, "roadstead-checker");
+    reached.retain(|name| name.starts_with("roadstead") || *name == "stateright");
+    assert_eq!(reached, ["roadstead-spec"].into());
+}
+
 /// Goal: the drawing is the transitive reduction of the graph: it has every dependency that no
 /// other one implies.
 #[test]

@@ -28,9 +28,11 @@ mod members;
 mod node;
 mod nuraft;
 mod placement;
+mod progress;
 mod repair;
 mod status;
 mod top;
+mod trace;
 
 use clap::{Parser, Subcommand};
 use output::Output;
@@ -54,6 +56,7 @@ Examples:
   roadstead node --config node.toml            one node of a real cluster
   roadstead group list --endpoints 10.0.0.1:7400
   roadstead backup save all.backup
+  roadstead trace check run-1                  check a run that was recorded with --trace run-1
 
 Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.";
 
@@ -106,6 +109,9 @@ enum Command {
     #[command(subcommand)]
     Nuraft(nuraft::Command),
     Log(log::Args),
+    /// Check a recorded run against the specification, or print it
+    #[command(subcommand)]
+    Trace(trace::Command),
     Check(check::Args),
     Repair(repair::Args),
     Certs(certs::Args),
@@ -145,6 +151,7 @@ pub fn main(serve: node::Serve) -> ExitCode {
         Command::Utxo(command) => ledger::run(&ledger::Ledger::Both(command), output),
         Command::Ledger(command) => ledger::run(&command, output),
         Command::Log(args) => log::run(&args, output),
+        Command::Trace(command) => trace::run(&command, output),
         Command::Check(args) => check::run(&args, output),
         Command::Repair(args) => repair::run(&args, output),
         Command::Certs(args) => certs::run(&args, output),

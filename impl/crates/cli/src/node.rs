@@ -43,8 +43,7 @@ pub(super) struct Args {
     /// Least important lines of the log [default: `[log] level` of the configuration]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<LogLevel>,
-    /// Record all inputs and effects of the node, one file per start, to be checked later
-    /// (docs/verify/replay.md)
+    /// Record all inputs and effects of the node, one file per start, for `roadstead trace check`
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
     /// The data folder with this id is lost: begin an empty one in its place; the groups come back

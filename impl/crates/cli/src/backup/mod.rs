@@ -6,8 +6,7 @@ mod restore;
 mod save;
 mod show;
 
-use crate::{failure::Failure, output::Output};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use crate::{failure::Failure, output::Output, progress::progress};
 use roadstead_backup::Destination;
 use std::path::Path;
 
@@ -41,11 +40,4 @@ pub(crate) fn destination(file: &Path) -> Result<Destination, Failure> {
         ));
     }
     Ok(destination)
-}
-
-/// A bar on stderr, if that is a terminal. It goes when it is dropped.
-fn progress(steps: u64, template: &str) -> ProgressBar {
-    let style =
-        ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
-    ProgressBar::new(steps).with_style(style).with_finish(ProgressFinish::AndClear)
 }

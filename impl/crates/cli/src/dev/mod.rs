@@ -31,6 +31,7 @@ Examples:
   roadstead dev --protocol pbft --dir /tmp/pbft     four nodes whose groups survive one that lies
   roadstead dev --service utxo --dir /tmp/coins     with the keys of two users who have coins
   roadstead dev --tls --dir /tmp/secure --port 7600
+  roadstead dev --trace run-1                  then: roadstead trace check run-1
   kill -9 $(cat roadstead-dev/n1/pid)          from another terminal: see a new leader take over";
 
 /// Start a cluster on this machine: three nodes, eight groups, one port each
@@ -61,7 +62,7 @@ pub(crate) struct Args {
     /// as the folder's nodes do]
     #[arg(long)]
     tls: bool,
-    /// Record all inputs and effects of the nodes, to be checked later (docs/verify/replay.md)
+    /// Record all inputs and effects of the nodes, for `roadstead trace check`
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
     /// Delete the nodes of the folder, with their data, and begin anew

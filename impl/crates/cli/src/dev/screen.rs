@@ -115,7 +115,11 @@ impl Screen {
             out.line(&format!("  {} {command}{endpoints}", self.program))?;
         }
         let first = self.places.first().map(Place::pid).unwrap_or_default();
-        out.line(&format!("  kill -9 $(cat {})", quoted(&first)))
+        out.line(&format!("  kill -9 $(cat {})", quoted(&first)))?;
+        if let Some(trace) = self.places.first().and_then(|place| place.trace.as_ref()) {
+            out.line(&format!("  {} trace check {}", self.program, quoted(trace)))?;
+        }
+        Ok(())
     }
 
     /// The default endpoints are those of a default cluster; others must be named.
