@@ -10,6 +10,7 @@ use crate::{
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
     model::plain_fingerprint,
+    step::{Step, replica},
 };
 use roadstead_spec::{
     Index, NodeId,
@@ -123,7 +124,7 @@ impl Model for Checkpoints {
                 is_right
             }
         };
-        let values = || format!("members have reached {:?}", state.reached);
+        let values = || format!("the correct replicas are at checkpoints {:?}", state.reached);
         if holds { Ok(Moved::Yes) } else { Err(Broken { invariant: "I-B7", values: values() }) }
     }
 
@@ -139,21 +140,25 @@ impl Model for Checkpoints {
         SOMETIMES
     }
 
-    fn tell(&self, _: &State, action: Action, after: &State) -> String {
-        let state = |at, is_right| {
-            format!("{} state of checkpoint {at}", if is_right { "the" } else { "a wrong" })
-        };
+    fn describe(&self, _: &State, action: Action, after: &State) -> Step {
+        let digest = |is_right| if is_right { "correct" } else { "wrong" };
+        let vote = |at, is_right| format!("CHECKPOINT(n={at}, d={})", digest(is_right));
         match action {
-            Action::Apply(member) => {
-                format!("member {} signs {}", member + 1, state(after.reached[member], true))
+            Action::Apply(at) => {
+                Step::local(&replica(at), &format!("signs {}", vote(after.reached[at], true)))
             }
             Action::Hear { from, at, is_right } => {
-                format!("member 1 counts the vote of {} for {}", from + 1, state(at, is_right))
+                Step::message(&replica(from), &replica(0), &vote(at, is_right))
             }
-            Action::Offer { to, at, is_right } => {
-                format!("member {} installs {}", to + 1, state(at, is_right))
-            }
+            Action::Offer { to, at, is_right } => Step::local(
+                &replica(to),
+                &format!("installs a {} state for checkpoint {at}", digest(is_right)),
+            ),
         }
+    }
+
+    fn legend(&self) -> String {
+        "4 replicas, Byzantine: R4".to_owned()
     }
 }
 

@@ -12,6 +12,7 @@ use crate::{
     engine::breadth::Limits,
     model::plain_fingerprint,
     sessions::{EXECUTED_ONCE, Judge},
+    step::{Step, replica},
 };
 use roadstead_spec::{
     EntryId, Index,
@@ -185,7 +186,8 @@ impl Clients {
         if self.is_ordered(request) && (result.is_none() || answer != result) {
             let truth =
                 result.map_or("it was not executed".to_owned(), |it| format!("its result is {it}"));
-            let values = format!("{told} is believed for {}, but {truth}", REQUESTS[request].0);
+            let values =
+                format!("the client accepts {told} for {}, but {truth}", REQUESTS[request].0);
             return Err(Broken { invariant: "I-B6", values });
         }
         if request == READ && answer < Some(state.before_read) {
@@ -298,19 +300,28 @@ impl Model for Clients {
         SOMETIMES
     }
 
-    fn tell(&self, _: &State, action: Action, after: &State) -> String {
-        let (name, client) = (|at: usize| REQUESTS[at].0, |at: usize| REQUESTS[at].1);
+    fn describe(&self, _: &State, action: Action, after: &State) -> Step {
+        let name = |request: usize| REQUESTS[request].0;
+        let client = |request: usize| format!("C{}", REQUESTS[request].1);
         match action {
-            Action::Send(request) => format!("client {} sends {}", client(request), name(request)),
-            Action::Order(request) => format!("member 1 orders {}", name(request)),
-            Action::Apply(member) => {
-                format!("member {} applies entry {}", member + 1, after.applied[member])
+            Action::Send(request) => {
+                Step::local(&client(request), &format!("sends REQUEST({})", name(request)))
+            }
+            Action::Order(request) => {
+                Step::local(&replica(0), &format!("orders {}", name(request)))
+            }
+            Action::Apply(at) => {
+                Step::local(&replica(at), &format!("executes n={}", after.applied[at]))
             }
             Action::Hear { request, from, of, answer } => {
-                let (client, from, answer) = (client(request), from + 1, in_words(answer));
-                format!("client {client} hears that member {from} signed {answer} for {}", name(of))
+                let reply = format!("REPLY({}, r={})", name(of), in_words(answer));
+                Step::message(&replica(from), &client(request), &reply)
             }
         }
+    }
+
+    fn legend(&self) -> String {
+        "The primary R1 is Byzantine".to_owned()
     }
 }
 

@@ -14,7 +14,7 @@ mod state;
 
 pub use bounds::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
 use bounds::Bounds;
 use check::{Reach, require};
 use roadstead_spec::{
@@ -358,27 +358,35 @@ impl<R: Rules + 'static> Model for Epochs<R> {
         check::SOMETIMES
     }
 
-    fn tell(&self, before: &State, (node, event): Self::Action, after: &State) -> String {
-        let name = |node: usize| char::from(b'A' + node as u8);
+    fn legend(&self) -> String {
+        "A, B, C and a Byzantine replica found the group; D replaces A, then A replaces B"
+            .to_owned()
+    }
+
+    fn describe(&self, before: &State, (node, event): Self::Action, after: &State) -> Step {
+        let name = |node: usize| char::from(b'A' + node as u8).to_string();
         let what = match event {
             Event::Approve => "approves the change".to_owned(),
             Event::Withdraw => "withdraws its approval".to_owned(),
             Event::Release => "releases the change".to_owned(),
             Event::Join { epoch } => format!("follows an invitation of epoch {epoch}"),
             Event::Accept(next) => format!("alone accepts a change to {next:?}"),
-            Event::Order { with, next: None } => format!("and {} lock a command", name(with)),
+            Event::Order { with, next: None } => format!("prepares a command with {}", name(with)),
             Event::Order { with, next: Some(next) } => {
-                format!("and {} lock a change to {next:?}", name(with))
+                format!("prepares a change to {next:?} with {}", name(with))
             }
             Event::NewView => "enters a view that begins with a shorter log".to_owned(),
             Event::Learn => "learns the next committed entry".to_owned(),
             Event::Install { from } => format!("installs the state of {}", name(from)),
-            Event::Sync => "syncs its log, and signs the end if it may".to_owned(),
+            Event::Sync => "fsyncs, and signs the end of the epoch if it may".to_owned(),
             Event::Adopt => "stores the next certificate".to_owned(),
-            Event::Delete => "deletes its copy".to_owned(),
+            Event::Delete => "deletes its replica".to_owned(),
             Event::Restart => "restarts".to_owned(),
         };
-        let end = if before.bases == after.bases { "" } else { "; a certificate is complete" };
-        format!("{} {what}{end}", name(node))
+        let mut step = Step::local(&name(node), &what);
+        if before.bases != after.bases {
+            step.effects.push("epoch certificate complete".to_owned());
+        }
+        step
     }
 }

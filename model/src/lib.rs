@@ -26,7 +26,9 @@ pub mod quiet;
 pub mod raft;
 pub mod report;
 pub mod sessions;
+mod step;
 pub mod storage;
 pub mod watch;
 
 pub use model::{Invariant, Model, Moved, Seen, Sometimes};
+pub use step::Step;

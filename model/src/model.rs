@@ -1,5 +1,6 @@
 //! What can be searched.
 
+use crate::Step;
 use roadstead_spec::invariants::{self, ALL, Broken};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -34,7 +35,7 @@ pub trait Model: Send + Sync + 'static {
     ///
     /// # Errors
     /// An invariant that this step, or the state that it leads to, breaks. The state is then good
-    /// for [`Model::tell`] and nothing else.
+    /// for [`Model::describe`] and nothing else.
     fn step(
         &self,
         state: &mut Self::State,
@@ -53,9 +54,34 @@ pub trait Model: Send + Sync + 'static {
     /// `n`-th.
     fn sometimes(&self) -> &'static [Sometimes];
 
-    /// What an action did, for a reader: who, what happened, what changed. Without a line break at
-    /// the end.
-    fn tell(&self, before: &Self::State, action: Self::Action, after: &Self::State) -> String;
+    /// What an action did: who acted, what happened, what changed.
+    fn describe(&self, before: &Self::State, action: Self::Action, after: &Self::State) -> Step;
+
+    /// [`Model::describe`] as one line.
+    fn tell(&self, before: &Self::State, action: Self::Action, after: &Self::State) -> String {
+        self.describe(before, action, after).to_string()
+    }
+
+    /// What a reader must know before the first step: participants, notation, the initial state.
+    fn legend(&self) -> String {
+        String::new()
+    }
+
+    /// The action that does in the second state what `action` does in the first. Shrinking needs
+    /// this where actions name positions in a queue, which shift when an earlier step is removed.
+    fn translate(
+        &self,
+        action: Self::Action,
+        _from: &Self::State,
+        _to: &Self::State,
+    ) -> Option<Self::Action> {
+        Some(action)
+    }
+
+    /// An action that leaves less to explain, for shrinking to try in its place.
+    fn simplify(&self, action: Self::Action) -> Self::Action {
+        action
+    }
 }
 
 /// The hasher of fingerprints. Its seed is fixed, so that every run has the same ones.

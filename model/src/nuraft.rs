@@ -5,7 +5,7 @@
 //! log.
 
 use crate::{
-    Invariant, Model, Moved, Seen, Sometimes,
+    Invariant, Model, Moved, Seen, Sometimes, Step,
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
@@ -189,10 +189,38 @@ impl Model for Learner {
         SOMETIMES
     }
 
-    fn tell(&self, _: &State, action: Action, after: &State) -> String {
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        // Servers are sorted after each step, so they have no stable names.
         let terms = |log: &[Term]| Vec::from_iter(log.iter().map(|it| it.0));
-        let logs = after.servers.each_ref().map(|it| terms(&it.log));
-        format!("{action:?}: logs {logs:?}, copied {:?}", terms(&after.copied))
+        let term = |leader: usize| before.servers[leader].term;
+        let mut step = match action {
+            Action::Elect { .. } => Step::local("NuRaft", "elects a leader"),
+            Action::Replicate { leader, through, .. } => Step::local(
+                "NuRaft",
+                &format!("the leader of term {} replicates through {through}", term(leader)),
+            ),
+            Action::Send { leader, prev, through } => {
+                let Server { term, log, leads } = &before.servers[leader];
+                let request = format!(
+                    "AppendEntries(term={term}, prevLogIndex={prev}, entries={:?}, \
+                     leaderCommit={})",
+                    terms(&log[prev..through]),
+                    leads.unwrap_or(0)
+                );
+                Step::message("NuRaft", "learner", &request)
+            }
+            Action::Restart => Step::local("learner", "restarts"),
+        };
+        let logs =
+            |it: &State| format!("logs={:?}", it.servers.each_ref().map(|it| terms(&it.log)));
+        let copied = |it: &State| format!("log={:?}", terms(&it.copied));
+        step.change(&logs(before), &logs(after));
+        step.change(&copied(before), &copied(after));
+        step
+    }
+
+    fn legend(&self) -> String {
+        "Log entries are shown as their terms".to_owned()
     }
 }
 

@@ -3,13 +3,19 @@
 use clap::Args as ClapArgs;
 use serde_json::json;
 
-use super::{Machine, bar::Bar, failure::Failure, output::Output};
+use super::{
+    Machine,
+    bar::Bar,
+    failure::Failure,
+    output::{Output, heading},
+    summary,
+};
 use crate::{
     catalog::{Catalog, Configuration, Swarm, Tier},
     engine::{Stopwatch, breadth::Ended},
     report::{
-        Checked, CrossCheck, Lines, Origin, Strolled, check, count, duration, probability, rate,
-        stroll, table, unseen,
+        Checked, CrossCheck, Lines, Origin, Strolled, check, count, duration, probability,
+        property, rate, stroll, table, unseen,
     },
 };
 
@@ -41,7 +47,7 @@ pub(super) struct Args {
     #[arg(long)]
     sometimes: bool,
     #[command(flatten)]
-    machine: Machine,
+    pub(super) machine: Machine,
 }
 
 pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), Failure> {
@@ -66,7 +72,13 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
         output.value(&one)?;
         strolled.push(one);
     }
-    output.text(&tables(&checked, &strolled))?;
+    let is_green = checked.iter().all(Checked::green) && strolled.iter().all(Strolled::green);
+    let is_exhausted = checked.iter().all(|one| one.ended == Ended::Exhausted);
+    if is_green && is_exhausted && args.target.is_none() && !output.style.full {
+        output.text(&summary::by_model(catalog, &checked, &strolled))?;
+    } else {
+        output.text(&tables(&checked, &strolled))?;
+    }
     if args.sometimes {
         output.text(&sometimes(&checked, &strolled))?;
     }
@@ -157,7 +169,7 @@ fn tables(checked: &[Checked], strolled: &[Strolled]) -> String {
                 format!("{seen}/{}", one.sometimes.len()),
                 one.counterexample
                     .as_ref()
-                    .map_or("green".to_owned(), |found| format!("{} BROKEN", found.invariant)),
+                    .map_or("green".to_owned(), |found| format!("{} VIOLATED", found.invariant)),
             ]);
         }
         text = text + "\n" + &rows.text();
@@ -168,7 +180,7 @@ fn tables(checked: &[Checked], strolled: &[Strolled]) -> String {
 const fn ended(ended: Ended) -> &'static str {
     match ended {
         Ended::Exhausted => "exhausted",
-        Ended::Broken => "to the break",
+        Ended::Broken => "to a violation",
         Ended::States => "to a limit of states",
         Ended::Time => "to a limit of time",
         Ended::Memory => "to a limit of memory",
@@ -177,7 +189,7 @@ const fn ended(ended: Ended) -> &'static str {
 
 fn verdict(one: &Checked) -> String {
     match (&one.counterexample, one.green(), one.golden) {
-        (Some(found), ..) => format!("{} BROKEN", found.invariant),
+        (Some(found), ..) => format!("{} VIOLATED", found.invariant),
         (None, false, _) => "FAILED".to_owned(),
         (None, true, Some(_)) => "green".to_owned(),
         (None, true, None) => "green, no golden count".to_owned(),
@@ -213,7 +225,7 @@ fn traces(
                 mutant: None,
                 hunt: None,
             };
-            output.counterexample(origin, found, &machine.save)?;
+            output.counterexample(&heading(&origin), origin, found, &machine.save)?;
         }
     }
     Ok(())
@@ -232,9 +244,9 @@ fn conclude(
         let broken = one.counterexample.as_ref();
         failures.extend(broken.map(|found| {
             format!(
-                "{}: {} is broken after {} steps: {}",
+                "{}: {} violated after {} steps: {}",
                 one.name,
-                found.invariant,
+                property(found.invariant),
                 found.trace.len(),
                 found.values
             )
@@ -245,10 +257,10 @@ fn conclude(
     for model in &catalog.models {
         let unseen = unseen(model.name, checked, strolled);
         if !unseen.is_empty() {
-            let line = format!("{}: no run saw: {}", model.name, unseen.join("; "));
+            let line = format!("{}: not reached: {}", model.name, unseen.join("; "));
             if whole && args.config > Tier::Quick {
                 failures.push(line);
-            } else {
+            } else if output.style.full || args.sometimes {
                 output.text(&format!("\n{line}"))?;
             }
         }
@@ -276,13 +288,9 @@ fn conclude(
         });
     }
     output.text(&format!(
-        "\nall green: {} canonical states in {} configurations, {} random steps in {} swarms, {} \
-         ({} of CPU); checked up to these bounds",
+        "\nNo violation within these bounds: {} states and {} random steps in {}",
         count(states),
-        checked.len(),
         count(steps),
-        strolled.len(),
-        duration(cost.seconds),
-        duration(cost.cpu_seconds),
+        duration(cost.seconds)
     ))
 }

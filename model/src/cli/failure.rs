@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, io, path::Path};
 
-use crate::catalog::Catalog;
+use crate::{catalog::Catalog, report::printable};
 
 /// Ends a command; [`Failure::report`] makes it text and an exit code.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Failure {
         if json {
             eprintln!("{}", serde_json::json!({ "error": error, "hint": hint }));
         } else {
-            eprintln!("error: {error}");
+            eprintln!("error: {}", printable(&error));
             if let Some(hint) = hint {
                 eprintln!("hint: {hint}");
             }

@@ -14,14 +14,20 @@ mod mutants;
 mod output;
 mod replay;
 mod steps;
+mod summary;
 mod walk;
 
-use std::{ffi::OsString, process::ExitCode};
+use std::{
+    cell::RefCell,
+    ffi::OsString,
+    io::{self, Write},
+    process::ExitCode,
+};
 
 use clap::{Args as ClapArgs, Parser, Subcommand};
 
-use self::output::Output;
-use crate::{catalog::Catalog, engine::cores};
+use self::{failure::Failure, output::Output};
+use crate::{catalog::Catalog, engine::cores, report::Style};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -34,7 +40,7 @@ Examples:
 
 From the repository: cargo run --release -p roadstead-model -- list
 
-Exit codes: 0 all is as it must be, 1 an invariant is broken, a golden count differs or a mutant \
+Exit codes: 0 all is as it must be, 1 an invariant is violated, a golden count differs or a mutant \
 survives, 2 wrong usage.";
 
 /// Search what production runs for a way to violate its invariants.
@@ -66,9 +72,11 @@ struct Machine {
     /// Threads that search; results do not depend on them
     #[arg(long, default_value_t = cores(), value_name = "N")]
     threads: usize,
-    /// Folder for counterexamples
+    /// Directory for counterexamples
     #[arg(long, default_value = "target/model", value_name = "DIR")]
     save: std::path::PathBuf,
+    #[command(flatten)]
+    style: Style,
 }
 
 /// Runs the command of this process's arguments over every model of this crate.
@@ -81,15 +89,45 @@ pub fn run(
     catalog: &Catalog,
     arguments: impl IntoIterator<Item = impl Into<OsString> + Clone>,
 ) -> u8 {
-    let Cli { json, command } = match Cli::try_parse_from(arguments) {
-        Ok(cli) => cli,
+    match Cli::try_parse_from(arguments) {
+        Ok(cli) => execute(catalog, cli, &RefCell::new(io::stdout())),
         Err(error) => {
             // Help and version are errors to clap, and go to stdout.
             let _ = error.print();
-            return if error.use_stderr() { 2 } else { 0 };
+            exit_code(&error)
         }
+    }
+}
+
+/// Like [`run`], but returns the report or the usage message instead of printing it.
+pub fn capture(catalog: &Catalog, arguments: &[&str]) -> (u8, String) {
+    match Cli::try_parse_from(arguments) {
+        Ok(cli) => {
+            let stdout = RefCell::new(Vec::<u8>::new());
+            let code = execute(catalog, cli, &stdout);
+            (code, String::from_utf8_lossy(&stdout.into_inner()).into_owned())
+        }
+        Err(error) => (exit_code(&error), error.to_string()),
+    }
+}
+
+fn exit_code(error: &clap::Error) -> u8 {
+    if error.use_stderr() { 2 } else { 0 }
+}
+
+fn execute(catalog: &Catalog, Cli { json, command }: Cli, stdout: &RefCell<dyn Write>) -> u8 {
+    let style = match &command {
+        Command::Check(args) => args.machine.style,
+        Command::Walk(args) => args.machine.style,
+        Command::Mutants(args) => args.machine.style,
+        Command::Replay(args) => args.style,
+        _ => Style::default(),
     };
-    let output = Output { json };
+    // clap misses the conflict if `--json` comes before the subcommand.
+    if json && style.mermaid {
+        return Failure::Usage("use either --json or --mermaid".to_owned()).report(json);
+    }
+    let output = Output { json, style, stdout };
     let done = match command {
         Command::List(args) => list::run(catalog, &args, output),
         Command::Check(args) => check::run(catalog, &args, output),

@@ -4,10 +4,17 @@ use std::{fs, path::PathBuf, time::Duration};
 
 use clap::Args as ClapArgs;
 
-use super::{Machine, bar::Bar, failure::Failure, output::Output};
+use super::{
+    Machine,
+    bar::Bar,
+    failure::Failure,
+    output::{Output, heading},
+};
 use crate::{
     catalog::{Catalog, Mutant},
-    report::{Hunted, Lines, Origin, Verdict, count, duration, hunt, mutants_document, table},
+    report::{
+        Hunted, Lines, Origin, Verdict, count, duration, hunt, mutants_document, paragraph, table,
+    },
 };
 
 const AFTER_HELP: &str = "\
@@ -18,19 +25,20 @@ weak. Negative controls are changes that are no bugs, and must stay green.
 Examples:
   roadstead-model mutants
   roadstead-model mutants B-C01                           with its counterexample
+  roadstead-model mutants B-C01 --mermaid                 as a sequence diagram
   roadstead-model mutants --markdown target/mutants.md";
 
-/// Hunt bugs of real systems, put back from outside
+/// Inject bugs of real systems, and search for their counterexamples
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
     /// A mutant, or a model with all of its mutants; everything if left out
     target: Option<String>,
-    /// Write the document of mutants, with every counterexample in words
+    /// Write a Markdown report with every counterexample
     #[arg(long, value_name = "FILE")]
     markdown: Option<PathBuf>,
     #[command(flatten)]
-    machine: Machine,
+    pub(super) machine: Machine,
 }
 
 pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), Failure> {
@@ -51,7 +59,12 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
         output.value(&one)?;
         hunted.push(one);
     }
-    output.text(&rows(&hunted))?;
+    // The counterexample of a single mutant says all that the table and the totals would.
+    let is_brief =
+        !output.style.full && matches!(&hunted[..], [one] if one.verdict == Verdict::Killed);
+    if !is_brief {
+        output.text(&rows(&hunted))?;
+    }
     // All traces at once nobody reads: of one mutant, and of what went wrong.
     let alone = hunted.len() == 1;
     for one in &hunted {
@@ -63,14 +76,23 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
                 mutant,
                 hunt: Some(one.hunt),
             };
-            output.counterexample(origin, found, &args.machine.save)?;
+            let heading = if is_brief { introduction(one) } else { heading(&origin) };
+            output.counterexample(&heading, origin, found, &args.machine.save)?;
         }
     }
     if let Some(file) = &args.markdown {
-        fs::write(file, mutants_document(&hunted))
+        fs::write(file, mutants_document(&hunted, output.style))
             .map_err(|error| Failure::of_file(file, &error))?;
     }
-    conclude(&hunted, output)
+    conclude(&hunted, is_brief, output)
+}
+
+fn introduction(one: &Hunted) -> String {
+    let Hunted { id, mechanism, source, engine, .. } = one;
+    paragraph(&format!(
+        "Injected bug {id}: {mechanism}\nSource: {source}\nFound after {} ({engine})",
+        one.effort()
+    ))
 }
 
 fn rows(hunted: &[Hunted]) -> String {
@@ -110,7 +132,7 @@ fn shortened(source: &str) -> String {
     }
 }
 
-fn conclude(hunted: &[Hunted], output: Output) -> Result<(), Failure> {
+fn conclude(hunted: &[Hunted], is_brief: bool, output: Output) -> Result<(), Failure> {
     let of =
         |verdicts: &[Verdict]| hunted.iter().filter(|one| verdicts.contains(&one.verdict)).count();
     let killed = of(&[Verdict::Killed, Verdict::Blind]);
@@ -129,7 +151,7 @@ fn conclude(hunted: &[Hunted], output: Output) -> Result<(), Failure> {
         "{killed} of {mutants} mutants killed, {green} of {controls} negative controls green"
     );
     if failures.is_empty() {
-        output.text(&format!("\n{line}"))
+        if is_brief { Ok(()) } else { output.text(&format!("\n{line}")) }
     } else {
         Err(Failure::failed(format!("{line}\n       {}", failures.join("\n       "))))
     }
@@ -140,19 +162,19 @@ fn failure(one: &Hunted) -> Option<String> {
     match one.verdict {
         Verdict::Killed | Verdict::Blind | Verdict::Green => None,
         Verdict::Survived => Some(format!(
-            "{}: nothing breaks {}: {}",
+            "{}: no violation of {}: {}",
             one.id,
             one.invariants.join(" or "),
             one.mechanism
         )),
         Verdict::WrongInvariant => Some(format!(
-            "{}: {by} breaks, and not {}: {}",
+            "{}: {by} is violated instead of {}: {}",
             one.id,
             one.invariants.join(" or "),
             one.mechanism
         )),
         Verdict::FalseAlarm => {
-            Some(format!("{}: {by} breaks, though this is no bug: {}", one.id, one.mechanism))
+            Some(format!("{}: {by} is violated, though this is no bug: {}", one.id, one.mechanism))
         }
     }
 }

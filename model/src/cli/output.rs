@@ -1,27 +1,25 @@
 //! What commands print on stdout, and counterexamples as files.
 
-use std::{
-    fs,
-    io::{self, Write},
-    path::Path,
-};
+use std::{cell::RefCell, fs, io::Write, path::Path};
 
 use serde::Serialize;
 
 use super::failure::Failure;
 use crate::{
     engine::Counterexample,
-    report::{Origin, Saved, told},
+    report::{Origin, Saved, Style, paragraph, printable},
 };
 
 /// How this command prints.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Output {
+#[derive(Clone, Copy)]
+pub(super) struct Output<'a> {
     /// JSON instead of text.
     pub(super) json: bool,
+    pub(super) style: Style,
+    pub(super) stdout: &'a RefCell<dyn Write>,
 }
 
-impl Output {
+impl Output<'_> {
     /// Prints a value as JSON on one line, if JSON is wanted.
     pub(super) fn value<T: Serialize>(self, value: &T) -> Result<(), Failure> {
         if !self.json {
@@ -29,17 +27,28 @@ impl Output {
         }
         let line = serde_json::to_string(value)
             .map_err(|error| Failure::failed(format!("the answer makes no JSON: {error}")))?;
-        line_out(&line)
+        self.line(&line)
     }
 
     /// Prints text, if text is wanted.
     pub(super) fn text(self, text: &str) -> Result<(), Failure> {
-        if self.json { Ok(()) } else { line_out(text.trim_end()) }
+        if self.style.mermaid {
+            // So that stdout can be piped into a renderer.
+            eprintln!("{}", printable(text.trim_end()));
+            return Ok(());
+        }
+        self.steps(text)
     }
 
-    /// Saves a counterexample, tells it, and says how to see it again.
+    /// Prints a listing or a diagram, unless JSON is wanted.
+    pub(super) fn steps(self, text: &str) -> Result<(), Failure> {
+        if self.json { Ok(()) } else { self.line(&printable(text.trim_end())) }
+    }
+
+    /// Saves a counterexample, prints it below a heading, and says how to see it again.
     pub(super) fn counterexample(
         self,
+        heading: &str,
         origin: Origin,
         found: &Counterexample,
         folder: &Path,
@@ -51,21 +60,24 @@ impl Output {
         fs::create_dir_all(folder)
             .and_then(|()| fs::write(&file, text + "\n"))
             .map_err(|error| Failure::of_file(&file, &error))?;
-        let file = file.display();
+        self.text(heading)?;
+        self.steps(&self.style.counterexample(found))?;
         self.text(&format!(
-            "\n{} is broken in {}\n\n{}\nsaved as       {file}\ntell it again: roadstead-model \
-             replay {file}\nlook at it:    roadstead-model explore {file}",
-            found.invariant,
-            saved.origin.describe(),
-            told(&found.trace, found.invariant, &found.values),
+            "Replay: roadstead-model replay {} [--full] [--mermaid]",
+            file.display()
         ))
+    }
+
+    fn line(self, text: &str) -> Result<(), Failure> {
+        let mut stdout = self.stdout.borrow_mut();
+        writeln!(stdout, "{text}")?;
+        Ok(stdout.flush()?)
     }
 }
 
-fn line_out(text: &str) -> Result<(), Failure> {
-    let mut stdout = io::stdout().lock();
-    writeln!(stdout, "{text}")?;
-    Ok(stdout.flush()?)
+/// The heading of a counterexample that follows a table.
+pub(super) fn heading(origin: &Origin) -> String {
+    format!("\n{}", paragraph(&format!("Counterexample in {}", origin.describe())))
 }
 
 /// Reads a counterexample.

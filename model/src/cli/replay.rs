@@ -9,14 +9,18 @@ use super::{
     failure::Failure,
     output::{Output, read_saved},
 };
-use crate::{catalog::Catalog, report::told};
+use crate::{
+    catalog::Catalog,
+    report::{Style, paragraph, property},
+};
 
 const AFTER_HELP: &str = "\
 The actions are taken by what is built now. Exit code 1: the invariant still breaks, or the \
 actions are not possible any more; 0: they are, and nothing breaks.
 
 Examples:
-  roadstead-model replay target/model/raft-quick.json";
+  roadstead-model replay target/model/B-C01.json --full
+  roadstead-model replay target/model/B-C01.json --mermaid > figure-8.mmd";
 
 /// Take the actions of a counterexample again
 #[derive(ClapArgs, Debug)]
@@ -24,6 +28,8 @@ Examples:
 pub(super) struct Args {
     /// What `check`, `walk` or `mutants` saved
     file: PathBuf,
+    #[command(flatten)]
+    pub(super) style: Style,
 }
 
 pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), Failure> {
@@ -39,17 +45,13 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
         "steps": scripted.steps,
         "counterexample": scripted.found,
     }))?;
+    output.text(&paragraph(&format!("Replay of {origin}")))?;
     let Some(found) = scripted.found else {
         let trace =
             system.trace(&saved.actions).map_err(|error| Failure::failed(error.to_string()))?;
-        let lines: String = trace
-            .iter()
-            .zip(1..)
-            .map(|(sentence, number)| format!("{number:>4}  {sentence}\n"))
-            .collect();
-        return output
-            .text(&format!("{origin}\n\n{lines}\n{} is not broken any more", saved.invariant));
+        let end = format!("{} is no longer violated", property(&saved.invariant));
+        return output.steps(&output.style.steps("", &trace, &end));
     };
-    output.text(&format!("{origin}\n\n{}", told(&found.trace, found.invariant, &found.values)))?;
-    Err(Failure::failed(format!("{} is broken after {} steps", found.invariant, found.trace.len())))
+    output.steps(&output.style.counterexample(&found))?;
+    Err(Failure::failed(format!("{} is still violated", property(found.invariant))))
 }

@@ -4,7 +4,12 @@ use std::time::Duration;
 
 use clap::Args as ClapArgs;
 
-use super::{Machine, bar::Bar, failure::Failure, output::Output};
+use super::{
+    Machine,
+    bar::Bar,
+    failure::Failure,
+    output::{Output, heading},
+};
 use crate::{
     catalog::{Catalog, Swarm},
     engine::walk::Plan,
@@ -39,7 +44,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "N")]
     length: Option<u32>,
     #[command(flatten)]
-    machine: Machine,
+    pub(super) machine: Machine,
 }
 
 pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), Failure> {
@@ -69,7 +74,11 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
         output.value(&one)?;
         let verdict = match (&one.counterexample, one.found_after) {
             (Some(found), Some(after)) => {
-                format!("{} BROKEN, {} of {after} steps matter", found.invariant, found.trace.len())
+                format!(
+                    "{} VIOLATED, {} of {after} steps matter",
+                    found.invariant,
+                    found.trace.len()
+                )
             }
             _ => "green".to_owned(),
         };
@@ -98,11 +107,11 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
     }
     output.text(&format!("{}\n{}", rows.text(), seen.text()))?;
     for (origin, found) in traces {
-        output.counterexample(origin, &found, &args.machine.save)?;
+        output.counterexample(&heading(&origin), origin, &found, &args.machine.save)?;
     }
     if broken > 0 {
         Err(Failure::failed(format!(
-            "{broken} of {} swarms broke an invariant, with seed {}",
+            "{broken} of {} swarms violated an invariant, with seed {}",
             swarms.len(),
             args.seed
         )))

@@ -4,7 +4,7 @@ use super::{
     Action, Composed,
     decisions::group_id,
     sometimes,
-    state::{GROUPS, Input, NODES, Node, State, node_id, place},
+    state::{GROUPS, Input, NODES, Node, State, node_id},
 };
 use crate::{Seen, model::Invariant};
 use roadstead_spec::{
@@ -13,7 +13,6 @@ use roadstead_spec::{
     raft::{Event, Message},
     wire::Version,
 };
-use std::fmt::Write;
 
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
@@ -170,74 +169,4 @@ pub(super) fn stands(model: &Composed, state: &State, seen: &mut Seen) -> Result
         seen.note_if(sometimes::APART, one != other);
     }
     Ok(())
-}
-
-/// An action, and what came of it.
-pub(super) fn tell(before: &State, action: Action, after: &State) -> String {
-    let mut told = match action {
-        Action::Timeout { node, group } => {
-            format!("node {}, group {group}: the election timer fires", node + 1)
-        }
-        Action::Propose { node, group } => {
-            format!("node {}, group {group}: a client writes", node + 1)
-        }
-        Action::Heartbeat { node, group } => {
-            format!("node {}, group {group}: a heartbeat is due", node + 1)
-        }
-        Action::Sync(node) => format!("node {}: its disk is synced", node + 1),
-        Action::Flush { from, to } => {
-            format!("node {}: what waits for node {} is written", from + 1, to + 1)
-        }
-        Action::Deliver { from, to } => {
-            let write = before
-                .conns
-                .get(usize::from(from) * NODES + usize::from(to))
-                .and_then(|conn| conn.writes.first());
-            let frames: Vec<String> = write
-                .into_iter()
-                .flatten()
-                .map(|frame| format!("group {}: {:?}", frame.names, frame.message))
-                .collect();
-            format!("node {} gets of node {}: {}", to + 1, from + 1, frames.join("; "))
-        }
-        Action::Break { from, to, legacy } => {
-            format!(
-                "the connection from node {} to node {} breaks; the next one speaks version {}",
-                from + 1,
-                to + 1,
-                u8::from(!legacy)
-            )
-        }
-        Action::Stop { node, group } => format!("node {}: group {group} stops", node + 1),
-    };
-    for (node, (was, is)) in before.nodes.iter().zip(&after.nodes).enumerate() {
-        for (group, (was, is)) in was.members.iter().zip(&is.members).enumerate() {
-            let name = place(is.raft.id);
-            if (was.raft.hard, role(was)) != (is.raft.hard, role(is))
-                || was.raft.commit != is.raft.commit
-            {
-                assert_eq!(name, node);
-                let _ = write!(
-                    told,
-                    "; node {} is {} of group {group} in term {}, committed {}",
-                    node + 1,
-                    role(is),
-                    is.raft.hard.term,
-                    is.raft.commit
-                );
-            }
-        }
-    }
-    told
-}
-
-fn role(member: &super::Member) -> &'static str {
-    use roadstead_spec::raft::Role;
-    match member.raft.role {
-        Role::Follower { .. } => "follower",
-        Role::PreCandidate { .. } => "pre-candidate",
-        Role::Candidate { .. } => "candidate",
-        Role::Leader(_) => "leader",
-        Role::Recovering(_) => "recovering",
-    }
 }

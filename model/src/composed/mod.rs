@@ -13,6 +13,7 @@
 mod bounds;
 mod check;
 mod decisions;
+mod describe;
 pub mod mutants;
 mod port;
 mod sometimes;
@@ -22,7 +23,7 @@ pub use bounds::{bounds_of, register};
 pub use decisions::Decisions;
 pub use state::{Budget, Conn, Frame, GROUPS, Input, Member, NODES, Node, State};
 
-use crate::model::{Invariant, Model, Moved, Seen, Sometimes};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use check::Inputs;
 use decisions::group_id;
 use roadstead_spec::{
@@ -228,8 +229,8 @@ impl Model for Composed {
         sometimes::SOMETIMES
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        check::tell(before, action, after)
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        describe::describe(before, action, after)
     }
 }
 

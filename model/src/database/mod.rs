@@ -257,13 +257,37 @@ impl Model for Database {
         SOMETIMES
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        let what = match (action, before.memory.steps.first()) {
-            (Action::Continue, Some(Step::Restore(_))) => "Restore".to_owned(),
-            (Action::Continue, Some(Step::Commit(_))) => "Commit".to_owned(),
-            (Action::Continue, Some(step)) => format!("{step:?}"),
-            _ => format!("{action:?}"),
+    fn describe(&self, before: &State, action: Action, after: &State) -> crate::Step {
+        let host = |event: &str| crate::Step::local("host", event);
+        let call = |event: &str| crate::Step::message("host", "database", event);
+        let mut step = match action {
+            Action::Append => host(&format!(
+                "appends entry {} ({:?})",
+                after.last, self.log[before.last as usize]
+            )),
+            Action::Apply(through) => host(&format!("starts to apply entries through {through}")),
+            Action::Continue => match &before.memory.steps[0] {
+                Step::Load => host("loads the group"),
+                Step::Restore(data) => call(&format!("restore(applied={})", data.records.applied)),
+                Step::Commit(data) => call(&format!("commit(applied={})", data.records.applied)),
+                Step::Sync => call("sync"),
+                Step::DeletePieces => host("deletes the pieces of the image"),
+            },
+            Action::SyncDatabase => crate::Step::local("database", "fsync completes"),
+            Action::SyncHost => host("fsync completes"),
+            Action::Capture => host("starts a checkpoint"),
+            Action::Compact => host(&format!("compacts the log through {}", after.base)),
+            Action::Stage(at) => host(&format!("stages the snapshot of entry {at}")),
+            Action::Install { keeps_tail: true } => host("installs the snapshot, keeps the log"),
+            Action::Install { keeps_tail: false } => {
+                host("installs the snapshot, discards the log")
+            }
+            Action::Kill => crate::Step::global("the process is killed"),
+            Action::PowerCut { host, database } => crate::Step::global(&format!(
+                "power fails; unsynced commits kept: host {host}, database {database}"
+            )),
         };
-        format!("{what}: {}", after.describe())
+        step.details.push(after.describe());
+        step
     }
 }

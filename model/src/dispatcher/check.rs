@@ -1,11 +1,10 @@
-//! The dispatcher's invariants, and how its steps are reported.
+//! The dispatcher's invariants.
 
 use super::{
     Action, Dispatcher, Frame, Full, Link, MAILBOX_MAX, Phase, State, decisions::group_id,
 };
 use crate::model::Invariant;
 use roadstead_spec::invariants::Broken;
-use std::fmt::Write;
 
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
@@ -80,7 +79,7 @@ impl Fates {
         if after + self.met.len() < self.before {
             return Err(broken(
                 "I-D2",
-                "a frame is gone, and nobody was notified and nothing counted".to_owned(),
+                "a frame was dropped without a response or a metric".to_owned(),
             ));
         }
         let mut ages: Vec<u8> = self.met.iter().map(|frame| frame.age).collect();
@@ -96,7 +95,7 @@ pub(super) fn delivered(
     frame: &Frame,
     (group, life, phase): (u8, u8, Phase),
 ) -> Result<(), Broken> {
-    let whom = format!("{frame:?} was handled by group {group} life {life} ({phase:?})");
+    let whom = format!("{frame} was handled by group {group} incarnation {life} ({phase:?})");
     let invariant = if frame.group != group && frame.link == Link::Legacy {
         Some("I-W3")
     } else if frame.group != group || (frame.life != 0 && frame.life != life) {
@@ -114,10 +113,10 @@ pub(super) fn delivered(
 /// A registration succeeded: might it?
 pub(super) fn registered(state: &State, group: u8, life: u8) -> Result<(), Broken> {
     let has = |what: &str| {
-        Err(broken("I-D3", format!("group {group} life {life} was registered, {what}")))
+        Err(broken("I-D3", format!("group {group} incarnation {life} was registered, {what}")))
     };
     if let Some(other) = state.registered[usize::from(group)] {
-        return has(&format!("and life {other} is, too"));
+        return has(&format!("and incarnation {other} is, too"));
     }
     if state.removed[usize::from(group)] >> life & 1 == 1 {
         return has("and it was removed for good");
@@ -153,7 +152,7 @@ pub(super) fn connected(
     match guarded.into_iter().find(|link| state.wires[*link as usize].is_none()) {
         Some(link) => Err(broken(
             invariant,
-            format!("{action:?} closed the connection {link:?}, and with it every group's"),
+            format!("{action:?} closed the connection {link:?}, which all groups share"),
         )),
         None => Ok(()),
     }
@@ -178,7 +177,7 @@ pub(super) fn isolated(model: &Dispatcher, state: &State) -> Result<(), Broken> 
         {
             return Err(broken(
                 "I-D4",
-                format!("{behind:?} waits behind the full mailbox of group {}", held.frame.group),
+                format!("{behind} waits behind the full mailbox of group {}", held.frame.group),
             ));
         }
     }
@@ -201,50 +200,4 @@ pub(super) fn isolated(model: &Dispatcher, state: &State) -> Result<(), Broken> 
 
 fn waits(state: &State, mailbox: super::Local) -> bool {
     state.life(mailbox).is_some_and(|life| life.mailbox.len() >= MAILBOX_MAX)
-}
-
-/// An action, and what came of it.
-pub(super) fn tell(before: &State, action: Action, after: &State) -> String {
-    let mut told = match action {
-        Action::Send { link, group, life: 0 } => format!("a client asks group {group} ({link:?})"),
-        Action::Send { link, group, life } => {
-            format!("a frame of group {group} life {life} leaves ({link:?})")
-        }
-        Action::Forge { group, life } => {
-            format!("peer A sends a frame of group {group} life {life} in B's name")
-        }
-        Action::Read(link) => format!("{link:?}: the next frame is read"),
-        Action::Post(link) => format!("{link:?}: the frame is put into its mailbox"),
-        Action::Handle(mailbox) => match before.life(super::Local(mailbox)) {
-            Some(life) => format!(
-                "group {} life {} handles {:?}",
-                life.group,
-                life.life,
-                life.mailbox.first()
-            ),
-            None => "nobody handles anything".to_owned(),
-        },
-        Action::Register { group, life } => format!("group {group} life {life} is registered"),
-        Action::Take(at) => {
-            format!("a registration takes its number: {:?}", before.looked.get(usize::from(at)))
-        }
-        Action::Stop { group, remove } => {
-            format!("group {group} is {}", if remove { "removed for good" } else { "stopped" })
-        }
-        Action::Return(mailbox) => format!("the call that stops mailbox {mailbox} returns"),
-        Action::Fail(mailbox) => format!("the group with mailbox {mailbox} fails"),
-        Action::Break(link) => format!("{link:?}: the connection breaks"),
-        Action::Dial(link) => format!("{link:?}: connected again"),
-    };
-    if before == after {
-        told.push_str("; nothing changes");
-    }
-    let (was, is) = (before.under_way().count(), after.under_way().count());
-    if was != is {
-        let _ = write!(told, " ({was} -> {is} frames under way)");
-    }
-    if before.registered != after.registered {
-        let _ = write!(told, "; registered: {:?}", after.registered);
-    }
-    told
 }

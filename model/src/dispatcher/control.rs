@@ -48,7 +48,7 @@ impl Dispatcher {
             }
             Err(why) => Err(broken(
                 "I-D3",
-                format!("group {group} life {life} was refused, and nobody has it: {why}"),
+                format!("group {group} incarnation {life} was refused, and nobody has it: {why}"),
             )),
         }
     }

@@ -71,7 +71,7 @@ impl Dispatcher {
             Err(unroutable) if expected => {
                 return Err(broken(
                     "I-D2",
-                    format!("{frame:?} is for a registered group and was refused: {unroutable}"),
+                    format!("{frame} is for a registered group and was refused: {unroutable}"),
                 ));
             }
             Err(_) => self.unrouted(state, frame, fates, seen),

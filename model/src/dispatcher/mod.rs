@@ -13,6 +13,7 @@ mod bounds;
 mod check;
 mod control;
 mod decisions;
+mod describe;
 mod frames;
 pub mod mutants;
 mod sometimes;
@@ -22,7 +23,7 @@ pub use bounds::register;
 pub use decisions::{Decisions, Failure, Full, Registration, Stop, Unrouted};
 pub use state::{Budget, Frame, Held, Life, Link, Local, Phase, Source, State};
 
-use crate::model::{Invariant, Model, Moved, Seen, Sometimes};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use check::Fates;
 use decisions::group_id;
 use roadstead_spec::invariants::Broken;
@@ -205,8 +206,12 @@ impl Model for Dispatcher {
         sometimes::SOMETIMES
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        check::tell(before, action, after)
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        describe::describe(before, action, after)
+    }
+
+    fn legend(&self) -> String {
+        "Peer A and the client use header version 1, peer B uses version 0".to_owned()
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
 
 use roadstead_spec::invariants::Broken;
 
-use crate::{Model, Moved, Seen};
+use crate::{Model, Moved, Seen, Step};
 
 /// The id of the invariant that nothing panics; it holds in every model without being listed.
 pub const NO_PANIC: &str = "no-panic";
@@ -29,14 +29,15 @@ pub(super) fn step<W: Model>(
     })
 }
 
-/// [`Model::tell`]; of a state in which a panic left the model it may have nothing to tell.
-pub(super) fn tell<W: Model>(
+/// [`Model::describe`], which may fail on a state that a panic left behind.
+pub(super) fn describe<W: Model>(
     model: &W,
     before: &W::State,
     action: W::Action,
     after: &W::State,
-) -> String {
-    quietly(|| model.tell(before, action, after)).unwrap_or_else(|_| format!("{action:?}"))
+) -> Step {
+    quietly(|| model.describe(before, action, after))
+        .unwrap_or_else(|_| Step::global(&format!("{action:?}")))
 }
 
 thread_local! {

@@ -12,7 +12,7 @@ use super::{
     stateright::{self, DepthFirst},
     walk::{self, Plan, Walked},
 };
-use crate::{Invariant, Model, Sometimes};
+use crate::{Invariant, Model, Sometimes, Step};
 
 /// Every engine over one model.
 pub trait Search: Send + Sync {
@@ -43,7 +43,7 @@ pub trait Search: Send + Sync {
     ///
     /// # Errors
     /// They are not actions of this model, or one of them is not possible.
-    fn trace(&self, actions: &Value) -> Result<Vec<String>, Unreadable>;
+    fn trace(&self, actions: &Value) -> Result<Vec<Step>, Unreadable>;
 
     /// The place of each action among those that were possible: the path in Stateright's Explorer.
     ///
@@ -105,7 +105,7 @@ impl<W: Model> Search for Erased<W> {
             .map(|found| script::counterexample(model, found)))
     }
 
-    fn trace(&self, actions: &Value) -> Result<Vec<String>, Unreadable> {
+    fn trace(&self, actions: &Value) -> Result<Vec<Step>, Unreadable> {
         Ok(script::trace(self.0.as_ref(), &self.read(actions)?)?)
     }
 

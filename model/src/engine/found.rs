@@ -4,6 +4,8 @@ use serde::Serialize;
 
 use roadstead_spec::invariants::Broken;
 
+use crate::Step;
+
 /// A violated invariant with the actions that lead there from the initial state; the last one
 /// breaks it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,4 +27,10 @@ pub struct Counterexample {
     pub actions: serde_json::Value,
     /// One sentence for each action.
     pub trace: Vec<String>,
+    /// The same as structured data.
+    pub steps: Vec<Step>,
+    /// What the invariant requires; `None` for a panic.
+    pub statement: Option<&'static str>,
+    /// The model's [legend](crate::Model::legend).
+    pub legend: String,
 }

@@ -14,6 +14,7 @@
 mod alike;
 pub mod breadth;
 mod caught;
+mod dynamic;
 mod erased;
 mod first_seen;
 mod found;
@@ -26,6 +27,7 @@ mod watch;
 
 pub use alike::{Alike, Unlike, alike};
 pub use caught::NO_PANIC;
+pub use dynamic::Opaque;
 pub use erased::{Search, Unreadable, erase};
 pub use first_seen::FirstSeen;
 pub use found::{Counterexample, Found};

@@ -2,10 +2,8 @@
 
 use std::fmt;
 
-use roadstead_spec::invariants::Broken;
-
 use super::{Counterexample, FirstSeen, Found, caught};
-use crate::{Model, Seen};
+use crate::{Model, Seen, Step};
 
 /// How a script ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,34 +78,11 @@ pub fn script<W: Model>(
     Ok(Scripted { found: None, steps: actions.len(), sometimes })
 }
 
-/// Takes of the actions those that are possible, until an invariant is broken: the actions that
-/// were taken, and the invariant.
-pub(super) fn replay_possible<W: Model>(
-    model: &W,
-    actions: &[W::Action],
-) -> (Vec<W::Action>, Option<Broken>) {
-    let mut state = model.initial();
-    let mut possible = Vec::new();
-    let mut taken = Vec::with_capacity(actions.len());
-    for action in actions {
-        possible.clear();
-        model.actions(&state, &mut possible);
-        if !possible.contains(action) {
-            continue;
-        }
-        taken.push(*action);
-        if let Err(broken) = caught::step(model, &mut state, *action, &mut Seen::default()) {
-            return (taken, Some(broken));
-        }
-    }
-    (taken, None)
-}
-
-/// One sentence for each action.
+/// A description of each action.
 ///
 /// # Errors
 /// One of them is not possible.
-pub fn trace<W: Model>(model: &W, actions: &[W::Action]) -> Result<Vec<String>, Impossible> {
+pub fn trace<W: Model>(model: &W, actions: &[W::Action]) -> Result<Vec<Step>, Impossible> {
     Ok(walk_through(model, actions)?.0)
 }
 
@@ -123,17 +98,26 @@ pub fn choices<W: Model>(model: &W, actions: &[W::Action]) -> Result<Vec<usize>,
 /// them.
 pub(super) fn counterexample<W: Model>(model: &W, found: Found<W::Action>) -> Counterexample {
     let Found { broken, actions } = found;
-    let trace = trace(model, &actions)
+    let steps = trace(model, &actions)
         .expect("a model's actions depend on its state alone, in the same order each time");
     let actions = serde_json::to_value(&actions).expect("actions are plain names and numbers");
-    Counterexample { invariant: broken.invariant, values: broken.values, actions, trace }
+    let invariant = model.invariants().iter().find(|it| it.id == broken.invariant);
+    Counterexample {
+        invariant: broken.invariant,
+        values: broken.values,
+        actions,
+        trace: steps.iter().map(Step::to_string).collect(),
+        steps,
+        statement: invariant.map(|it| it.statement),
+        legend: model.legend(),
+    }
 }
 
 /// The trace of a path, and each action's place among those that were possible.
 fn walk_through<W: Model>(
     model: &W,
     actions: &[W::Action],
-) -> Result<(Vec<String>, Vec<usize>), Impossible> {
+) -> Result<(Vec<Step>, Vec<usize>), Impossible> {
     // Said first by `script`, which names what is possible.
     script(model, actions)?;
     let mut state = model.initial();
@@ -146,7 +130,7 @@ fn walk_through<W: Model>(
         choices.extend(possible.iter().position(|one| one == action));
         let before = state.clone();
         let stepped = caught::step(model, &mut state, *action, &mut Seen::default());
-        trace.push(caught::tell(model, &before, *action, &state));
+        trace.push(caught::describe(model, &before, *action, &state));
         if stepped.is_err() {
             break;
         }

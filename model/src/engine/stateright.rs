@@ -29,7 +29,7 @@ use std::{
 use ::stateright::{Checker, HasDiscoveries, Model as _, Property};
 use roadstead_spec::invariants::Broken;
 
-use super::{Cost, Found, NO_PANIC, Stopwatch, caught, random::mix};
+use super::{Cost, Found, NO_PANIC, Opaque, Stopwatch, dynamic::DynModel, random::mix};
 use crate::{Model, Moved, Seen};
 
 /// A model's state with what the step to it did.
@@ -69,8 +69,8 @@ impl<S> Hash for Node<S> {
 }
 
 /// A model of this crate as one of Stateright's.
-pub struct Bridge<W> {
-    model: Arc<W>,
+pub struct Bridge {
+    model: Arc<dyn DynModel>,
     seen: AtomicU64,
     single: bool,
 }
@@ -78,7 +78,7 @@ pub struct Bridge<W> {
 /// Invariants, and reachability properties, that can be properties: as many as a [`Seen`] has bits.
 pub const PROPERTIES_MAX: usize = 64;
 
-type Condition<W> = fn(&Bridge<W>, &Node<<W as Model>::State>) -> bool;
+type Condition = fn(&Bridge, &Node<Opaque>) -> bool;
 
 /// A table of functions by number. A property's condition is a plain function and captures nothing,
 /// so the number of its invariant is part of its type.
@@ -86,46 +86,46 @@ macro_rules! numbered {
     ($function:ident: $($number:literal)*) => { [$(Self::$function::<$number>),*] };
 }
 
-impl<W: Model> Bridge<W> {
-    const HOLDS: [Condition<W>; PROPERTIES_MAX] = numbered!(holds:
+impl Bridge {
+    const HOLDS: [Condition; PROPERTIES_MAX] = numbered!(holds:
         0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31
         32 33 34 35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60
         61 62 63);
-    const SEES: [Condition<W>; PROPERTIES_MAX] = numbered!(sees:
+    const SEES: [Condition; PROPERTIES_MAX] = numbered!(sees:
         0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31
         32 33 34 35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60
         61 62 63);
 
     /// With every invariant and reachability property as a property of its own, for the Explorer.
-    pub fn new(model: Arc<W>) -> Self {
+    pub fn new<W: Model>(model: Arc<W>) -> Self {
         Self { model, seen: AtomicU64::new(0), single: false }
     }
 
     /// With all invariants as one property: it is asked at every state, and which invariant was
     /// broken is seen afterwards.
-    fn with_one_property(model: Arc<W>) -> Self {
+    fn with_one_property<W: Model>(model: Arc<W>) -> Self {
         Self { single: true, ..Self::new(model) }
     }
 
-    fn holds<const INVARIANT: usize>(&self, node: &Node<W::State>) -> bool {
+    fn holds<const INVARIANT: usize>(&self, node: &Node<Opaque>) -> bool {
         node.broken
             .as_ref()
             .is_none_or(|broken| broken.invariant != self.model.invariants()[INVARIANT].id)
     }
 
-    fn sees<const SOMETIMES: usize>(&self, node: &Node<W::State>) -> bool {
+    fn sees<const SOMETIMES: usize>(&self, node: &Node<Opaque>) -> bool {
         node.seen.has(SOMETIMES)
     }
 
-    fn node(&self, state: W::State) -> Node<W::State> {
+    fn node(&self, state: Opaque) -> Node<Opaque> {
         let fingerprint = self.model.fingerprint(&state);
         Node { state, broken: None, seen: Seen::default(), fingerprint }
     }
 }
 
-impl<W: Model> ::stateright::Model for Bridge<W> {
-    type State = Node<W::State>;
-    type Action = W::Action;
+impl ::stateright::Model for Bridge {
+    type State = Node<Opaque>;
+    type Action = Opaque;
 
     fn init_states(&self) -> Vec<Self::State> {
         vec![self.node(self.model.initial())]
@@ -138,9 +138,8 @@ impl<W: Model> ::stateright::Model for Bridge<W> {
     }
 
     fn next_state(&self, last: &Self::State, action: Self::Action) -> Option<Self::State> {
-        let mut state = last.state.clone();
         let mut seen = Seen::default();
-        let stepped = caught::step(&*self.model, &mut state, action, &mut seen);
+        let (state, stepped) = self.model.step(&last.state, &action, &mut seen);
         // Mostly nothing new, and reading does not take the cache line from other threads.
         if seen.0 & !self.seen.load(Ordering::Relaxed) != 0 {
             self.seen.fetch_or(seen.0, Ordering::Relaxed);
@@ -161,8 +160,8 @@ impl<W: Model> ::stateright::Model for Bridge<W> {
     }
 
     fn format_step(&self, last: &Self::State, action: Self::Action) -> Option<String> {
-        let next = self.next_state(last, action)?;
-        let told = caught::tell(&*self.model, &last.state, action, &next.state);
+        let next = self.next_state(last, action.clone())?;
+        let told = self.model.describe(&last.state, &action, &next.state).to_string();
         Some(match next.broken {
             Some(broken) => format!("{told}\n\n{broken}"),
             None => told,
@@ -171,7 +170,7 @@ impl<W: Model> ::stateright::Model for Bridge<W> {
 
     fn properties(&self) -> Vec<Property<Self>> {
         if self.single {
-            return vec![Property::always("invariants", |_, node: &Node<W::State>| {
+            return vec![Property::always("invariants", |_, node: &Node<Opaque>| {
                 node.broken.is_none()
             })];
         }
@@ -187,7 +186,7 @@ impl<W: Model> ::stateright::Model for Bridge<W> {
             .iter()
             .zip(Self::SEES)
             .map(|(sometimes, sees)| Property::sometimes(sometimes.name, sees));
-        let no_panic: Condition<W> =
+        let no_panic: Condition =
             |_, node| node.broken.as_ref().is_none_or(|broken| broken.invariant != NO_PANIC);
         invariants.chain([Property::always(NO_PANIC, no_panic)]).chain(sometimes).collect()
     }
@@ -224,8 +223,14 @@ pub fn depth_first<W: Model>(
     time: Duration,
     threads: usize,
 ) -> DepthFirst<Found<W::Action>> {
+    search(Bridge::with_one_property(Arc::clone(model)), time, threads).map(|found| Found {
+        broken: found.broken,
+        actions: found.actions.iter().map(|action| *action.get::<W::Action>()).collect(),
+    })
+}
+
+fn search(bridge: Bridge, time: Duration, threads: usize) -> DepthFirst<Found<Opaque>> {
     let stopwatch = Stopwatch::start();
-    let bridge = Bridge::with_one_property(Arc::clone(model));
     let checker = bridge
         .checker()
         .threads(threads.max(1))

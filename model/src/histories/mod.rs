@@ -10,7 +10,7 @@ mod turn;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
 use roadstead_spec::{
     NodeId,
     fence::Witnesses,
@@ -251,13 +251,41 @@ impl Model for Histories {
         SOMETIMES
     }
 
-    fn tell(&self, _: &World, Action { what, cut }: Action, after: &World) -> String {
-        let cut = if cut == 0 { String::new() } else { format!(", node {cut} is cut off") };
-        let members = after.members.iter().flatten().map(|member| {
-            let (id, term) = (member.state.id, member.state.hard.term);
-            format!("node {id} in term {term} has applied {:?}", member.applied())
-        });
-        format!("{what:?}{cut}: {}", Vec::from_iter(members).join("; "))
+    fn describe(&self, before: &World, Action { what, cut }: Action, after: &World) -> Step {
+        let local = |id: u32, event: &str| Step::local(&format!("S{id}"), event);
+        let mut step = match what {
+            What::Write(id) => local(id, "receives a client write"),
+            What::Timeout(id) => local(id, "times out"),
+            What::Heartbeat(id) => local(id, "sends heartbeats"),
+            What::Compact(id) => local(id, "compacts its log"),
+            What::Grow(voters) => local(1, &format!("is asked to grow to {voters} voters")),
+            What::Restart => local(1, "restarts"),
+            What::Stumble => local(1, "restarts, and crashes before fsync"),
+            What::Copy => local(1, "has its disk copied"),
+            What::Lose { disk, is_evident } => {
+                let disk = match disk {
+                    Disk::Empty => "an empty disk",
+                    Disk::Replaced => "an empty disk and --replaces",
+                    Disk::Copy => "the older copy of its disk",
+                };
+                let evident = if is_evident { ", which peers can detect" } else { "" };
+                local(1, &format!("restarts with {disk}{evident}"))
+            }
+        };
+        if cut != 0 {
+            step.event += &format!(" while S{cut} is partitioned");
+        }
+        let applied = |it: &Member| format!("S{} applied={:?}", it.state.id, it.applied());
+        for (was, is) in before.members.iter().zip(&after.members) {
+            let Some(is) = is else { continue };
+            step.change(&was.as_ref().map(applied).unwrap_or_default(), &applied(is));
+            step.details.push(format!("S{} currentTerm={}", is.state.id, is.state.hard.term));
+        }
+        step
+    }
+
+    fn legend(&self) -> String {
+        "S1 founds the group; messages arrive at once; 0 is an entry without a write".to_owned()
     }
 }
 

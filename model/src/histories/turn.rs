@@ -209,7 +209,7 @@ impl<'a> Turn<'a> {
                     self.packets.push_back(Packet { from: id, to, event, summary: None, sender });
                 }
                 Effect::Halt { invariant } => {
-                    let values = format!("node {id} halts: {invariant:?}");
+                    let values = format!("S{id} halts: {invariant:?}");
                     return Err(Broken { invariant: "I-Y3", values });
                 }
                 _ => {}
@@ -287,7 +287,7 @@ impl<'a> Turn<'a> {
             self.judge(to, from, &theirs)?;
             self.judge(from, to, &own)?;
         } else if has_lost && to != FOUNDER {
-            let values = format!("node {to} takes itself for an older copy");
+            let values = format!("S{to} concludes that its disk is an older copy");
             return Err(Broken { invariant: "I-Y3", values });
         } else if has_lost {
             self.world.is_told = true;
@@ -382,6 +382,6 @@ fn agree(one: &Member, other: &Member) -> bool {
 
 fn differ(invariant: &'static str, one: &Member, other: &Member) -> Broken {
     let [one, other] =
-        [one, other].map(|it| format!("node {} has applied {:?}", it.state.id, it.applied()));
+        [one, other].map(|it| format!("S{} has applied {:?}", it.state.id, it.applied()));
     Broken { invariant, values: format!("{one}, and {other}") }
 }

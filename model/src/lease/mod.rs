@@ -12,7 +12,11 @@ mod step;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{
+    Invariant, Model, Moved, Seen, Sometimes,
+    model::plain_fingerprint,
+    step::{Step, server},
+};
 use roadstead_spec::{
     Term,
     invariants::Broken,
@@ -177,8 +181,29 @@ impl Model for Lease {
         SOMETIMES
     }
 
-    fn tell(&self, _: &State, action: Action, after: &State) -> String {
-        let timers = after.members.map(|member| member.timer);
-        format!("{action:?}: at {} ms, log {:?}, timers {timers:?}", after.now, after.log)
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        let local = |at, event| Step::local(&server(at), event);
+        let mut step = match action {
+            Action::Wait => Step::global(&format!("time advances to {} ms", after.now)),
+            Action::Renew => Step::message("client", &server(after.leader), "LeaseKeepAlive"),
+            Action::Elect(at) => local(at, "becomes leader"),
+            Action::Apply(at) => match before.log[before.members[at].applied] {
+                Entry::Renewal => local(at, "applies the renewal"),
+                Entry::Lead => local(at, "applies the first entry of a new term"),
+            },
+            Action::Tick(at) => local(at, "reads its clock"),
+            Action::Propose(at) => local(at, "proposes to expire the lease"),
+            Action::Load(at) => local(at, "reloads its state"),
+        };
+        let timer = |member: &Member| match member.timer {
+            Timer::Renewed => "timer reset".to_owned(),
+            Timer::Running(due) => format!("deadline={due} ms"),
+            Timer::Expired(_) => "timer expired".to_owned(),
+        };
+        for (was, is) in before.members.iter().zip(&after.members) {
+            step.change(&timer(was), &timer(is));
+        }
+        step.details.push(format!("log={:?}", after.log));
+        step
     }
 }

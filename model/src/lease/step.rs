@@ -63,7 +63,7 @@ impl State {
     fn outlives(&self, invariant: &'static str, since: u64, what: &str) -> Result<(), Broken> {
         let lived = self.now - since;
         if self.ended && lived < TTL {
-            let values = format!("a lease of {TTL} ms ends {lived} ms after {what}");
+            let values = format!("a lease of {TTL} ms expires {lived} ms after {what}");
             return Err(Broken { invariant, values });
         }
         Ok(())

@@ -13,12 +13,12 @@ mod bounds;
 mod bytes;
 mod check;
 mod decisions;
+mod describe;
 pub mod mutants;
 mod network;
 mod session;
 mod sometimes;
 mod state;
-mod tell;
 
 pub use bounds::register;
 pub use bytes::Spot;
@@ -28,7 +28,7 @@ pub use state::{
     WAITING_MAX, WANTED, Wire,
 };
 
-use crate::model::{Invariant, Model, Moved, Seen, Sometimes};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use bytes::{CUTS, OTHER_GROUP, cuts};
 use network::{boast, remember};
 use roadstead_spec::invariants::Broken;
@@ -226,8 +226,8 @@ impl Model for Negotiation {
         sometimes::SOMETIMES
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        tell::tell(self, before, action, after)
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        describe::describe(self, before, action, after)
     }
 }
 

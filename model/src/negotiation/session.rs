@@ -64,7 +64,7 @@ impl Session<'_> {
             let reserve = self.model.decisions.reserve;
             let room = reserve(version, &self.half().buffer, &LIMITS);
             if room > ROOM_MAX {
-                return Err(broken("I-W7", format!("room for {room} bytes is made for one frame")));
+                return Err(broken("I-W7", format!("{room} bytes are allocated for one frame")));
             }
         }
         Ok(())
@@ -256,10 +256,10 @@ impl Session<'_> {
         match self.half().waiting.answered(answer) {
             Ok(token) if token != number => Err(broken(
                 "I-W5",
-                format!("the answer to request {number} was taken for request {token}'s"),
+                format!("the response to request {number} was taken for request {token}'s"),
             )),
             Ok(_) if found != u64::from(number) => {
-                Err(broken("I-W6", format!("the answer to request {number} was read as {found}")))
+                Err(broken("I-W6", format!("the response to request {number} was read as {found}")))
             }
             Ok(_) => {
                 self.seen.note_if(sometimes::SECOND_ANSWER, number > 0);

@@ -2,7 +2,7 @@
 //! members think; and with the rules of the paper, whatever the build has.
 
 use super::{
-    Content, Group, Member, PbftModel, Said,
+    Content, Group, Member, PbftModel, Said, describe,
     signed::{Lock, is_higher, lock_of, small},
     sometimes, turn,
 };
@@ -97,7 +97,7 @@ pub(super) fn stands(model: &PbftModel, group: &Group, seen: &mut Seen) -> Resul
     for member in &group.members {
         let own = Content::of(member.state.log.committed());
         holds("I-B4", own.is_empty() || committed.iter().any(|(_, log)| log.extends(own)), || {
-            format!("member {} takes {own} for committed", member.state.id)
+            format!("R{} commits {own} without a quorum of COMMITs", member.state.id)
         })?;
     }
     Ok(())
@@ -109,14 +109,14 @@ fn is_safe(model: &PbftModel, group: &Group, lock: Lock) -> Result<(), Broken> {
     let locked = group.members.iter().filter(|member| !is_higher(lock, turn::lock(member))).count();
     let needed = model.needed(Paper::quorum(model.bounds.members.into()));
     holds("I-B2", locked >= needed, || {
-        format!("{log} is committed in view {view}, and locked on {locked} disks")
+        format!("{log} is committed in view {view}, but prepared on {locked} correct disks")
     })?;
     for member in &group.members {
         for said in &member.said {
             if let Said::Vote(later, _, voted) = said {
                 holds("I-B3", *later <= view || voted.extends(log), || {
                     format!(
-                        "{log} is committed in view {view}; member {} signs for {voted} in view \
+                        "{log} is committed in view {view}; R{} votes for {voted} in view \
                          {later}",
                         member.state.id
                     )
@@ -136,7 +136,10 @@ pub(super) fn enters(member: &Member, legal: &[Content], seen: &mut Seen) -> Res
     let committed = Content::of(member.state.log.committed());
     let is_late = begins == committed && legal.iter().any(|legal| begins.extends(*legal));
     holds("I-B9", legal.contains(&begins) || is_late, || {
-        format!("member {} enters {:?} with {begins}", member.state.id, member.state.hard)
+        format!(
+            "R{} enters view {} with log={begins}, which no quorum of VIEW-CHANGEs supports",
+            member.state.id, member.state.hard.view
+        )
     })
 }
 
@@ -147,7 +150,7 @@ pub(super) fn signs(member: &Member, said: Said) -> Result<(), Broken> {
         Said::Vote(view, ..) => {
             let is_left = |said: &Said| matches!(said, Said::Change(later, ..) if *later > view);
             holds("I-B10", !member.said.iter().any(is_left), || {
-                format!("member {id} has left view {view}, and says {said:?}")
+                format!("R{id} has left view {view}, but sends {}", describe::message(said))
             })
         }
         Said::Change(view, of, log) => {
@@ -158,12 +161,12 @@ pub(super) fn signs(member: &Member, said: Said) -> Result<(), Broken> {
                 _ => true,
             };
             holds("I-B11", member.said.iter().all(is_told), || {
-                format!("member {id} reports {log} of view {of}, and signed COMMIT for more")
+                format!("R{id} reports P={log} of view {of}, but has sent a later COMMIT")
             })
         }
         Said::Proposal(view, _) | Said::Beginning(view, ..) => {
             holds("I-B10", small(member.state.hard.view) >= view, || {
-                format!("member {id} leads view {view} and is in {:?}", member.state.hard)
+                format!("R{id} acts as primary of view {view} in view {}", member.state.hard.view)
             })
         }
     }

@@ -75,9 +75,6 @@ impl Content {
 
 impl fmt::Display for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_empty() {
-            return f.write_str("the empty log");
-        }
         f.write_str("[")?;
         for (at, entry) in self.entries().enumerate() {
             let letter = char::from(b'a' + (entry & 15) - 1);

@@ -37,7 +37,7 @@ pub(super) fn recovers(model: &PbftModel, group: &Group) -> Result<(), Broken> {
         }
     }
     holds("I-B12", has_committed(&group, view), || {
-        format!("without faults not all commit a batch in view {view}")
+        format!("after faults stop, a correct replica commits no batch in view {view}")
     })
 }
 

@@ -18,6 +18,7 @@ mod bounds;
 mod build;
 mod check;
 mod content;
+mod describe;
 mod fingerprint;
 mod group;
 mod liveness;
@@ -26,7 +27,6 @@ mod possible;
 mod signed;
 mod sometimes;
 pub mod steps;
-mod tell;
 mod turn;
 
 pub use bounds::{Bounds, Pace, register};
@@ -35,7 +35,7 @@ pub use content::Content;
 pub use group::{Disk, Group, Member, Write};
 pub use signed::Said;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::{
     NodeId,
     invariants::Broken,
@@ -180,7 +180,11 @@ impl Model for PbftModel {
         sometimes::SOMETIMES
     }
 
-    fn tell(&self, before: &Group, action: Action, after: &Group) -> String {
-        tell::tell(self, before, action, after)
+    fn describe(&self, before: &Group, action: Action, after: &Group) -> Step {
+        describe::describe(self, before, action, after)
+    }
+
+    fn legend(&self) -> String {
+        describe::legend(self)
     }
 }

@@ -203,7 +203,7 @@ impl Member {
                 // Nobody tells it of a state.
                 Effect::Apply { .. } | Effect::Restore { .. } => {}
                 Effect::Halt { invariant } => {
-                    let values = format!("member {} halts: {invariant:?}", self.state.id);
+                    let values = format!("R{} halts: {invariant:?}", self.state.id);
                     return Err(Broken { invariant: "I-B4", values });
                 }
             }
@@ -211,12 +211,7 @@ impl Member {
         }
         let (written, state) = (self.written(), &self.state);
         check::holds("I-B13", written.hard == state.hard && written.log == self.log(), || {
-            format!(
-                "member {} has {:?} and {}, and writes {written:?}",
-                state.id,
-                state.hard,
-                self.log()
-            )
+            format!("R{} has {:?} and {}, and writes {written:?}", state.id, state.hard, self.log())
         })?;
         Ok(moved)
     }
@@ -229,7 +224,7 @@ impl Member {
     fn sync(&mut self) -> Result<(), Broken> {
         let Some(write) = self.writes.pop_front() else { return Ok(()) };
         check::holds("I-B10", write.then.hard.view >= self.disk.hard.view, || {
-            format!("member {} goes back from {:?} to {:?}", self.state.id, self.disk, write.then)
+            format!("R{} goes back from {:?} to {:?}", self.state.id, self.disk, write.then)
         })?;
         self.disk = write.then;
         write.held.into_iter().try_for_each(|said| self.say(said))
@@ -255,7 +250,7 @@ impl Member {
         self.disk.hard = hard;
         self.state = recover(self.state.id, hard, log, Term(0)).map_err(|lost| Broken {
             invariant: "I-B13",
-            values: format!("member {}: {lost}", self.state.id),
+            values: format!("R{}: {lost}", self.state.id),
         })?;
         Ok(())
     }

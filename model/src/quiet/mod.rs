@@ -14,7 +14,11 @@ mod step;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{
+    Invariant, Model, Moved, Seen, Sometimes,
+    model::plain_fingerprint,
+    step::{Step, server},
+};
 use roadstead_spec::{
     invariants::Broken,
     quiet::{Epoch, Liveness, Message, Quiet},
@@ -205,11 +209,43 @@ impl Model for Sleep {
         SOMETIMES
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        let members = after.nodes.each_ref().map(|node| (node.applied, &node.quiet));
-        match action {
-            Action::Deliver(at) => format!("{:?} arrives: {members:?}", before.frames[at]),
-            _ => format!("{action:?}: {members:?}"),
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        let local = |at, event: &str| Step::local(&server(at), event);
+        let message = |from, to, text: &str| Step::message(&server(from), &server(to), text);
+        let mut step = match action {
+            Action::Ask => local(LEADER, "is idle"),
+            Action::Deliver(at) => {
+                let frame = &before.frames[at];
+                let text = match frame.message {
+                    Message::Sleep(rest) => format!("Sleep(lastLogIndex={})", rest.last),
+                    Message::Asleep(rest) => format!("Asleep(lastLogIndex={})", rest.last),
+                    Message::Wake => "Wake".to_owned(),
+                };
+                message(frame.from, frame.to, &text)
+            }
+            Action::Write => local(LEADER, "commits an entry"),
+            Action::Replicate(to) => message(LEADER, to, "AppendEntries"),
+            Action::Beat(from, to) => message(from, to, "node heartbeat"),
+            Action::Lose(peer, at) => local(at, &format!("suspects {}", server(peer))),
+            Action::Check(at) => local(at, "checks whether the group must wake"),
+            Action::Restart(at) => local(at, "restarts"),
+            Action::Stop(at) => local(at, "stops its replica"),
+            Action::Toggle(at) if after.nodes[at].is_cut_off => local(at, "is partitioned"),
+            Action::Toggle(at) => local(at, "reconnects"),
+        };
+        let phase = |node: &Node| match node.quiet {
+            Quiet::Awake => "awake",
+            Quiet::Asking { .. } => "asks its followers to sleep",
+            Quiet::Asleep { .. } => "asleep",
+        };
+        for (at, (was, is)) in before.nodes.iter().zip(&after.nodes).enumerate() {
+            step.change(phase(was), phase(is));
+            step.details.push(format!("{}: applied {:?}, {:?}", server(at), is.applied, is.quiet));
         }
+        step
+    }
+
+    fn legend(&self) -> String {
+        format!("{NODES} servers; {} is the leader", server(LEADER))
     }
 }

@@ -3,7 +3,8 @@
 use super::{
     ALL_SLEEP, Action, Budget, Decisions, Frame, INVARIANTS, LEADER, NODES, Node, Rule, State,
 };
-use crate::Seen;
+
+use crate::{Seen, step::server};
 use roadstead_spec::{
     Index, NodeId, Term,
     invariants::Broken,
@@ -179,8 +180,9 @@ impl State {
         let Some(broken) = later.neglects().into_iter().position(|fact| fact) else {
             return Ok(());
         };
-        let members = later.nodes.each_ref().map(|node| (node.applied, node.quiet.is_asleep()));
-        let values = format!("in the end, applied and asleep: {members:?}");
+        let asleep = (0..NODES).filter(|at| later.nodes[*at].quiet.is_asleep()).map(server);
+        let values =
+            format!("still asleep after all timeouts: {}", Vec::from_iter(asleep).join(", "));
         Err(Broken { invariant: INVARIANTS[broken].id, values })
     }
 }

@@ -151,6 +151,14 @@ pub const KINDS: &[&str] = &[
 ];
 
 impl Action {
+    /// The place in the network of the packet that it concerns.
+    pub(super) fn packet(self) -> Option<usize> {
+        match self {
+            Self::Deliver(place) | Self::Duplicate(place) | Self::Drop(place) => Some(place.into()),
+            _ => None,
+        }
+    }
+
     /// The kind, as a place in [`KINDS`].
     pub const fn kind(self) -> usize {
         match self {

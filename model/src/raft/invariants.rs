@@ -55,8 +55,7 @@ pub const OF_HISTORIES: [Invariant; 14] = [
     },
     Invariant {
         id: "I-V1",
-        statement: "when faults stop, everybody soon follows one leader, and nobody's timer runs \
-            out any more",
+        statement: "when faults stop, all servers soon follow one stable leader",
         source: "Dissertation §9.6",
     },
     Invariant {
@@ -66,18 +65,18 @@ pub const OF_HISTORIES: [Invariant; 14] = [
     },
     Invariant {
         id: "I-V3",
-        statement: "when faults stop, everybody soon applies what is committed, by log or by \
+        statement: "when faults stop, every server soon applies what is committed, by log or by \
             snapshot",
         source: "Raft paper §5.3 and §7",
     },
     Invariant {
         id: "I-V4",
-        statement: "when faults stop, a change of the members soon reaches its goal",
+        statement: "when faults stop, a membership change soon completes",
         source: "Dissertation §4.3",
     },
     Invariant {
         id: "I-V9",
-        statement: "messages do not feed themselves: without timers they end",
+        statement: "without timers, servers eventually stop sending messages",
         source: "Dissertation §9.6",
     },
 ];

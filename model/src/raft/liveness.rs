@@ -192,7 +192,7 @@ impl Turn<'_> {
                 let disturbed = quiet.settled && quiet.checked >> at & 1 == 1;
                 holds("I-V1", !disturbed, || {
                     format!(
-                        "{}'s timer runs out under a leader: {}",
+                        "S{} times out although there is a leader: {}",
                         id_at(at),
                         describe(self.group, quiet.checked)
                     )
@@ -273,24 +273,18 @@ fn members(present: u8) -> impl Iterator<Item = usize> {
 fn describe(group: &Group, present: u8) -> String {
     let one = |at| match group.live(at) {
         Some(live) => {
-            let role = match &live.state.role {
-                Role::Follower { leader, .. } => format!("follows {leader:?}"),
-                Role::PreCandidate { .. } => "asks for pre-votes".to_owned(),
-                Role::Candidate { .. } => "campaigns".to_owned(),
-                Role::Leader(_) => "leads".to_owned(),
-                Role::Recovering(_) => "asks how far it was".to_owned(),
-            };
+            let role = super::notation::role(&live.state.role);
             let state = &live.state;
             format!(
-                "{} {role} in term {}, log {}, commit {}, applied {}",
+                "S{} {role}, currentTerm={}, {}, commitIndex={}, lastApplied={}",
                 id_at(at),
                 state.hard.term,
-                state.log.last_id(),
+                super::notation::log(&state.log),
                 state.commit,
                 live.machine
             )
         }
-        None => format!("{} is down", id_at(at)),
+        None => format!("S{} is down", id_at(at)),
     };
     members(present).map(one).collect::<Vec<_>>().join("; ")
 }

@@ -15,6 +15,7 @@ pub mod build;
 mod catalog;
 pub mod clients;
 pub mod coverage;
+mod describe;
 pub mod disk;
 pub mod environment;
 pub mod fingerprint;
@@ -27,6 +28,7 @@ pub mod mutants;
 pub mod names;
 pub mod network;
 mod node;
+pub(crate) mod notation;
 pub mod observation;
 mod possible;
 pub mod properties;
@@ -36,7 +38,6 @@ pub mod script;
 pub mod small;
 pub mod sometimes;
 pub mod steps;
-mod tell;
 mod turn;
 
 pub use action::{Action, NOBODY, OUTSIDER, Strange};
@@ -48,7 +49,7 @@ pub use environment::{Answers, Checkpoint, Environment};
 pub use group::{Budget, Group};
 pub use network::{Body, Network, Packet};
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use group::{Live, Member, id_at};
 use history::History;
 use roadstead_spec::{
@@ -162,7 +163,38 @@ impl Model for RaftModel {
         sometimes::SOMETIMES
     }
 
-    fn tell(&self, before: &Group, action: Action, after: &Group) -> String {
-        tell::tell(before, action, after)
+    fn describe(&self, before: &Group, action: Action, after: &Group) -> Step {
+        describe::describe(&self.bounds, before, action, after)
+    }
+
+    fn translate(&self, action: Action, from: &Group, to: &Group) -> Option<Action> {
+        if let Action::Crash { member, lost: lost @ 1.. } = action {
+            // As many writes survive as before.
+            let unsynced = |it: &Group| it.live(member.into()).map_or(0, |live| live.jobs.len());
+            let lost = (unsynced(to) + usize::from(lost)).saturating_sub(unsynced(from));
+            return Some(Action::Crash { member, lost: u8::try_from(lost).ok()? });
+        }
+        let Some(place) = action.packet() else { return Some(action) };
+        let place = u8::try_from(to.network.closest(from.network.get(place)?)?).ok()?;
+        Some(match action {
+            Action::Duplicate(_) => Action::Duplicate(place),
+            Action::Drop(_) => Action::Drop(place),
+            _ => Action::Deliver(place),
+        })
+    }
+
+    fn simplify(&self, action: Action) -> Action {
+        match action {
+            Action::Duplicate(place) => Action::Deliver(place),
+            // Some deliveries only keep the network below its in-flight limit.
+            Action::Deliver(place) => Action::Drop(place),
+            Action::Change { member, goal, .. } => Action::Change { member, goal, late: false },
+            Action::Crash { member, .. } => Action::Crash { member, lost: 0 },
+            _ => action,
+        }
+    }
+
+    fn legend(&self) -> String {
+        describe::legend(&self.bounds, &self.initial())
     }
 }

@@ -3,7 +3,7 @@
 use super::names::{self, Names};
 use roadstead_spec::{
     EntryId, NodeId, Term,
-    raft::{Configs, Message},
+    raft::{Configs, Message, Paper, Rules},
 };
 
 /// Something on its way.
@@ -49,6 +49,14 @@ impl Packet {
         names::hash_of(names, &(from, to, body))
     }
 
+    /// The term that a receiver learns from it.
+    pub(super) fn term(&self) -> Option<Term> {
+        match &self.body {
+            Body::Message(message) => Paper::term_of(message),
+            Body::Snapshot { term, .. } => Some(*term),
+        }
+    }
+
     /// Whether it is a snapshot.
     pub fn is_snapshot(&self) -> bool {
         matches!(self.body, Body::Snapshot { .. })
@@ -74,6 +82,17 @@ impl Network {
     /// A packet in flight.
     pub fn get(&self, number: usize) -> Option<&Packet> {
         self.0.get(number)
+    }
+
+    /// The place of this packet; or else of the one with the latest term among those of its kind
+    /// between the same members.
+    pub(super) fn closest(&self, packet: &Packet) -> Option<usize> {
+        let kind = |it: &Packet| match &it.body {
+            Body::Message(message) => (it.from, it.to, Some(std::mem::discriminant(message))),
+            Body::Snapshot { .. } => (it.from, it.to, None),
+        };
+        let similar = self.places().filter(|at| kind(&self.0[*at]) == kind(packet));
+        similar.max_by_key(|at| (self.0[*at] == *packet, self.0[*at].term()))
     }
 
     /// Every packet, in the order of its keys.

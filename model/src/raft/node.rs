@@ -251,7 +251,7 @@ impl Turn<'_> {
                 from,
             )?;
             holds("I-N3", last.index >= least.index, || {
-                format!("{from} has a snapshot through {last}, and a log behind {least}")
+                format!("S{from} has a snapshot through {last}, but its log starts after {least}")
             })?;
         }
         let configs = member.disk.log.configs().of_snapshot(last.index);
@@ -342,7 +342,7 @@ impl Turn<'_> {
             Err(reason) if judges_all => {
                 return Err(Broken {
                     invariant: "I-N4",
-                    values: format!("{} cannot start: {reason}", id_at(at)),
+                    values: format!("S{} cannot start: {reason}", id_at(at)),
                 });
             }
             Err(_) => return Ok(false),

@@ -5,6 +5,7 @@ use super::{
     disk::Disk,
     group::{Live, Member, place_of},
     history::{Committed, History},
+    notation,
 };
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
@@ -25,7 +26,7 @@ pub fn holds(
 pub fn one_leader_per_term(history: &mut History, state: &State) -> Result<(), Broken> {
     let first = history.lead(state.hard.term, state.id);
     holds("I-R1", first == state.id, || {
-        format!("{first} and {} led term {}", state.id, state.hard.term)
+        format!("S{first} and S{} were both elected in term {}", state.id, state.hard.term)
     })
 }
 
@@ -37,7 +38,7 @@ pub fn leader_is_complete(committed: &[Committed], leader: &State) -> Result<(),
             let id = EntryId { term: entry.term, index };
             holds("I-R4", has(&leader.log, id), || {
                 format!(
-                    "{} leads term {} without entry {id}, committed in term {}",
+                    "S{} is leader of term {} without entry {id}, committed in term {}",
                     leader.id, leader.hard.term, entry.by
                 )
             })?;
@@ -55,7 +56,7 @@ pub fn committed_is_unique(
 ) -> Result<(), Broken> {
     holds("I-R5", committed.is_none_or(|first| first.term == entry.term), || {
         format!(
-            "{who} takes {entry} for committed, but {}@{} was",
+            "S{who} commits {entry}, but {}@{} is already committed",
             entry.index,
             committed.map_or(Term(0), |first| first.term)
         )
@@ -76,7 +77,7 @@ pub fn committed_is_durable(
     };
     holds("I-R6", config.is_quorum(has), || {
         let copies = config.voters().filter(|id| has(*id)).count();
-        format!("{entry} is committed, and on {copies} of {} disks", config.voters().count())
+        format!("{entry} is committed, but is on {copies} of {} disks", config.voters().count())
     })
 }
 
@@ -113,9 +114,10 @@ pub fn promise_is_on_disk(
     };
     holds(invariant, fact, || {
         format!(
-            "{from} says {message:?} to {to}, but its disk holds {:?} and a log through {}",
-            disk.hard,
-            disk.log.last()
+            "S{from} sends {} to S{to} while its disk has {}, {}",
+            notation::message(message),
+            notation::hard(disk.hard),
+            notation::log(&disk.log)
         )
     })
 }
@@ -123,7 +125,9 @@ pub fn promise_is_on_disk(
 /// I-R8 and I-R9 of the disk, Raft paper fig. 2, persistent state: what a disk holds of term and
 /// vote is never taken back.
 pub fn promises_survive(id: NodeId, before: HardState, after: HardState) -> Result<(), Broken> {
-    let values = || format!("the disk of {id} had {before:?}, and has {after:?}");
+    let values = || {
+        format!("S{id}'s disk goes from {} to {}", notation::hard(before), notation::hard(after))
+    };
     holds("I-R8", after.term >= before.term, values)?;
     holds(
         "I-R9",
@@ -144,14 +148,18 @@ pub fn match_is_on_disk(
         || disk.lacks_what_it_held()
         || (disk.log.last() >= matched && !part_before(&leader.log, &disk.log, matched));
     holds("I-R12", truthful, || {
-        format!("{} believes that {peer} holds {matched}, whose disk has {:?}", leader.id, disk.log)
+        format!(
+            "S{} has matchIndex={matched} for S{peer}, whose disk has {}",
+            leader.id,
+            notation::log(&disk.log)
+        )
     })
 }
 
 /// I-R17b, Raft paper fig. 2: nothing is applied that the local disk's log could lose.
 pub fn applied_is_durable(disk: &Disk, id: NodeId, through: Index) -> Result<(), Broken> {
     holds("I-R17b", through <= disk.log.last(), || {
-        format!("{id} applies {through}, and its disk's log ends with {}", disk.log.last())
+        format!("S{id} applies index {through}, but its durable log ends at {}", disk.log.last())
     })
 }
 
@@ -160,7 +168,7 @@ pub fn applied_is_durable(disk: &Disk, id: NodeId, through: Index) -> Result<(),
 pub fn machine_reaches_log(disk: &Disk, id: NodeId) -> Result<(), Broken> {
     let base = disk.log.base().index;
     holds("I-R17b", disk.snapshot.index >= base, || {
-        format!("{id} has applied {}, and its log begins behind {base}", disk.snapshot.index)
+        format!("S{id} has lastApplied={}, but its log starts after {base}", disk.snapshot.index)
     })
 }
 
@@ -169,7 +177,7 @@ pub fn machine_reaches_log(disk: &Disk, id: NodeId) -> Result<(), Broken> {
 pub fn applied_once(live: &Live) -> Result<(), Broken> {
     holds("I-L4", live.data == live.machine, || {
         format!(
-            "{} applies behind {}, but its data holds entries through {}",
+            "S{} has lastApplied={}, but its state machine has entries through {}",
             live.state.id, live.machine, live.data
         )
     })
@@ -181,7 +189,7 @@ pub fn acknowledged_is_committed(
     entry: EntryId,
 ) -> Result<(), Broken> {
     holds("I-L5", committed.is_some_and(|first| first.term == entry.term), || {
-        format!("a client was told that {entry} is done; committed is {committed:?}")
+        format!("{entry} is acknowledged to a client, but is not committed")
     })
 }
 
@@ -190,8 +198,8 @@ pub fn acknowledged_is_committed(
 pub fn read_is_current(read: ReadId, began: Index, index: Index) -> Result<(), Broken> {
     holds("I-L2", index >= began, || {
         format!(
-            "read {}.{} is served at {index}, but {began} was committed when it was asked",
-            read.node, read.number
+            "S{} serves a read at index {index}, but index {began} was committed before it",
+            read.node
         )
     })
 }
@@ -203,7 +211,7 @@ pub fn snapshot_is_committed(
     from: NodeId,
 ) -> Result<(), Broken> {
     holds("I-N1", committed.is_some_and(|first| first.term == at.term), || {
-        format!("{from} streams a snapshot through {at}; committed there is {committed:?}")
+        format!("S{from} sends a snapshot through {at}, which is not committed")
     })
 }
 
@@ -211,7 +219,7 @@ pub fn snapshot_is_committed(
 /// snapshot.
 pub fn cut_is_covered(disk: &Disk, id: NodeId, through: Index) -> Result<(), Broken> {
     holds("I-N3", through <= disk.snapshot.index, || {
-        format!("{id} cuts its log through {through}, its snapshot ends with {}", disk.snapshot)
+        format!("S{id} compacts through {through}, but its snapshot ends at {}", disk.snapshot)
     })
 }
 

@@ -89,7 +89,7 @@ impl<'a> Turn<'a> {
             {
                 return Err(Broken {
                     invariant: invariant_of(*invariant),
-                    values: format!("{} halts by {event:?}: {invariant:?}", live.state.id),
+                    values: format!("S{} halts on {event:?}: {invariant:?}", live.state.id),
                 });
             }
         }
@@ -139,7 +139,7 @@ impl<'a> Turn<'a> {
                 history.committed_under = state.log.configs().newest().map(|(_, it)| it.clone());
                 history.committed.push(Committed { term, by: state.hard.term });
                 holds("I-L4", !history.refused.contains(&entry), || {
-                    format!("{entry} is committed; its client was told that it was not")
+                    format!("{entry} is committed, but its client was told that the write failed")
                 })?;
                 if judges_all {
                     properties::committed_is_durable(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::{FirstReached, sometimes, text::count};
+use super::{FirstReached, property, sometimes, text::count};
 use crate::{
     catalog::{Configuration, Golden, Tier},
     engine::{
@@ -124,8 +124,8 @@ fn failures(
     let Configuration { name, golden, .. } = configuration;
     if let Some(found) = found {
         return vec![format!(
-            "{name}: {} is broken after {} steps: {}",
-            found.invariant,
+            "{name}: {} violated after {} steps: {}",
+            property(found.invariant),
             found.trace.len(),
             found.values
         )];
@@ -178,7 +178,7 @@ fn cross_check(configuration: &Configuration, checked: &mut Checked, threads: us
     checked.cross_checked = Some(second.states);
     if !second.exhausted {
         let why = second.found.map_or("time is up".to_owned(), |found| {
-            format!("{} is broken: {}", found.invariant, found.values)
+            format!("{} violated: {}", property(found.invariant), found.values)
         });
         checked.failures.push(format!(
             "{name}: Stateright's depth-first search did not exhaust what breadth-first search \

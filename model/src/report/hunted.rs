@@ -2,11 +2,13 @@
 
 use serde::Serialize;
 
-use super::sometimes;
+use super::{count, sometimes};
 use crate::{
     catalog::{Hunt, Mutant, Way},
     engine::{Cost, Counterexample, FirstSeen, Stopwatch, Watch},
 };
+
+const BREADTH_FIRST: &str = "breadth-first";
 
 /// How a mutant fared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -75,6 +77,12 @@ impl Hunted {
             Verdict::Green => "green",
             Verdict::FalseAlarm => "FALSE ALARM",
         }
+    }
+
+    /// How much was searched, with its unit.
+    pub fn effort(&self) -> String {
+        let unit = if self.engine == BREADTH_FIRST { "state" } else { "step" };
+        format!("{} {unit}{}", count(self.searched), if self.searched == 1 { "" } else { "s" })
     }
 
     /// Steps of the counterexample.
@@ -207,7 +215,7 @@ fn check(
 
 const fn engine(way: &Way) -> &'static str {
     match way {
-        Way::Breadth(_) => "breadth-first",
+        Way::Breadth(_) => BREADTH_FIRST,
         Way::Walks(_) => "random walk",
         Way::Script(_) => "script",
     }

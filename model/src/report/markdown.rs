@@ -1,8 +1,6 @@
 //! The document of mutants.
 
-use std::fmt::Write;
-
-use super::{Hunted, Verdict, text::count};
+use super::{Hunted, Style, Verdict, property};
 
 const HEAD: &str = "\
 # Mutants: bugs of real systems, and who catches them
@@ -21,17 +19,8 @@ Bugs of the disk, the host, the port and the clients have a report of their own:
 Those of PBFT's runtime are in `conformance/bugs.toml`.
 ";
 
-/// A trace of so many sentences is shown whole; of a longer one, the beginning and the end.
-const SENTENCES_MAX: usize = 24;
-
-/// Sentences that a longer trace shows of its beginning.
-const SENTENCES_FIRST: usize = 8;
-
-/// Sentences that a longer trace shows of its end.
-const SENTENCES_LAST: usize = 12;
-
 /// The document. It holds nothing that differs from run to run: its diff is what has changed.
-pub fn mutants_document(hunted: &[Hunted]) -> String {
+pub fn mutants_document(hunted: &[Hunted], style: Style) -> String {
     let (controls, mutants): (Vec<_>, Vec<_>) =
         hunted.iter().partition(|one| matches!(one.verdict, Verdict::Green | Verdict::FalseAlarm));
     let killed = mutants.iter().filter(|one| one.good()).count();
@@ -47,12 +36,12 @@ pub fn mutants_document(hunted: &[Hunted]) -> String {
     for one in &mutants {
         let steps = one.depth().map_or("–".to_owned(), |depth| depth.to_string());
         let by = if one.good() {
-            one.by.clone().unwrap_or_default()
+            one.by.as_deref().map(property).unwrap_or_default()
         } else {
             format!("**{}**", one.verdict_text())
         };
         let cells =
-            [one.id, one.mechanism, one.source, one.model, &by, one.engine, &steps, &searched(one)];
+            [one.id, one.mechanism, one.source, one.model, &by, one.engine, &steps, &one.effort()];
         text += &row(&cells);
     }
     if !controls.is_empty() {
@@ -66,20 +55,15 @@ pub fn mutants_document(hunted: &[Hunted]) -> String {
                 one.source,
                 one.model,
                 one.verdict_text(),
-                &searched(one),
+                &one.effort(),
             ]);
         }
     }
-    text += "\n## Counterexamples in words\n";
+    text += "\n## Counterexamples\n";
     for one in mutants.iter().filter(|one| one.counterexample.is_some()) {
-        counterexample(one, &mut text);
+        counterexample(one, style, &mut text);
     }
     text
-}
-
-fn searched(one: &Hunted) -> String {
-    let unit = if one.engine == "breadth-first" { "states" } else { "steps" };
-    format!("{} {unit}", count(one.searched))
 }
 
 fn row(cells: &[&str]) -> String {
@@ -87,25 +71,12 @@ fn row(cells: &[&str]) -> String {
     format!("| {} |\n", cells.join(" | "))
 }
 
-fn counterexample(one: &Hunted, text: &mut String) {
+fn counterexample(one: &Hunted, style: Style, text: &mut String) {
     let Some(found) = &one.counterexample else { return };
-    // A string takes whatever is written.
-    let _ =
-        write!(text, "\n### {}: {}\n\n{} ({}).\n\n", one.id, one.mechanism, one.bounds, one.engine);
-    let all = found.trace.len();
-    for (sentence, number) in found.trace.iter().zip(1..) {
-        let is_shown =
-            all <= SENTENCES_MAX || number <= SENTENCES_FIRST || number > all - SENTENCES_LAST;
-        if is_shown {
-            let _ = writeln!(
-                text,
-                "{number}. {}",
-                sentence.lines().map(str::trim).collect::<Vec<_>>().join("; ")
-            );
-        } else if number == SENTENCES_FIRST + 1 {
-            // A paragraph between two lists, so that the second one begins with its own number.
-            let _ = writeln!(text, "\n… {} more …\n", all - SENTENCES_FIRST - SENTENCES_LAST);
-        }
-    }
-    let _ = writeln!(text, "\n**{}** is violated: {}", found.invariant, found.values);
+    let Hunted { id, mechanism, bounds, engine, .. } = one;
+    let language = if style.mermaid { "mermaid" } else { "text" };
+    *text += &format!(
+        "\n### {id}: {mechanism}\n\n{bounds} ({engine}).\n\n```{language}\n{}```\n",
+        style.counterexample(found).trim_start_matches('\n')
+    );
 }

@@ -2,7 +2,10 @@
 
 mod checked;
 mod hunted;
+mod listing;
 mod markdown;
+mod mermaid;
+mod names;
 mod order;
 mod text;
 mod trace;
@@ -10,10 +13,12 @@ mod walked;
 
 pub use checked::{CROSS_CHECK_STATES_MAX, Checked, CrossCheck, check};
 pub use hunted::{Hunted, Verdict, hunt};
+pub use listing::Style;
 pub use markdown::mutants_document;
+pub use names::property;
 pub use order::disorder;
-pub use text::{Lines, count, duration, probability, rate, table};
-pub use trace::{Origin, Saved, told};
+pub use text::{Lines, count, duration, paragraph, printable, probability, rate, table};
+pub use trace::{Origin, Saved};
 pub use walked::{Strolled, stroll};
 
 use serde::Serialize;

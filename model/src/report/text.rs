@@ -2,6 +2,41 @@
 
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
 
+/// The width of a line.
+pub(super) const COLUMNS: usize = 100;
+
+/// Breaks lines between words, and drops empty ones. A word longer than `width` stays whole.
+pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for line in text.lines() {
+        for (at, word) in line.split_whitespace().enumerate() {
+            match lines.last_mut().filter(|last| at > 0 && last.len() + word.len() < width) {
+                Some(last) => *last += &format!(" {word}"),
+                None => lines.push(word.to_owned()),
+            }
+        }
+    }
+    lines
+}
+
+/// Text in lines of at most 100 columns, each with its line break.
+pub fn paragraph(text: &str) -> String {
+    wrap(text, COLUMNS).into_iter().map(|line| line + "\n").collect()
+}
+
+/// Escapes control characters other than line breaks: saved counterexamples may contain anything.
+pub fn printable(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if character.is_control() && character != '\n' {
+            escaped.extend(character.escape_default());
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
+
 /// A number with commas between its thousands.
 pub fn count(number: u64) -> String {
     let digits = number.to_string();

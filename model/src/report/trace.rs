@@ -1,6 +1,6 @@
 //! A counterexample for readers, and as a file.
 
-use std::{fmt::Write, sync::Arc};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -85,19 +85,4 @@ impl Saved {
             actions: actions.clone(),
         }
     }
-}
-
-/// A numbered trace, and the invariant at its end.
-pub fn told(trace: &[String], invariant: &str, values: &str) -> String {
-    let mut text = String::new();
-    for (sentence, number) in trace.iter().zip(1..) {
-        let mut lines = sentence.lines();
-        // A string takes whatever is written.
-        let _ = writeln!(text, "{number:>4}  {}", lines.next().unwrap_or_default());
-        for line in lines {
-            let _ = writeln!(text, "      {line}");
-        }
-    }
-    let _ = writeln!(text, "      {invariant} is broken: {values}");
-    text
 }

@@ -8,7 +8,7 @@ mod catalog;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
 use roadstead_spec::{
     EntryId, Index,
     invariants::Broken,
@@ -136,13 +136,17 @@ impl Model for Sessions {
         SOMETIMES
     }
 
-    fn tell(&self, _: &State, attempt: Attempt, after: &State) -> String {
+    fn describe(&self, before: &State, attempt: Attempt, after: &State) -> Step {
         let ((client, slot, number), floor) = (COMMANDS[attempt.command], attempt.floor);
-        let forged = if attempt.forged { ", forged" } else { "" };
-        format!(
-            "client {client}, slot {slot}, number {number}, floor {floor}{forged}: horizon {}",
-            after.table.horizon()
-        )
+        let forged = if attempt.forged { "forged " } else { "" };
+        let command = format!("{forged}command(slot={slot}, number={number}, floor={floor})");
+        let mut step = Step::message(&format!("C{client}"), "group", &command);
+        if before.executed != after.executed {
+            step.effects.push("executed".to_owned());
+        }
+        let horizon = |state: &State| format!("horizon={}", state.table.horizon());
+        step.change(&horizon(before), &horizon(after));
+        step
     }
 }
 
@@ -150,7 +154,7 @@ fn check(verdict: Verdict<'_>, executed: Option<Index>) -> Result<(), Broken> {
     match (verdict, executed) {
         (Verdict::New, Some(first)) => Err(Broken {
             invariant: "I-O1",
-            values: format!("it was executed in entry {first}, too"),
+            values: format!("the command was already executed in entry {first}"),
         }),
         (Verdict::Seen(told), _) if executed != Some(told.at.index) => Err(Broken {
             invariant: "I-O2",

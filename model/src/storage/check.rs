@@ -1,4 +1,4 @@
-//! The store's invariants, and how its steps are reported.
+//! The store's invariants.
 
 use super::{
     Storage,
@@ -11,7 +11,6 @@ use roadstead_spec::{EntryId, NodeId, invariants::Broken, raft::Message};
 use std::{
     cmp::Ordering,
     collections::BTreeMap,
-    fmt::Write,
     hash::{Hash, Hasher},
 };
 
@@ -107,7 +106,7 @@ pub(super) fn told(
                 return Err(broken(
                     "DUTY-1",
                     format!(
-                        "entry {entry} is reported as durable, and the disk has {:?} behind {}",
+                        "entry {entry} is reported as durable, and the disk has {:?} after {}",
                         image.terms, image.base
                     ),
                 ));
@@ -144,7 +143,7 @@ pub(super) fn fresh(
         return Err(broken(
             "I-D5",
             format!(
-                "group {group} life {life} (number {local}) begins, and finds {image:?} and \
+                "group {group} incarnation {life} (number {local}) begins, and finds {image:?} and \
                  {left:?}"
             ),
         ));
@@ -152,7 +151,7 @@ pub(super) fn fresh(
     if state.removed.contains(&(group, life)) {
         return Err(broken(
             "I-D3",
-            format!("group {group} life {life} was removed for good, and begins again"),
+            format!("group {group} incarnation {life} was removed, but begins again"),
         ));
     }
     Ok(EntryId::default())
@@ -163,7 +162,7 @@ pub(super) fn removed(state: &mut State, (local, group, life): (u8, u8, u8)) -> 
     if state.disk.log.groups.contains_key(&local) {
         return Err(broken(
             "DUTY-3",
-            format!("the removal of group number {local} is answered and not durable"),
+            format!("the removal of local id {local} is answered and not durable"),
         ));
     }
     state.removed.insert((group, life));
@@ -291,73 +290,6 @@ fn swap_done(done: &mut Done) {
     }
 }
 
-/// An action, and what came of it.
-pub(super) fn tell(before: &State, action: super::Action, after: &State) -> String {
-    let mut told = match action {
-        super::Action::Vote(local) => {
-            format!("group number {local} grants a vote in its next term")
-        }
-        super::Action::Append(local) => format!("group number {local} gets an entry"),
-        super::Action::Overwrite(local) => {
-            format!("a new leader's entry takes the place of the last one of group number {local}")
-        }
-        super::Action::Repeat(local) => {
-            format!("group number {local} is asked again for what it has")
-        }
-        super::Action::Commit(local) => {
-            format!("the next entry of group number {local} is committed")
-        }
-        super::Action::Apply(local) => format!("group number {local} applies"),
-        super::Action::Compact(local) => format!("group number {local} compacts its log"),
-        super::Action::Stage(local) => {
-            format!("a chunk of a snapshot comes for group number {local}")
-        }
-        super::Action::Install(local) => format!("group number {local} installs its snapshot"),
-        super::Action::Remove(local) => format!("group number {local} is removed for good"),
-        super::Action::Create { group, life } => format!("life {life} of group {group} is created"),
-        super::Action::Destroy(local) => format!("the data of group number {local} is deleted"),
-        super::Action::Write => {
-            format!("the storage thread writes a round of {} steps", before.queue.len())
-        }
-        super::Action::Sync => "the round is synced".to_owned(),
-        super::Action::SyncFails => "the sync fails".to_owned(),
-        super::Action::Testify => "a slot of the witness is written".to_owned(),
-        super::Action::Testified => "the slot is synced".to_owned(),
-        super::Action::Checkpoint => "the state database is synced".to_owned(),
-        super::Action::Crash { batches, torn, states, slot, rot } => format!(
-            "the node goes down and starts again; on the disk are {batches} of {} unsynced \
-             batches{}, {states} of {} of the state database{}{}",
-            before.disk.written.len(),
-            if torn { " and half of the next one" } else { "" },
-            before.disk.states_written.len(),
-            if before.disk.witness.writing.is_some() {
-                format!(", of the slot {}", ["nothing", "half", "all"][usize::from(slot % 3)])
-            } else {
-                String::new()
-            },
-            if rot > 0 {
-                format!("; the journal has lost {rot} synced rounds")
-            } else {
-                String::new()
-            },
-        ),
-    };
-    for member in &after.members {
-        let was = before.member(member.local);
-        if was.map(|was| (was.voted, was.acked)) != Some((member.voted, member.acked)) {
-            let _ = write!(
-                told,
-                "; group {} has reported vote {:?}, entry {}",
-                member.group, member.voted, member.acked
-            );
-        }
-    }
-    if after.down {
-        told.push_str("; it does not start any more");
-    }
-    told
-}
-
 /// What a change is for, in a trace.
 impl std::fmt::Display for Change {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -366,7 +298,7 @@ impl std::fmt::Display for Change {
             Self::Truncate(from) => write!(f, "entries from {from} go"),
             Self::Append { first, terms } => write!(f, "entries from {first} of terms {terms:?}"),
             Self::Drop(through) => write!(f, "entries through {through} are deleted"),
-            Self::Base { at, .. } => write!(f, "the log begins behind {at}"),
+            Self::Base { at, .. } => write!(f, "the log begins after {at}"),
             Self::Epoch(epoch) => write!(f, "epoch {epoch}"),
         }
     }

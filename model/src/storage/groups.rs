@@ -147,7 +147,7 @@ impl Storage {
         };
         if entry.index <= member.applied.index {
             let values = format!(
-                "group {}: entry {entry} was applied behind {}",
+                "group {}: entry {entry} was applied after {}",
                 member.group, member.applied
             );
             return Err(broken("I-N2", values));
@@ -232,7 +232,7 @@ impl Storage {
         if at.index < member.applied.index {
             return Err(broken(
                 "I-N2",
-                format!("a snapshot of {at} was installed behind {}", member.applied),
+                format!("a snapshot of {at} was installed after {}", member.applied),
             ));
         }
         let replaced = (local, member.epoch);

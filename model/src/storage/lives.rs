@@ -81,10 +81,7 @@ impl Storage {
         if before == after {
             Ok(())
         } else {
-            Err(broken(
-                "I-D5",
-                format!("deleting group number {local} left {after:?} of {before:?}"),
-            ))
+            Err(broken("I-D5", format!("deleting local id {local} left {after:?} of {before:?}")))
         }
     }
 }

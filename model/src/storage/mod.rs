@@ -13,6 +13,7 @@
 mod bounds;
 mod check;
 mod decisions;
+mod describe;
 mod disk;
 mod groups;
 mod lives;
@@ -27,7 +28,7 @@ pub use decisions::{Applies, Decisions, LAG_MAX};
 pub use disk::{Change, Data, Disk, Image, Item, Log, StateItem, States, Witness};
 pub use node::{Budget, Done, Member, Staging, State, Submission};
 
-use crate::model::{Invariant, Model, Moved, Seen, Sometimes};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use groups::acknowledge;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
@@ -312,8 +313,8 @@ impl Model for Storage {
         sometimes::SOMETIMES
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        check::tell(before, action, after)
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        describe::describe(before, action, after)
     }
 }
 

@@ -131,9 +131,7 @@ impl Storage {
             if is_back || !has_stone {
                 return Err(broken(
                     "I-D3",
-                    format!(
-                        "group {group} life {life} was removed for good, and a start forgot it"
-                    ),
+                    format!("group {group} incarnation {life} was removed, but a start forgot it"),
                 ));
             }
         }
@@ -146,7 +144,7 @@ impl Storage {
             .find(|local| !state.disk.log.groups.contains_key(local))
             .filter(|_| !rotten)
         {
-            return Err(broken("I-F4", format!("group number {lost} ran, and is not on the disk")));
+            return Err(broken("I-F4", format!("local id {lost} ran, and is not on the disk")));
         }
         let groups = state.disk.log.groups.clone();
         for (local, (group, life, image)) in groups {

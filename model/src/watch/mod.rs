@@ -11,7 +11,7 @@ mod step;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
 use roadstead_spec::{
     invariants::Broken,
     watch::{Cursor, Source, Window},
@@ -173,13 +173,36 @@ impl Model for Watch {
         SOMETIMES
     }
 
-    fn tell(&self, _: &State, action: Action, after: &State) -> String {
-        if let Action::Begin { start, .. } = action {
-            let changes: Vec<i64> = after.changes_in(1, self.revisions).collect();
-            return format!("a watch starts at revision {start}; its key changes at {changes:?}");
-        }
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        let server = |event: &str| Step::local("server", event);
+        let mut step = match action {
+            Action::Begin { start, .. } => {
+                let changes: Vec<i64> = after.changes_in(1, self.revisions).collect();
+                let request =
+                    format!("Watch(start_revision={start}) of a key that changes at {changes:?}");
+                Step::message("client", "server", &request)
+            }
+            Action::Apply => server(&format!("applies revision {}", after.applied)),
+            Action::Compact => server(&format!("compacts to revision {}", after.compacted)),
+            Action::Feed(to) => server(&format!("caches events through revision {to}")),
+            Action::Evict => server("evicts the oldest cached revision"),
+            Action::Poll(to) => server(&format!("polls the watch, up to revision {to}")),
+            Action::Answer(to) => server(&format!("reads the store through revision {to}")),
+            Action::Progress => Step::message("server", "client", "progress notification"),
+            Action::Reconnect(at) => {
+                Step::local("client", &format!("reconnects to a server at revision {at}"))
+            }
+        };
+        let cursor = |state: &State| match state.cursor {
+            Some(Cursor::New(next)) => format!("new at {next}"),
+            Some(Cursor::Unsynced(next)) => format!("unsynced at {next}"),
+            Some(Cursor::Ahead(next)) => format!("waiting for {next}"),
+            Some(Cursor::Synced) => "synced".to_owned(),
+            None => "canceled".to_owned(),
+        };
+        step.change(&cursor(before), &cursor(after));
         let State { applied, compacted, window: Window { since, through }, .. } = after;
-        let cursor = after.cursor.map_or_else(|| "canceled".to_owned(), |it| format!("{it:?}"));
-        format!("{action:?}: store {compacted}..={applied}, window ({since}, {through}], {cursor}")
+        step.details.push(format!("store [{compacted}, {applied}], cache ({since}, {through}]"));
+        step
     }
 }

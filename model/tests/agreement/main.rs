@@ -194,7 +194,8 @@ fn another_module_refuses_what_production_does() {
         Build::PAPER,
     );
     assert!(
-        of_now.told.contains("PreVoteResponse of term 1, granted false; 2: enters term 1"),
+        of_now.told.contains("-> S2 PreVote reply(term=1, voteGranted=false)")
+            && of_now.told.contains("; currentTerm=1"),
         "{}\n{}",
         of_now.told,
         of_now.why

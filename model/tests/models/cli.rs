@@ -5,9 +5,9 @@ use std::{fs, path::Path};
 use crate::toy::{Action, HONEST, Toy};
 use roadstead_model::{
     catalog::{Catalog, CoverageRow, Tier},
-    cli::run,
+    cli::capture,
     engine::{Unwatched, breadth::Limits, walk::Plan},
-    report::{CrossCheck, Saved, Verdict, check, disorder, hunt, mutants_document},
+    report::{CrossCheck, Saved, Style, Verdict, check, disorder, hunt, mutants_document},
 };
 
 const RUDE: Toy = Toy { rude_after: Some(1), ..HONEST };
@@ -67,17 +67,22 @@ fn row(rule: &str, reached_by: &[&'static str], excuse: Option<&'static str>) ->
 }
 
 fn command(catalog: &Catalog, line: &str, save: &Path) -> u8 {
+    output(catalog, line, save).0
+}
+
+/// The exit code and stdout.
+pub(crate) fn output(catalog: &Catalog, line: &str, save: &Path) -> (u8, String) {
     let mut arguments = vec!["roadstead-model"];
     arguments.extend(line.split(' '));
     let save = save.to_str().unwrap();
     if ["check", "walk", "mutants"].contains(&arguments[1]) {
         arguments.extend(["--save", save]);
     }
-    run(catalog, arguments)
+    capture(catalog, &arguments)
 }
 
 /// A folder of its own for each test.
-fn folder(name: &str) -> std::path::PathBuf {
+pub(crate) fn folder(name: &str) -> std::path::PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();
@@ -115,6 +120,8 @@ fn wrong_usage_is_2() {
         "coverage nothing",
         "fly",
         "check --config daily",
+        "mutants --json --mermaid",
+        "--json replay file --mermaid",
     ] {
         assert_eq!(command(&catalog(), line, &save), 2, "{line}");
     }
@@ -192,11 +199,11 @@ fn mutants_are_killed_by_what_their_rows_name() {
             ("B-T5", &Verdict::Green, "breadth-first", None),
         ]
     );
-    let document = mutants_document(&hunted);
+    let document = mutants_document(&hunted, Style::default());
     assert!(document.contains("4 of 4 mutants are killed, 1 of 1 negative controls are green."));
     assert!(
         document.contains("### B-T3: forgets the mutex at once")
-            && document.contains("\n4. Enter(1): ")
+            && document.contains("\n4    Enter(1): ")
     );
     let save = folder("mutants");
     assert_eq!(command(&catalog, "mutants", &save), 0);

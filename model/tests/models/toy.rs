@@ -7,7 +7,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use roadstead_model::{Invariant, Model, Moved, Seen, Sometimes};
+use roadstead_model::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::invariants::Broken;
 use serde::{Deserialize, Serialize};
 
@@ -139,7 +139,7 @@ impl Model for Toy {
         ]
     }
 
-    fn tell(&self, before: &State, action: Action, after: &State) -> String {
-        format!("{action:?}: {:?} becomes {:?}", before.members, after.members)
+    fn describe(&self, before: &State, action: Action, after: &State) -> Step {
+        Step::global(&format!("{action:?}: {:?} becomes {:?}", before.members, after.members))
     }
 }

@@ -151,7 +151,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E02.raft",
-        mechanism: "a vote leaves before it is durable; a voter that crashes votes again",
+        mechanism: "a server grants its vote before votedFor is on disk",
         source: "NodeDB-Lab/nodedb#161; bakwc/PySyncObj#202; ongardie/raft.tla#5",
         invariants: &["I-R1", "I-R4"],
         build: core::<VoteBeforeDisk>(),
@@ -186,7 +186,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E08",
-        mechanism: "a candidate counts answers of an older term",
+        mechanism: "a candidate counts votes from an earlier term",
         source: "SandTable, Xraft#33",
         invariants: &["I-R1", "I-R4"],
         build: core::<OldVotesCount>(),

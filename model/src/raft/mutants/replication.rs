@@ -219,7 +219,7 @@ fn forgets_to_apply(outbox: &mut Outbox, ticket: Ticket, out: &mut Vec<Action>) 
 pub(super) const BUGS: &[Bug] = &[
     Bug {
         id: "B-C01",
-        mechanism: "a leader commits an entry of an older term by counting its copies (figure 8)",
+        mechanism: "a leader commits an entry of an older term by counting replicas (figure 8)",
         source: "logcabin/logcabin#44; bakwc/PySyncObj#169",
         invariants: &["I-R4", "I-R5"],
         build: core::<CountsOlderTerms>(),
