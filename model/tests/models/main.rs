@@ -4,6 +4,7 @@
 mod catalog;
 mod cli;
 mod composition;
+mod counterexamples;
 mod dice;
 mod document;
 mod engines;
