@@ -15,12 +15,13 @@ ROOT = Path(__file__).resolve().parents[2]
 RELEASES = {
     "0.1.0": "800daf2",
     "0.2.0": "8797801",
+    "0.3.0": "57c61321",
 }
 
 
-def program(release: str) -> Path:
+def program(release: str, name: str = "roadstead") -> Path:
     """Unoptimized, which builds fastest; kept below `target/releases`."""
-    kept = ROOT / "target/releases" / release / "roadstead"
+    kept = ROOT / "target/releases" / release / name
     if kept.exists():
         return kept
     commit = RELEASES[release]
@@ -32,9 +33,10 @@ def program(release: str) -> Path:
         settings = ["opt-level=0", "debug=false", "incremental=false", 'package."*".opt-level=0']
         options = [f"--config=profile.dev.{setting}" for setting in settings]
         target = {"CARGO_TARGET_DIR": f"{source}/target"}
-        subprocess.run(["cargo", "build", "--locked", *options], cwd=source, env=os.environ | target, check=True)
+        build = ["cargo", "build", "--locked", "--package", name, *options]
+        subprocess.run(build, cwd=source, env=os.environ | target, check=True)
         kept.parent.mkdir(parents=True, exist_ok=True)
-        shutil.move(f"{source}/target/debug/roadstead", kept.with_suffix(".new"))
+        shutil.move(f"{source}/target/debug/{name}", kept.with_suffix(".new"))
     return kept.with_suffix(".new").rename(kept)
 
 

@@ -19,7 +19,7 @@ class RefusedError(Exception):
     """A command or a request has failed."""
 
 
-def until(what: str, attempt: Callable[[], Any]) -> Any:
+def until(what: str, attempt: Callable[[], Any], pause: float = 0.1) -> Any:
     """Repeats an attempt until it gives something true."""
     deadline, last = time.monotonic() + DEADLINE_SECONDS, ""
     while time.monotonic() < deadline:
@@ -28,7 +28,7 @@ def until(what: str, attempt: Callable[[], Any]) -> Any:
                 return result
         except (RefusedError, OSError) as error:
             last = str(error)
-        time.sleep(0.1)
+        time.sleep(pause)
     raise TimeoutError(f"waited {DEADLINE_SECONDS} s for {what}. {last}")
 
 
@@ -45,6 +45,18 @@ def free_addresses(count: int) -> list[str]:
         if len(found) == count:
             break
     return found
+
+
+def request(address: str, path: str, body: object = None, token: str = "") -> Any:
+    """A GET, or a POST if there is a body."""
+    data = None if body is None else json.dumps(body).encode()
+    headers = {"Content-Type": "application/json"} | ({"Authorization": token} if token else {})
+    prepared = urllib.request.Request(f"http://{address}{path}", data, headers)
+    try:
+        with HTTP.open(prepared, timeout=10) as answer:
+            return json.load(answer)
+    except urllib.error.HTTPError as error:
+        raise RefusedError(f"{path}: {error.read().decode()}") from error
 
 
 class Cluster:
@@ -88,7 +100,10 @@ class Cluster:
             (self.home(node) / "node.toml").write_text(head + listen + peers + tables)
 
     def spawn(self, node: int, program: Path | None = None) -> None:
-        command = [str(program or self.program), "node", "--exit-with-stdin", "--config", "node.toml"]
+        self.launch(node, program or self.program, "node", "--exit-with-stdin", "--config", "node.toml")
+
+    def launch(self, node: int, *words: object) -> None:
+        command = [str(word) for word in words]
         with (self.home(node) / "log").open("ab") as log:
             self.processes[node] = subprocess.Popen(
                 command, cwd=self.home(node), stdin=subprocess.PIPE, stdout=log, stderr=log
@@ -96,6 +111,13 @@ class Cluster:
 
     def start(self, node: int, program: Path | None = None) -> None:
         self.spawn(node, program)
+        self.wait_until_up(node)
+
+    def start_all(self) -> None:
+        for node in self.addresses:
+            self.start(node)
+
+    def wait_until_up(self, node: int) -> None:
         until(f"node {node}", lambda: self.processes[node].poll() is not None or self.http(node, "/v1/status"))
         if self.processes[node].poll() is not None:
             raise RefusedError(f"node {node} does not start")
@@ -127,15 +149,7 @@ class Cluster:
         return ended.stdout.strip()
 
     def http(self, node: int, path: str, body: object = None, token: str = "") -> Any:
-        """A GET, or a POST if there is a body."""
-        data = None if body is None else json.dumps(body).encode()
-        headers = {"Content-Type": "application/json"} | ({"Authorization": token} if token else {})
-        request = urllib.request.Request(f"http://{self.addresses[node]}{path}", data, headers)
-        try:
-            with HTTP.open(request, timeout=10) as answer:
-                return json.load(answer)
-        except urllib.error.HTTPError as error:
-            raise RefusedError(f"{path}: {error.read().decode()}") from error
+        return request(self.addresses[node], path, body, token)
 
     def settle(self) -> None:
         """Waits until each group has a leader that runs, and its running members are level."""

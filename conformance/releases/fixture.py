@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from archive import pack
 from build import RELEASES, ROOT, program
 from cluster import Cluster, until
 
@@ -118,8 +119,7 @@ class Fixture:
 
     def make(self) -> None:
         cluster = self.cluster
-        for node in cluster.addresses:
-            cluster.start(node)
+        cluster.start_all()
         self.found()
         cluster.kill(3)
         cluster.settle()
@@ -297,16 +297,7 @@ def main(release: str, binary: Path) -> None:
         with Cluster(binary, Path(name), 3 if is_first else 4) as cluster:
             cluster.configure(TABLES if is_first else TABLES + ROUTES, keys=not is_first)
             {"0.1.0": Fixture, "0.2.0": FullFixture}.get(release, EpochFixture)(cluster).make()
-        for node in cluster.addresses:
-            (cluster.home(node) / "log").unlink()
-            text = (cluster.home(node) / "node.toml").read_text()
-            for peer, address in cluster.addresses.items():
-                text = text.replace(address, f"ADDRESS_{peer}")
-            (cluster.home(node) / "node.toml").write_text(text)
-        archive = ROOT / f"impl/tests/released/data/{release}.tar.gz"
-        options = ["--sparse", "--sort=name", "--owner=0", "--group=0", "--use-compress-program=gzip -9"]
-        subprocess.run(["tar", *options, "-cf", archive, "."], cwd=name, check=True)
-    print(f"{archive}: {archive.stat().st_size} bytes")
+        pack(cluster, release)
 
 
 if __name__ == "__main__":
