@@ -1,6 +1,7 @@
 //! The example under crashes: at every step of one member, and by `kill -9` in a cluster.
 
 mod nodes;
+mod released;
 
 use nodes::{Nodes, sql, tenant};
 use rand::{RngExt, SeedableRng, rngs::StdRng};

@@ -1,7 +1,10 @@
 //! Data that earlier releases stored opens whole. Each archive here was made by its release's own
-//! program, see `conformance/releases/fixture.py`, and never changes.
+//! program, see `fixture.py` and `scenarios.py` in `conformance/releases`, and never changes.
+//! The tests of `examples/sqlite` open the archive of a `Database` machine.
 
+mod etcd;
 mod migration;
+mod scenarios;
 
 use crate::{
     admin,
@@ -16,8 +19,8 @@ use std::{
     process::{Command, Output},
 };
 
-/// Each release with its data format. `0.3.0-dev` has the records that 0.3 adds to format 2.
-const RELEASES: [(&str, u32); 3] = [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2)];
+/// Each release with its data format. `0.3.0-dev` is from a build between 0.2 and 0.3.
+const RELEASES: [(&str, u32); 4] = [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2), ("0.3.0", 2)];
 
 #[test]
 fn folders_of_0_1_open_whole() {
@@ -29,10 +32,20 @@ fn folders_of_0_2_open_whole() {
     opens_whole("0.2.0");
 }
 
-/// Without node 3 the group needs the vote of node 4, which signs with a derived key.
 #[test]
+fn folders_of_0_3_open_whole() {
+    opens_whole_with_a_derived_key("0.3.0");
+}
+
+#[test]
+#[ignore = "long tier"]
 fn folders_with_changed_pbft_members_open_whole() {
-    let mut fixture = opens_whole("0.3.0-dev");
+    opens_whole_with_a_derived_key("0.3.0-dev");
+}
+
+/// Without node 3 the group needs the vote of node 4, which signs with a derived key.
+fn opens_whole_with_a_derived_key(release: &str) {
+    let mut fixture = opens_whole(release);
     fixture.cluster.node(3).kill();
     fixture.succeeds("kv put without 3 --group 13 --timeout 30");
 }
@@ -55,8 +68,18 @@ fn a_backup_of_format_1_is_restored_whole() {
 
 #[test]
 fn backups_of_0_2_are_restored_whole() {
-    let mut fixture = Fixture::unpack("0.2.0");
+    let fixture = Fixture::unpack("0.2.0", 4);
     fixture.cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+    restores_keys(fixture);
+}
+
+#[test]
+fn backups_of_0_3_are_restored_whole() {
+    restores_keys(Fixture::unpack("0.3.0-backup", 4));
+}
+
+/// Restores the files of `kv save` and `etcdctl snapshot save` into empty nodes.
+fn restores_keys(mut fixture: Fixture) {
     fixture.start();
     for backup in list(&fixture.recorded["backups"]) {
         for group in list(&backup["groups"]) {
@@ -70,7 +93,7 @@ fn backups_of_0_2_are_restored_whole() {
 }
 
 fn opens_whole(release: &str) -> Fixture {
-    let mut fixture = Fixture::unpack(release);
+    let mut fixture = Fixture::unpack(release, if release == "0.1.0" { 3 } else { 4 });
     let format = RELEASES.iter().find(|(name, _)| *name == release).unwrap().1;
     // Not node 1: its start is to find the folder as `kill -9` left it.
     let report = check(&fixture.cluster.node(2).data()).unwrap();
@@ -81,7 +104,7 @@ fn opens_whole(release: &str) -> Fixture {
     for _ in 0..2 {
         fixture.start();
         fixture.members_agree();
-        list(&fixture.recorded["questions"]).iter().for_each(|question| fixture.answers(question));
+        fixture.answers_all();
         fixture.keeps_its_cluster_id();
         fixture.cluster.kill_all();
     }
@@ -104,7 +127,7 @@ fn opens_whole(release: &str) -> Fixture {
 }
 
 /// Unpacks a release's archive, or the named parts of it.
-fn unpack(release: &str, into: &Path, parts: &[&str]) {
+pub(super) fn unpack(release: &str, into: &Path, parts: &[&str]) {
     let archive = format!("{}/tests/released/data/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf", &archive]).args(parts).current_dir(into);
@@ -116,24 +139,28 @@ struct Fixture {
     cluster: Cluster,
     folder: PathBuf,
     recorded: Value,
+    /// Where HTTP questions go: by default to node 3, which has missed writes.
+    gateway: String,
 }
 
 impl Fixture {
-    fn unpack(release: &str) -> Self {
-        let nodes = if release == "0.1.0" { 3 } else { 4 };
+    fn unpack(release: &str, nodes: usize) -> Self {
         let endpoints: Vec<String> = (0..nodes).map(|_| free_endpoint()).collect();
         let cluster = Cluster::placed(&endpoints, &[], "", |_, _, address| address.to_owned());
         let folder = cluster.nodes[0].folder.parent().unwrap().to_owned();
         unpack(release, &folder, &[]);
-        for node in &cluster.nodes {
-            let mut text = fs::read_to_string(node.config()).unwrap();
+        let files =
+            cluster.nodes.iter().flat_map(|it| [it.config(), it.data().join("member.json")]);
+        for file in files.filter(|file| file.exists()) {
+            let mut text = fs::read_to_string(&file).unwrap();
             for (id, endpoint) in (1..).zip(&endpoints) {
                 text = text.replace(&format!("ADDRESS_{id}"), endpoint);
             }
-            fs::write(node.config(), text).unwrap();
+            fs::write(file, text).unwrap();
         }
         let recorded = serde_json::from_slice(&fs::read(folder.join("answers.json")).unwrap());
-        Self { cluster, folder, recorded: recorded.unwrap() }
+        let gateway = endpoints[nodes.min(3) - 1].clone();
+        Self { cluster, folder, recorded: recorded.unwrap(), gateway }
     }
 
     fn start(&mut self) {
@@ -172,9 +199,8 @@ impl Fixture {
     }
 
     fn login(&self, question: &Value) -> Value {
-        let endpoint = self.cluster.endpoint(3);
         until("a login", || {
-            admin::send(endpoint, "POST", "/v3/auth/authenticate", &question["user"]).ok()
+            admin::send(&self.gateway, "POST", "/v3/auth/authenticate", &question["user"]).ok()
         })
     }
 
@@ -189,12 +215,16 @@ impl Fixture {
         }
     }
 
+    fn answers_all(&self) {
+        list(&self.recorded["questions"]).iter().for_each(|question| self.answers(question));
+    }
+
     fn answers(&self, question: &Value) {
         let answer = if let Some(path) = question["post"].as_str() {
-            let token = self.login(question)["token"].as_str().unwrap().to_owned();
-            let (endpoint, token) =
-                (self.cluster.endpoint(3), format!("Authorization: {token}\r\n"));
-            admin::send_with(endpoint, "POST", path, &token, &question["body"]).unwrap()
+            let token = question.get("user").map_or_else(String::new, |_| {
+                format!("Authorization: {}\r\n", self.login(question)["token"].as_str().unwrap())
+            });
+            admin::send_with(&self.gateway, "POST", path, &token, &question["body"]).unwrap()
         } else {
             let ended = self.command(&words(&question["run"]));
             let said = String::from_utf8_lossy(&ended.stderr);

@@ -1,0 +1,58 @@
+//! States that a release's main fixture lacks. `conformance/releases/scenarios.py` describes each.
+
+use super::{Fixture, admin, holds, list, until};
+
+/// With node 2 down, the quorum needs the member that joined.
+#[test]
+fn a_pbft_group_of_0_3_keeps_its_new_member_and_a_pending_approval() {
+    let mut fixture = Fixture::unpack("0.3.0-pbft", 5);
+    for node in [1, 3, 5] {
+        fixture.cluster.node(node).start();
+    }
+    until("a quorum", || fixture.run("kv get key --group 1").status.success().then_some(()));
+    fixture.answers_all();
+    let approvals = admin::get(fixture.cluster.endpoint(1), "/v1/groups/1/approvals").unwrap();
+    assert!(holds(&approvals, &fixture.recorded["approvals"]), "{approvals}");
+    fixture.succeeds("kv put after upgrade --group 1 --timeout 30");
+}
+
+#[test]
+fn contract_groups_that_0_3_upgraded_open_whole() {
+    let mut fixture = Fixture::unpack("0.3.0-contract", 4);
+    fixture.start();
+    for group in list(&fixture.recorded["groups"]) {
+        let options = format!("--from contract.key --gas 5000000 --group {group} --timeout 30");
+        fixture.succeeds(&format!("contract deploy Token.json Copper 1 {options}"));
+    }
+    fixture.members_agree();
+    fixture.answers_all();
+}
+
+#[test]
+fn a_node_that_0_3_fenced_stays_fenced_until_it_has_recovered() {
+    let mut fixture = Fixture::unpack("0.3.0-fenced", 3);
+    let stale = format!(
+        "kv get key --group 1 --consistency stale --value-only --timeout 1 --endpoints {}",
+        fixture.cluster.endpoint(1)
+    );
+    // No peer runs, so the fence can only come from the disk.
+    let node = fixture.cluster.node(1);
+    node.start();
+    assert_eq!(until("the group", || node.group(1))["state"], "recovering");
+    assert_eq!(fixture.run(&stale).status.code(), Some(1));
+
+    fixture.cluster.node(2).start();
+    fixture.cluster.node(3).start();
+    until("the recovery", || (fixture.run(&stale).stdout == b"after the copy\n").then_some(()));
+    fixture.members_agree();
+    fixture.answers_all();
+}
+
+#[test]
+fn a_backup_of_all_services_of_0_3_is_restored_whole() {
+    let mut fixture = Fixture::unpack("0.3.0-backup", 4);
+    fixture.start();
+    fixture.cluster.wait_until_connected();
+    fixture.succeeds("backup restore all.backup --timeout 30");
+    fixture.answers_all();
+}
