@@ -1,13 +1,14 @@
 //! One program per release, which uses every item that the release's crate page offered and the
 //! types in their signatures. If one no longer compiles, neither do the programs of users: change
-//! the library, not the program. These files only grow.
+//! the library, not the program. These files only grow. From 0.3 on, a program omits what an
+//! earlier one uses.
 //!
 //! Most of a program is there to be compiled, not run:
 //!
 //! | item | how it is used |
 //! |---|---|
 //! | struct | a literal without `..`; with private fields, each public one is read |
-//! | enum | a match without `_` |
+//! | enum | a match without `_`, unless it is `#[non_exhaustive]` |
 //! | function | a pointer of its type; if generic, `const` or `async`, a call from its like |
 //! | constant | a constant of its type |
 //! | trait | implemented with the required methods alone, and with all |
@@ -38,6 +39,7 @@ macro_rules! implements {
 
 mod v0_1;
 mod v0_2;
+mod v0_3;
 
 /// Compiles if the value has this type.
 fn typed<T>(_: T) {}
