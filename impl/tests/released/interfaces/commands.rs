@@ -1,7 +1,10 @@
-//! `commands.txt`: commands, flags, aliases, arguments, possible values and environment variables,
-//! as the help names them. An old name is kept as a `visible_alias`.
+//! `commands.txt`: commands, flags, aliases, arguments, possible values, defaults and environment
+//! variables, as the help names them. An old name is kept as a `visible_alias`.
 
-use super::lists::{self, Lines};
+use super::{
+    lists::{self, Lines},
+    session::Session,
+};
 use crate::cluster::{Cluster, roadstead};
 
 /// What no help lists: a hidden flag, and words of flags that parse their own values.
@@ -12,6 +15,9 @@ const UNLISTED: [(&str, &[&str]); 5] = [
     ("bench --service", &["kv", "contract", "utxo", "ledger"]),
     ("bench --target", &["native", "etcd", "native://host:1", "etcd://host:1"]),
 ];
+
+/// The flags of `roadstead etcd`, which its help does not list either.
+const ETCD_FLAGS: &str = include_str!("etcd-flags.txt");
 
 #[test]
 fn commands_and_flags_stay() {
@@ -29,6 +35,11 @@ fn commands_and_flags_stay() {
     }
     if log_is_filtered_by("ROADSTEAD_LOG") {
         lines.insert("roadstead node env ROADSTEAD_LOG".to_owned());
+    }
+    let flags = ETCD_FLAGS.lines().filter(|flag| etcd_accepts(flag));
+    lines.extend(flags.map(|flag| format!("roadstead etcd {flag}")));
+    if variables_set_keys() {
+        lines.insert("roadstead config check env ROADSTEAD_CONFIG_*".to_owned());
     }
     lists::check("commands.txt", &lines);
 }
@@ -92,10 +103,41 @@ fn add_command(lines: &mut Lines, command: &str, help: &str) {
         }
         for name in names {
             lines.extend(noted(&entry, "possible values").map(|value| format!("{name} {value}")));
+            lines.extend(default(&entry).map(|value| format!("{name} default {value}")));
             let variables = noted(&entry, "env").filter_map(|it| it.split('=').next()).take(1);
             lines.extend(variables.map(|variable| format!("{name} env {variable}")));
         }
     }
+}
+
+/// The values in `[default: …]`. A description may be reworded, so only its numbers, its addresses
+/// and the word after "else" count.
+fn default(entry: &str) -> Option<String> {
+    let text = entry.split_once("[default")?.1.split_once(": ")?.1.split(']').next()?;
+    if !text.contains([' ', '`']) || text.starts_with('"') {
+        return Some(text.to_owned());
+    }
+    let words = text.split(' ').map(|word| word.trim_end_matches([',', ';']));
+    let values = words.clone().zip([""].into_iter().chain(words)).filter(|&(word, previous)| {
+        word.contains(|it: char| it.is_ascii_digit()) || word == "localhost" || previous == "else"
+    });
+    Some(Vec::from_iter(values.map(|(word, _)| word)).join(" ")).filter(|it| !it.is_empty())
+}
+
+/// The malformed URL keeps a node from starting. It is reported only if all flags were accepted.
+fn etcd_accepts(flag: &str) -> bool {
+    let session = Session::new(&[]);
+    session.file("1", "listen-peer-urls: not-a-url"); // for `--config-file`
+    let mut command = session.command(&format!("etcd {flag}=1 --listen-peer-urls=not-a-url"));
+    String::from_utf8_lossy(&command.output().unwrap().stderr).contains("not-a-url")
+}
+
+fn variables_set_keys() -> bool {
+    let session = Session::new(&[]);
+    session.file("node.toml", "cluster = 'c'\ndata = 'data'");
+    let mut command = session.command("config check node.toml");
+    command.env("ROADSTEAD_CONFIG_NODE", "1").env("ROADSTEAD_CONFIG_LISTEN_ADDR", "127.0.0.1:1");
+    command.output().unwrap().status.success()
 }
 
 fn aliases(entry: &str) -> impl Iterator<Item = &str> {

@@ -16,12 +16,13 @@ const MINIMAL: &str = r#"node = 1, cluster = "c", data = "rsa.pub", listen.addr 
 const REPEATED: [&str; 3] = ["peer", "group", "route"];
 
 /// What each table cannot do without.
-const REQUIRED: [&str; 5] = [
+const REQUIRED: [&str; 6] = [
     r#"peer.id = 2, peer.addr = "host:1""#,
     r#"group.id = 1, group.members = [1], group.consensus_protocol = "raft""#,
     r#"route.prefix = "/", route.group = 1"#,
     r#"tls.cert = "cert.pem", tls.key = "key.pem", tls.ca = "ca.pem""#,
     r#"jwt.algorithm = "RS256", jwt.public_key = "rsa.pub""#,
+    r#"backup.folder = "backups""#,
 ];
 
 /// Values that the program's errors do not list. A new key of that kind gets a line.
@@ -62,6 +63,7 @@ fn files() -> TempDir {
     let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
     SecretKey::create(&folder.path().join("node.key")).unwrap();
     write("genesis.toml", "[balances]\n");
+    write("token", "tttttttttttttttt\n");
     write("rsa.pub", include_str!("rsa.pub"));
     for (name, algorithm) in [
         ("p256", &rcgen::PKCS_ECDSA_P256_SHA256),

@@ -19,7 +19,7 @@ pub(super) fn exchange(request: Request<String>) -> Response<String> {
         {
             bytes.extend(frame.unwrap().into_data().unwrap_or_default());
         }
-        Response::from_parts(head, String::from_utf8(bytes).unwrap())
+        Response::from_parts(head, String::from_utf8_lossy(&bytes).into_owned())
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime

@@ -1,16 +1,18 @@
 //! `json.txt`: path and type of the fields that each command prints with `--json`.
 
 use super::{
+    super::data::unpack,
     commands,
     lists::{self, Lines, add_fields},
     session::Session,
 };
 use crate::cluster::{Cluster, free_endpoint, until};
+use roadstead::keys::SecretKey;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{
     fs,
-    io::{BufRead, BufReader, Write},
+    io::{BufRead, BufReader, Read, Write},
     net::TcpListener,
     path::Path,
     process::{Child, Stdio},
@@ -34,8 +36,8 @@ const OF_THE_SYSTEM: [&str; 8] = [
 
 #[test]
 fn fields_of_json_stay() {
-    let parts: [fn() -> Lines; 7] =
-        [groups, rekey, services, one_run, comparison, dev, rare_states];
+    let parts: [fn() -> Lines; 8] =
+        [groups, rekey, services, one_run, comparison, dev, rare_states, nuraft];
     let lines: Lines = thread::scope(|scope| {
         let parts = parts.map(|part| scope.spawn(part));
         parts.into_iter().flat_map(|part| part.join().unwrap()).collect()
@@ -44,10 +46,7 @@ fn fields_of_json_stay() {
     for (command, help) in commands::helps() {
         let is_run = lines.iter().any(|line| line.starts_with(&format!("{command} .")));
         let prints = !help.contains("\nCommands:\n") && !SILENT.contains(&&*command);
-        // They need a snapshot of etcd, a NuRaft leader, or somebody who stops them.
-        let is_excused =
-            ["etcd import", "nuraft status", "nuraft take-over", "node"].contains(&&*command);
-        assert!(is_run || !prints || is_excused, "run `{command}` in this test");
+        assert!(is_run || !prints, "run `{command}` in this test");
     }
 }
 
@@ -84,6 +83,7 @@ fn groups() -> Lines {
     cluster.node(new).start();
     cluster.node(new).wait_until_up();
     session.run("node address", &format!("{new} {}", cluster.endpoint(new)));
+    session.run("node remove", "2 --dry-run");
     session.run("node replace", &format!("2 {new}"));
     cluster.node(2).kill();
     session.run("group balance", "--dry-run");
@@ -103,6 +103,10 @@ fn rekey() -> Lines {
     let cluster = Cluster::pbft(&[1], "").start_steady();
     let mut session = Session::new(&cluster.endpoints());
     session.run("node rekey", "4");
+    // One approval is no quorum, so this change stays pending.
+    session.endpoints = cluster.endpoint(1).to_owned();
+    let key = SecretKey::generate().unwrap().public();
+    session.run("group members", &format!("1 rekey 4 --own --member-key 4={key}"));
     session.lines
 }
 
@@ -173,6 +177,11 @@ fn services() -> Lines {
     for command in ["save", "show", "verify", "restore"] {
         session.run(&format!("backup {command}"), "all.backup");
     }
+    unpack("0.3.0-snapshot", session.folder.path(), &["./etcd.db"]);
+    session.run("etcd import", "etcd.db --data-dir imported");
+    session.run("backup show", "etcd.db");
+    session.run("group add", "10..11 --replicas 1 --consensus-protocol raft");
+    session.run("group remove", "10..11 --yes");
     session.run("keys new", "node.key");
     session.run("keys show", "node.key");
     ledger(&mut session, "utxo", 2);
@@ -298,18 +307,40 @@ fn dev() -> Lines {
 /// Alarms, failed groups and members that lie take long to bring about, so the test plays a node
 /// that has them all. Commands pass on the fields that they know, with the types of the admin API.
 fn rare_states() -> Lines {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let mut session = Session::new(&[listener.local_addr().unwrap().to_string()]);
-    let answers: Value = serde_json::from_str(include_str!("rare.json")).unwrap();
-    thread::spawn(move || {
-        for mut stream in listener.incoming().map(Result::unwrap) {
-            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
-            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
-            let answer = &answers[head[0].split(' ').nth(1).unwrap()];
-            write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{answer}").unwrap();
-        }
-    });
+    let mut session = mock_node(serde_json::from_str(include_str!("rare.json")).unwrap());
     session.run_failing("status", "");
     session.run("group list", "");
+    session.run("top", "");
     session.lines
+}
+
+/// A real learner would need a NuRaft cluster.
+fn nuraft() -> Lines {
+    let mut answers: Value = serde_json::from_str(include_str!("rare.json")).unwrap();
+    answers["/v1/status"]["peers"] = Value::Array(Vec::new());
+    answers["/v1/nuraft/take-over"] = answers["/v1/nuraft"].clone();
+    let mut session = mock_node(answers);
+    session.run_failing("nuraft status", "");
+    session.run_failing("nuraft take-over", "--last-index 1");
+    session.lines
+}
+
+/// A session with a server that has these responses, by path.
+fn mock_node(answers: Value) -> Session {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let session = Session::new(&[listener.local_addr().unwrap().to_string()]);
+    thread::spawn(move || {
+        for stream in listener.incoming().map(Result::unwrap) {
+            let mut reader = BufReader::new(&stream);
+            let lines = reader.by_ref().lines().map(Result::unwrap);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            // Closing with an unread body would reset the connection.
+            let length =
+                head.iter().find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
+            reader.read_exact(&mut vec![0; length.unwrap_or(0)]).unwrap();
+            let answer = &answers[head[0].split(' ').nth(1).unwrap()];
+            write!(&stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{answer}").unwrap();
+        }
+    });
+    session
 }

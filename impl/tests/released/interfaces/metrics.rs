@@ -4,20 +4,63 @@
 use super::lists::{self, Lines};
 use crate::{
     admin,
-    cluster::{Cluster, until},
+    cluster::{Cluster, roadstead, until},
 };
+use serde_json::json;
+use std::fs;
 
-/// Labels whose values are ids or events of this run.
-const OPEN: [&str; 4] = ["group", "peer", "member", "reason"];
+/// Labels whose values are ids, versions or events of this run.
+const OPEN: [&str; 12] = [
+    "group",
+    "peer",
+    "member",
+    "reason",
+    "node",
+    "zone",
+    "version",
+    "server_id",
+    "server_version",
+    "cluster_version",
+    "To",
+    "From",
+];
+
+/// Turns on the metrics of backups and certificates.
+const TABLES: &str = r#"
+[backup]
+folder = "backups"
+[tls]
+cert = "../tls/node-NODE.pem"
+key = "../tls/node-NODE-key.pem"
+ca = "../tls/ca.pem"
+clients = "plain"
+admin = "plain"
+"#;
+
+/// Series that appear only after some event.
+const LATE: [&str; 4] = [
+    "{reason=",
+    "roadstead_group_replication_lag_entries{",
+    "etcd_network_peer_round_trip_time_seconds_count{",
+    "grpc_server_handling_seconds_count{",
+];
 
 #[test]
 fn metrics_stay() {
-    let mut cluster = Cluster::new(&[1], "");
-    cluster.node(1).start();
-    cluster.node(1).wait_until_up();
-    let text = until("a closed connection to be counted", || {
-        let text = admin::text(cluster.endpoint(1), "/metrics").ok()?;
-        text.contains("{reason=").then_some(text)
+    let mut cluster = Cluster::new(&[1], TABLES);
+    let tls = cluster.nodes[0].folder.with_file_name("tls");
+    assert!(roadstead(&["certs", "init", tls.to_str().unwrap()]).status.success());
+    // Node 3 stays down, so that connections fail.
+    for node in &mut cluster.nodes[..2] {
+        let text = fs::read_to_string(node.config()).unwrap();
+        fs::write(node.config(), text.replace("NODE", &node.id.to_string())).unwrap();
+        node.start();
+    }
+    let text = until(&format!("the series {LATE:?}"), || {
+        let leader = cluster.endpoint(cluster.leader(1));
+        admin::send(leader, "POST", "/v3/kv/put", &json!({"key": "YQ=="})).ok()?;
+        let text = admin::text(leader, "/metrics").ok()?;
+        LATE.iter().all(|series| text.contains(series)).then_some(text)
     });
     let mut lines = Lines::new();
     for line in text.lines() {

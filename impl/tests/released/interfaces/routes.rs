@@ -8,23 +8,67 @@ use super::{
 use crate::cluster::{Cluster, Node, until};
 use hyper::{Request, Version};
 use prost_reflect::DescriptorPool;
+use roadstead::keys::SecretKey;
 use serde_json::{Deserializer, Value};
 
 /// `METHOD PATH BODY`, in the order in which the leader of group 1 gets them; `LEADER` is its id.
 /// A new route gets a line. Where a refusal is much simpler to get, it shows that the route exists.
 const REQUESTS: &str = include_str!("requests.http");
 
+const WEBSOCKET: [(&str, &str); 4] = [
+    ("connection", "upgrade"),
+    ("upgrade", "websocket"),
+    ("sec-websocket-version", "13"),
+    ("sec-websocket-key", "AAAAAAAAAAAAAAAAAAAAAA=="),
+];
+
+const RATES: [&str; 3] = [".writes_per_second", ".reads_per_second", ".latency_seconds"];
+
 #[test]
 fn routes_and_their_fields_stay() {
     // Node 3 stays down, so that the status has a peer of each kind.
     let mut cluster = Cluster::new(&[1], "").steady();
+    cluster.nodes.iter_mut().for_each(|node| node.set("ROADSTEAD_CONFIG_ZONE", "north"));
     cluster.nodes[..2].iter_mut().for_each(Node::start);
     let leader = cluster.leader(1);
     let mut lines = Lines::new();
     for request in REQUESTS.replace("LEADER", &leader.to_string()).lines() {
         add_route(&mut lines, cluster.endpoint(leader), request);
     }
+    add_cluster_view(&mut lines, cluster.endpoint(leader));
+    add_approvals(&mut lines);
     lists::check("routes.txt", &lines);
+}
+
+/// The view omits figures that are 0, so the group gets requests until they show.
+fn add_cluster_view(lines: &mut Lines, endpoint: &str) {
+    for request in ["GET /v1/cluster", "GET /v1/cluster/groups/1"] {
+        let mut seen = Lines::new();
+        until("the rates and the latency of a group", || {
+            for verb in ["put", "range"] {
+                let load = format!(r#"POST /v3/kv/{verb} {{"key": "YQ=="}}"#);
+                add_route(&mut Lines::new(), endpoint, &load);
+            }
+            add_route(&mut seen, endpoint, request);
+            let has = |name| seen.iter().any(|it| it.contains(name) && !it.contains(".nodes[]"));
+            RATES.into_iter().all(has).then_some(())
+        });
+        // Whether a member lags at that moment is chance.
+        let is_lag = |line: &str| line.contains(" .lag ") || line.contains(".groups[].lag ");
+        lines.extend(seen.into_iter().filter(|line| !is_lag(line)));
+    }
+}
+
+/// Node 1 approves a new key for node 4.
+fn add_approvals(lines: &mut Lines) {
+    let cluster = Cluster::pbft(&[1], "").start_steady();
+    cluster.wait_until_connected();
+    let key = SecretKey::generate().unwrap().public();
+    let change = format!(r#"{{"on": 0, "voters": [1, 2, 3, 4], "keys": {{"4": "{key}"}}}}"#);
+    let approve = format!("POST /v1/groups/1/approvals {change}");
+    for request in [&approve, "GET /v1/groups/1/approvals", "GET /v1/groups/9/approvals"] {
+        add_route(lines, cluster.endpoint(1), request);
+    }
 }
 
 fn add_route(lines: &mut Lines, endpoint: &str, request: &str) {
@@ -32,7 +76,10 @@ fn add_route(lines: &mut Lines, endpoint: &str, request: &str) {
     let [method, target, body] = [(); 3].map(|()| words.next().unwrap_or_default());
     let answer = until(request, || {
         let head = Request::builder().method(method).uri(format!("http://{endpoint}{target}"));
-        let head = head.header("content-type", "application/json");
+        let mut head = head.header("content-type", "application/json");
+        if method == "GET" && target.ends_with("/eth") {
+            head = WEBSOCKET.into_iter().fold(head, |head, (name, value)| head.header(name, value));
+        }
         let answer = exchange(head.body(body.to_owned()).unwrap());
         (![429, 503, 504].contains(&answer.status().as_u16())).then_some(answer)
     });
