@@ -32,6 +32,8 @@ prefix = "/orders/"
 group = 2
 """
 WRITES_PER_MIX = 60
+# Releases that a node can go back to after the whole cluster is upgraded.
+REVERSIBLE = {"0.3.0"}
 FIXTURE, BACKUP = ROOT / "impl/tests/released/data/0.2.0.tar.gz", "./plain.backup"
 
 
@@ -77,8 +79,7 @@ def upgrade(release: str, new: Path, folder: Path) -> None:
     old = program(release)
     with Cluster(old, folder, 3) as cluster:
         cluster.configure(TABLES)
-        for node in cluster.addresses:
-            cluster.start(node)
+        cluster.start_all()
         subprocess.run(["tar", "-xzf", FIXTURE, BACKUP], cwd=folder, check=True)
         for group in (*GROUPS, 4):
             cluster.run("group", "add", group, "--members", "1,2,3", "--consensus-protocol", "raft")
@@ -114,6 +115,10 @@ def upgrade(release: str, new: Path, folder: Path) -> None:
             if node < 3:
                 cluster.start(3, old)
                 load.goes_on()
+        if release in REVERSIBLE:
+            cluster.stop(1)
+            cluster.start(1, old)
+            load.goes_on()
         load.stop()
         cluster.program = new
         cluster.settle()
