@@ -5,6 +5,7 @@
 mod etcd;
 mod migration;
 mod scenarios;
+mod trace;
 
 use crate::{
     admin,
