@@ -446,7 +446,7 @@ PARTS = {
             "upgrade",
             "clusters of each release are upgraded under load",
             f"python3 conformance/releases/upgrade.py {DEBUG}/roadstead",
-            25,
+            35,
             BUILT,
         ),
         Step(

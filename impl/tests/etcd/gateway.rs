@@ -56,13 +56,14 @@ const REQUESTS: &[(&str, &str)] = &[
 ];
 
 async fn send(address: SocketAddr, path: &str, body: &str) -> OwnedReadHalf {
-    let (answer, mut request) = TcpStream::connect(address).await.unwrap().into_split();
     let head = format!(
         "POST {path} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {}\r\nconnection: close\r\n\
          \r\n",
         body.len()
     );
+    // Before connecting: a node closes a connection that stays silent, and the body can be large.
     let text = head + body;
+    let (answer, mut request) = TcpStream::connect(address).await.unwrap().into_split();
     // A server may answer before it has read everything.
     tokio::spawn(async move {
         let _ = request.write_all(text.as_bytes()).await;

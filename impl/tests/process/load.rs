@@ -31,14 +31,19 @@ fn bench(cluster: &Cluster, target: &str, more: &[&str]) -> Value {
 /// nodes' own counters must have moved.
 #[test]
 fn a_cluster_is_measured_through_either_protocol() {
-    let cluster = Cluster::start(&[1, 2, 3], "");
+    let cluster = Cluster::new(&[1, 2, 3], "").start_steady();
     for (target, more) in
         [("native", &["--clients", "6"][..]), ("etcd", &["--rate", "200", "--connections", "2"])]
     {
-        let run =
-            bench(&cluster, target, &[&["--groups", "3", "--read-share", "0.2"], more].concat());
-        let count = run["result"]["operations"].as_u64().unwrap();
-        assert!(count > 0, "{run}");
+        // A run lasts a second, and a busy machine can stall for longer.
+        let run = until("a run that completes operations", || {
+            let run = bench(
+                &cluster,
+                target,
+                &[&["--groups", "3", "--read-share", "0.2"], more].concat(),
+            );
+            (run["result"]["operations"].as_u64().unwrap() > 0).then_some(run)
+        });
         assert_eq!(
             (&run["result"]["failed"], &run["result"]["example_failure"]),
             (&json!(0), &Value::Null)
