@@ -491,4 +491,11 @@ mod tests {
         });
         assert!(matches!(failed, Err(EngineError { what: "commit", .. })), "{failed:?}");
     }
+
+    #[test]
+    fn a_disk_without_room_for_all_memtables_counts_as_full() {
+        let needed = LOG_MEMTABLE_BYTES + META_MEMTABLE_BYTES + STATE_MEMTABLE_BYTES;
+        let causes = [needed - 1, needed].map(|free| Cause::of(&fjall::Error::Poisoned, || free));
+        assert!(matches!(causes, [Some(Cause::Full), Some(Cause::Poisoned)]));
+    }
 }

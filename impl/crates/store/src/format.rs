@@ -300,3 +300,22 @@ impl Identity {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_identity_is_told_from_a_damaged_or_later_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let read = |bytes: &[u8]| {
+            fs::write(identity_path(dir.path()), bytes).unwrap();
+            read_identity(dir.path()).unwrap_err()
+        };
+        assert!(matches!(read(b"\xff"), FormatError::Damaged { .. }));
+        assert!(matches!(read(b"format = 2"), FormatError::Damaged { .. }));
+        assert!(matches!(read(b"format = 99"), FormatError::OtherFormat { found: 99, .. }));
+        assert!(matches!(read_identity(&identity_path(dir.path())), Err(FormatError::Io { .. })));
+        assert!(sync_folder(&dir.path().join("missing")).is_err());
+    }
+}

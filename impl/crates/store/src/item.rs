@@ -273,4 +273,13 @@ mod tests {
         assert_eq!(fit(&[entry(ITEM_PAYLOAD_MAX - 1), entry(1), entry(1)]), 2);
         assert_eq!(fit(&vec![entry(0); ITEM_ENTRIES_MAX + 1]), ITEM_ENTRIES_MAX);
     }
+
+    #[test]
+    fn an_item_has_entries_and_no_spare_capacity() {
+        let entry =
+            |term| Entry { term: Term(term), kind: EntryKind::Command, payload: "abcd".into() };
+        let value = encode(b"", &[1, 1, 2].map(entry)).try_into_mut().unwrap();
+        assert_eq!((value.len(), value.capacity()), (62, 62), "memtables hold it as it is");
+        assert_eq!(Item::parse(b"", encode(b"", &[])).err(), Some(ItemError::Content));
+    }
 }

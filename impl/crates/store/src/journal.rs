@@ -407,4 +407,71 @@ mod tests {
             assert_eq!(damage.check(5, Path::new("")).is_err(), blocks);
         }
     }
+
+    fn mark(start: u64, batch: u64) -> Mark {
+        Mark { start, batch, ..Mark::default() }
+    }
+
+    /// A batch of two items, which claims to have `items`.
+    fn batch(sequence: u64, items: u32, mark: Mark) -> Vec<u8> {
+        let key = meta::mark_key();
+        let value = crate::record::encode(&key, &mark).unwrap();
+        let (key_length, length) =
+            ((key.len() as u16).to_le_bytes(), (value.len() as u32).to_le_bytes());
+        let body =
+            [&[CLEAR][..], &[0; 8], &[ITEM], &[0; 10], &key_length, &length, &length, &key, &value]
+                .concat();
+        [
+            &[START][..],
+            &items.to_le_bytes(),
+            &sequence.to_le_bytes(),
+            &body,
+            &[END],
+            &xxh3_64(&body).to_le_bytes(),
+            MAGIC,
+        ]
+        .concat()
+    }
+
+    #[test]
+    fn a_batch_has_as_many_items_as_it_claims() {
+        let parsed = |items, cut| {
+            let bytes = batch(1, items, mark(1, 1));
+            parse(&bytes[..bytes.len() - cut]).map(|it| it.mark)
+        };
+        assert_eq!(parsed(2, 0), Ok(Some(mark(1, 1))));
+        assert_eq!(
+            [parsed(3, 0), parsed(1, 1), parsed(2, 1)],
+            [Flaw::Wrong, Flaw::Wrong, Flaw::Unfinished].map(Err)
+        );
+    }
+
+    #[test]
+    fn only_a_later_batch_of_a_known_start_proves_a_loss() {
+        for (last_start, next, is_lost) in [
+            (5, mark(5, 3), true),
+            (5, mark(6, 3), true),
+            (5, mark(5, 2), false),
+            (5, mark(7, 3), false),
+            (0, mark(0, 3), false),
+        ] {
+            let (dir, good) = (tempfile::tempdir().unwrap(), batch(1, 2, mark(last_start, 2)));
+            // The repeated sequence number is the damage.
+            fs::write(dir.path().join("9.jnl"), good.repeat(2)).unwrap();
+            for name in ["10.jnl", "11.jnl", "1.other"] {
+                fs::write(dir.path().join(name), batch(2, 2, next)).unwrap();
+            }
+            let journal = scan(dir.path(), mark(6, 2)).unwrap();
+            let damage = journal.damage.unwrap();
+            assert_eq!(
+                (journal.batches, damage.offset, damage.intact_behind),
+                (1, good.len() as u64, is_lost)
+            );
+            let text = damage.check(3, dir.path()).unwrap_err().to_string();
+            let why =
+                if is_lost { "later batches are intact" } else { "the witness remembers batch 3" };
+            assert!(text.contains(&format!("behind 2 cannot be read, and {why}")), "{text}");
+            assert!(matches!(cut_state(dir.path()), Err(JournalError::State { .. })));
+        }
+    }
 }

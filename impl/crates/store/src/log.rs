@@ -381,4 +381,64 @@ mod tests {
         assert!(GroupLog::new(Local(1), at(2)).install(at(2), true).is_ok());
         assert!(GroupLog::new(Local(1), at(2)).install(at(3), true).is_err());
     }
+
+    fn entries(terms: &[u64]) -> Vec<Entry> {
+        let entry = |term: &u64| Entry {
+            term: Term(*term),
+            kind: crate::EntryKind::Noop,
+            payload: Bytes::new(),
+        };
+        terms.iter().map(entry).collect()
+    }
+
+    fn after_5() -> GroupLog {
+        GroupLog::new(Local(1), EntryId { term: Term(2), index: Index(5) })
+    }
+
+    #[test]
+    fn a_log_refuses_what_lies_outside_it_and_falling_terms() {
+        let mut log = after_5();
+        assert!(log.append(Index(6), entries(&[1])).is_err());
+        log.append(Index(6), entries(&[2, 3])).unwrap();
+        assert!(log.append(Index(8), entries(&[4, 3])).is_err());
+        assert_eq!(
+            [4, 5, 6, 7, 8].map(|it| log.term_of(Index(it)).map(|it| it.0)),
+            [None, Some(2), Some(2), Some(3), None]
+        );
+        assert!(log.truncate(Index(5)).is_err() && log.compact(Index(8)).is_err());
+        for (from, last) in [(9, 7), (7, 6)] {
+            log.truncate(Index(from)).unwrap();
+            assert_eq!(log.last(), Index(last));
+        }
+        let at = |index| EntryId { term: Term(2), index: Index(index) };
+        assert_eq!([4, 5].map(|it| log.install(at(it), false).is_ok()), [false, true]);
+    }
+
+    #[test]
+    fn recovered_items_must_reach_the_base() {
+        let mut log = after_5();
+        let item = Item::parse(b"", item::encode(b"", &entries(&[2]))).unwrap();
+        for (first, is_complete) in [(4, false), (5, true)] {
+            log.recover_item(Index(first), &item, 10).unwrap();
+            assert_eq!(log.recover_end().is_ok(), is_complete);
+        }
+        assert_eq!(
+            (log.items(), log.bytes(), log.runs().len(), log.has_leftovers()),
+            (2, 20, 0, true)
+        );
+        assert_eq!(Vec::from_iter(log.sizes()), [(Index(4), 10), (Index(5), 10)]);
+        assert!(!after_5().has_leftovers());
+    }
+
+    #[test]
+    fn orphaned_items_are_deleted_per_group_in_bounded_batches() {
+        let mut removed = Vec::new();
+        (0..=DELETES_MAX as u64)
+            .for_each(|first| GroupLog::adopt(&mut removed, Local(1), Index(first)));
+        GroupLog::adopt(&mut removed, Local(2), Index(1));
+        for (log, expected) in [(0, (false, DELETES_MAX)), (0, (true, 1)), (1, (true, 1))] {
+            let mut batch = Batch::default();
+            assert_eq!((removed[log].delete_some(&mut batch), batch.changes.len()), expected);
+        }
+    }
 }

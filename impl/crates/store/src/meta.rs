@@ -372,4 +372,15 @@ mod tests {
         let hard = HardState::new(Term(3), Some(NodeId(4)));
         assert_eq!(fingerprint(Local(1), Incarnation(2), hard), 0x5b_d685_aeac_e317);
     }
+
+    #[test]
+    fn the_keys_are_part_of_the_format() {
+        use super::*;
+        let node = [identity_key(), mark_key(), boots_key(), addresses_key(), last_local_key()];
+        assert_eq!(
+            node,
+            ["\x01identity", "\x01mark", "\x01lives", "\x01addresses", "\x01last-local"]
+        );
+        assert_eq!(members_key(Local(2)), "\x07\0\0\0\x02members");
+    }
 }

@@ -164,3 +164,6 @@ impl Read for Preview<'_> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

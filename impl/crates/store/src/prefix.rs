@@ -286,4 +286,12 @@ mod tests {
             prop_assert!(a == b || !(first..end).contains(&b.key(&suffix)));
         }
     }
+
+    #[test]
+    fn a_prefix_names_its_owner_and_ends_after_a_carry() {
+        let all = [PEERS, log(Local(255)), state_data(Local(2), 3)];
+        assert_eq!(format!("{all:?}"), "[Peers/0, Log/255, StateData/2/3]");
+        assert_eq!(all[1].end()[..], [0x10, 0, 0, 1]);
+        assert_eq!(all[1].key(b"abc").try_into_mut().unwrap().capacity(), 8);
+    }
 }

@@ -124,3 +124,6 @@ fn reclaim(
 fn warn(error: &EngineError) {
     tracing::warn!(%error, "disk space could not be given back; trying on");
 }
+
+#[cfg(test)]
+mod tests;

@@ -106,4 +106,11 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn a_record_has_a_known_version_and_no_spare_capacity() {
+        let value = encode_as(3, b"key", &"name").unwrap().try_into_mut().unwrap();
+        assert_eq!((value.len(), value.capacity()), (10, 10));
+        assert_eq!(decode::<String>(b"key", &value), Err(RecordError::Version(3)));
+    }
 }

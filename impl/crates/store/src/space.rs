@@ -362,4 +362,24 @@ mod tests {
         assert_eq!(reserve.spare(Disk { free: GIB / 8 + 10, total: 8 * GIB }), 5);
         assert_eq!([3 << 10, 3 << 20, 30 * GIB].map(super::text), ["3 KiB", "3 MiB", "30 GiB"]);
     }
+
+    #[test]
+    fn the_watch_follows_the_disk() {
+        let (dir, (told, hears)) = (tempfile::tempdir().unwrap(), channel());
+        let on_change = move |room| _ = told.send(room);
+        let watch = SpaceWatch::spawn(
+            dir.path().to_owned(),
+            Reserve(800),
+            Disk { free: 0, total: 9 },
+            on_change,
+        )
+        .unwrap();
+        assert_eq!([hears.recv(), hears.recv()], [Ok(Room::Full), Ok(Room::Enough)]);
+        assert!(watch.disk().free >= 900);
+        assert_eq!(
+            Disk::of("/proc/missing".as_ref()).unwrap().total,
+            0,
+            "the nearest parent counts"
+        );
+    }
 }

@@ -196,3 +196,6 @@ impl StorageHandle {
         &self.stats
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -433,4 +433,57 @@ mod tests {
         assert!(!engine.fits(state, living - 1).unwrap());
         assert!(!engine.fits(state, living).unwrap(), "it is not measured again so soon");
     }
+
+    #[test]
+    fn writes_are_counted_until_the_next_measurement() {
+        let (mut batch, mut written) = (Batch::default(), Written::default());
+        batch.put(Space::State, "key", "value");
+        (0..2).for_each(|_| batch.delete(Space::State, "gone"));
+        written.add(&batch);
+        let mut upkeep =
+            Upkeep { looked: Instant::now() - Duration::from_secs(4), ..Upkeep::default() };
+        let since = upkeep.looked;
+        let rate = upkeep.count(written);
+        assert!((112.0 / since.elapsed().as_secs_f64()..=28.0).contains(&rate));
+        assert_eq!((upkeep.unmeasured.bytes, upkeep.unmeasured.deletions), (112, 3));
+    }
+
+    #[test]
+    fn only_many_deletions_cut_the_pause_short() {
+        for (bytes, deletions, pause, is_due) in [
+            (100, 0, 0, false),
+            (101, 0, 0, true),
+            (0, 1, 0, true),
+            (101, 10, 3600, false),
+            (0, 11, 3600, true),
+        ] {
+            let pause_until = Instant::now() + Duration::from_secs(pause);
+            let upkeep = Upkeep {
+                unmeasured: Written { bytes, deletions },
+                pause_until,
+                ..Upkeep::default()
+            };
+            assert_eq!(upkeep.is_measure_due(40, 400), is_due, "{upkeep:?}");
+        }
+    }
+
+    #[test]
+    fn a_large_database_has_shrunk_at_half_its_size() {
+        let mut upkeep = Upkeep { largest: 4 * MIB, ..Upkeep::default() };
+        assert_eq!([2 * MIB + 1, 2 * MIB, 0].map(|it| upkeep.has_shrunk(it)), [false, true, false]);
+    }
+
+    #[test]
+    fn a_keyspace_is_worth_a_rewrite_when_it_is_large_and_half_dead() {
+        for (value_bytes, deleted, is_worth_it) in
+            [(512 << 10, 4, false), (512 << 10, 6, true), (1 << 10, 10, false)]
+        {
+            let (_folder, engine) = filled(10, value_bytes, u32::MAX);
+            delete(&engine, 0..deleted);
+            let state = engine.spaces.all().next().unwrap();
+            assert_eq!((is_half_dead(state).unwrap(), has_dead_blobs(state)), (is_worth_it, false));
+            engine.flush_early();
+            assert_eq!(in_memory(state) == 0, value_bytes > 1 << 10);
+        }
+    }
 }

@@ -158,12 +158,10 @@ fn payload(group: i32, index: u64, term: u64) -> Vec<u8> {
     vec![(group as u64 * 31 + index * 7 + term) as u8; (index * 13 % 900) as usize]
 }
 
-/// Not a test by itself: the body of the child process. It prints the number of each round of which
-/// every submission is reported durable.
-#[test]
-fn child() {
-    let Ok(dir) = std::env::var(CHILD_DIR) else { return };
-    let mut store = Store::open(Path::new(&dir), EXPECTED).unwrap();
+/// The body of the child process. It prints the number of each round of which every submission is
+/// reported durable.
+fn child(dir: &Path) {
+    let mut store = Store::open(dir, EXPECTED).unwrap();
     let existing: Vec<GroupRecord> =
         store.groups.iter().map(|group| group.record.clone()).collect();
     let models = existing.iter().map(|record| Model::found(&store, record)).collect();
@@ -206,7 +204,12 @@ fn child() {
 fn spawn_child(dir: &Path) -> (Child, Lines<BufReader<ChildStdout>>) {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
-        .args(["crash::child", "--exact", "--nocapture", "--test-threads=1"])
+        .args([
+            "crash::the_lock_dies_with_its_process",
+            "--exact",
+            "--nocapture",
+            "--test-threads=1",
+        ])
         .env(CHILD_DIR, dir);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -262,6 +265,10 @@ fn verify(dir: &Path, boot: u64, models: Vec<Model>, reported: u64) -> Vec<Model
 /// dead.
 #[test]
 fn the_lock_dies_with_its_process() {
+    // Child processes enter here, so that no test exists only for them.
+    if let Some(dir) = std::env::var_os(CHILD_DIR) {
+        return child(dir.as_ref());
+    }
     let dir = tempfile::tempdir().unwrap();
     let (mut child, _lines) = spawn_child(dir.path());
     let OpenError::Format(FormatError::InUse { holder, .. }) =

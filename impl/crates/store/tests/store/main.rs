@@ -6,5 +6,7 @@ mod damage;
 mod engine;
 mod log;
 mod open;
+mod records;
+mod registry;
 mod support;
 mod thread;

@@ -8,7 +8,7 @@ use roadstead_store::{
     engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit},
     memory::MemoryEngine,
     thread::{Backlog, QUEUE_BYTES_MAX},
-    witness::{LAG_ROUNDS_MAX, Witness},
+    witness::{LAG_ROUNDS_MAX, LAG_TIME_MAX, Witness},
     witness_file::MemoryFile,
 };
 use std::{
@@ -101,6 +101,7 @@ fn setup() -> Setup {
 fn votes_wait_for_the_witness_and_its_lag_is_bounded() {
     let Setup { thread, records, done, before, .. } = setup();
     let handle = thread.handle();
+    let begun = std::time::Instant::now();
     for round in 1..=300 {
         let is_vote = round % 100 == 0;
         let write = if is_vote {
@@ -115,7 +116,10 @@ fn votes_wait_for_the_witness_and_its_lag_is_bounded() {
         assert!(!is_vote || remembered == batch, "vote in batch {batch}, witness at {remembered}");
         assert!(batch - remembered <= LAG_ROUNDS_MAX, "batch {batch}, witness at {remembered}");
     }
-    assert!(handle.stats().witness_syncs.load(Relaxed) < 30, "most rounds need none");
+    // On a slow machine the witness's timer adds some.
+    let syncs = handle.stats().witness_syncs.load(Relaxed);
+    let by_timer = begun.elapsed().div_duration_f64(LAG_TIME_MAX / 2) as u64;
+    assert!(syncs < 30 + by_timer, "most rounds need none");
     thread.stop();
 }
 
