@@ -246,4 +246,25 @@ mod tests {
         }
         assert_eq!(whole, [true, true, true, true, true, false]);
     }
+
+    #[test]
+    fn new_members_start_their_bundles_at_any_number() {
+        let signature = roadstead_spec::wire::body::Signature([[0; 32]; 2]);
+        let bundle = Bundle { by: NodeId(1), boot: 1, number: 1, count: 1, signature };
+        let mut executed = Executed::default();
+        assert_eq!(executed.to_bytes(), None);
+        assert!(executed.admits(&bundle) && !executed.admits(&bundle));
+        executed.forget_members();
+        assert!(executed.admits(&bundle));
+    }
+
+    #[test]
+    fn an_answer_is_kept_in_the_table_or_in_memory_but_not_in_both() {
+        for (bytes, is_large) in [(ANSWER_BYTES_MAX, false), (ANSWER_BYTES_MAX + 1, true)] {
+            let mut executed = Executed::default();
+            executed.keep_large(EntryId::default(), vec![0; bytes].into());
+            assert_eq!(executed.large.len(), usize::from(is_large));
+            assert_eq!(matches!(kept(&vec![0; bytes]), Kept::Digest(_)), is_large);
+        }
+    }
 }

@@ -299,3 +299,64 @@ fn a_failure_on_the_pool_leaves_nothing() {
     node.ask(0, [open(), query()]);
     assert_eq!(node.slices(2), ["Failed", "Failed", "Opened", "="]);
 }
+
+#[test]
+fn a_slow_group_answers_a_bounded_number_of_queries_and_none_without_room() {
+    let mut node = Node::new();
+    node.0.set_answer_room(0);
+    node.ask(0, (0..=QUERIES_MAX).map(|_| query()));
+    assert!(node.0.background_job().is_none());
+    assert_eq!(node.0.background_due(), Some(Duration::from_millis(1)));
+    node.ask(0, [apply(1, "a")]);
+    assert_eq!(node.slices(2), ["Applied 1"]);
+
+    node.0.set_answer_room(1);
+    node.ask(0, [apply(2, "bcd")]);
+    let returned = node.0.background_job().unwrap().run(Duration::from_secs(60));
+    assert_eq!(returned.done.len(), QUERIES_MAX + 1, "and one apply");
+}
+
+#[test]
+fn long_queries_wait_for_room_and_for_their_thread() {
+    let mut node = Node::with_fast_groups();
+    let long = || Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    node.ask(0, [long()]);
+    node.ask(1, [long()]);
+    assert_eq!((node.0.background.ready.len(), node.0.background_due()), (1, None));
+    node.0.set_answer_room(0);
+    assert_eq!(node.slices(2), ["=0"]);
+    assert_eq!(node.0.background_due(), Some(Duration::from_millis(1)));
+    assert_eq!(words(node.ask(1, [Work::Close])), ["=0", "Closed"]);
+}
+
+#[test]
+fn without_a_pool_entries_go_before_a_long_query() {
+    let mut node = Node::with_fast_groups();
+    node.0.background.machine_threads = 0;
+    let long = Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    let half = "a".repeat(600);
+    assert_eq!(words(node.ask(0, [long, apply(1, &half), apply(601, &half)])), ["Applied 600"]);
+    assert_eq!(node.slices(2), ["Applied 600", "=1200"]);
+}
+
+#[test]
+fn a_slow_group_is_closed_after_its_entries_and_after_its_queries() {
+    for (work, answer) in [(apply(1, "a"), "Applied 1"), (query(), "=")] {
+        let mut node = Node::new();
+        assert!(node.ask(0, [work, Work::Close]).is_empty());
+        assert_eq!(node.slices(1), [answer, "Closed"]);
+    }
+}
+
+#[test]
+fn slices_notice_a_gap_and_trace_what_they_apply() {
+    let mut node = Node::new();
+    node.0.buffers.traced = true;
+    let Work::Apply { first, entries, .. } = apply(1, "a") else { panic!() };
+    node.ask(0, [apply(1, "a")]);
+    let returned = node.0.background_job().unwrap().run(Duration::ZERO);
+    let [Done::Group(_, Outcome::Applied { content, .. })] = &returned.done[..] else { panic!() };
+    assert_eq!(*content, roadstead_store::entry::content(first, &entries));
+    node.ask(1, [apply(2, "a")]);
+    assert_eq!(node.slices(1), ["Failed"]);
+}

@@ -9,6 +9,8 @@ pub(crate) mod image;
 mod machine;
 mod stream;
 pub mod testing;
+#[cfg(test)]
+mod tests;
 mod threads;
 
 pub(crate) use calls::{Call, Called};

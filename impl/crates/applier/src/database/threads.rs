@@ -121,3 +121,25 @@ fn work(jobs: &Mutex<Receiver<BackgroundJob>>, report: &Report) {
         report(returned);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_that_has_ended_is_not_given_up() {
+        let pulse = Arc::new(Pulse::default());
+        let mut watchdog = Watchdog::new((Arc::clone(&pulse), LOOK), Duration::ZERO);
+        assert!(pulse.claim());
+        assert!(!watchdog.gives_up(LOOK));
+    }
+
+    #[test]
+    fn a_stop_waits_until_the_database_is_dropped() {
+        let pulse = Arc::new(Pulse::default());
+        let all = [Watchdog::new((Arc::clone(&pulse), LOOK), Duration::ZERO)];
+        std::thread::spawn(move || (0..100_000).for_each(|_| pulse.beat()));
+        Watchdog::wait_for(&all);
+        assert_eq!(all[0].pulse.beats.load(SeqCst), 100_000);
+    }
+}
