@@ -95,3 +95,68 @@ impl Drop for FlushWatch {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{assert_says, run, scripted, stepped, until};
+    use bytes::Bytes;
+    use roadstead_base::engine::{Batch, Durability, EngineError, Read, Space, Visit};
+    use std::ops::Range;
+
+    /// An empty database whose flush has waited for so many seconds.
+    #[derive(Debug)]
+    struct Stalled(u64);
+
+    impl Read for Stalled {
+        fn get(&self, _: Space, _: &[u8]) -> Result<Option<Bytes>, EngineError> {
+            Ok(None)
+        }
+
+        fn scan(&self, _: Space, _: Range<&[u8]>, _: Visit<'_>) -> Result<(), EngineError> {
+            Ok(())
+        }
+
+        fn scan_back(&self, _: Space, _: Range<&[u8]>, _: Visit<'_>) -> Result<(), EngineError> {
+            Ok(())
+        }
+    }
+
+    impl Engine for Stalled {
+        fn commit(&self, _: Batch, _: Durability) -> Result<(), EngineError> {
+            Ok(())
+        }
+
+        fn sync(&self) -> Result<(), EngineError> {
+            Ok(())
+        }
+
+        fn flush_wait(&self) -> Duration {
+            Duration::from_secs(self.0)
+        }
+
+        fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
+            Box::new(Self(0))
+        }
+    }
+
+    #[test]
+    fn a_stalled_flush_raises_an_alarm() {
+        run(async {
+            let databases =
+                |waits: [u64; 2]| waits.map(|it| Arc::new(Stalled(it)) as Arc<dyn Engine>);
+            assert!(look(NodeId(1), &databases([29, 0])).is_none());
+            let stalled = databases([31, 42]);
+            drop(FlushWatch::spawn(NodeId(1), stalled.clone()));
+            assert_eq!(Arc::strong_count(&stalled[0]), 1);
+
+            let mut node = stepped(&[]).await;
+            node.parts.flushes = FlushWatch::spawn(NodeId(1), stalled).ok();
+            let node = scripted(move |command| node.command(command));
+            until(async || !node.named_alarms().await.is_empty()).await;
+            let alarm = node.named_alarms().await.remove(0);
+            assert_eq!(alarm.seconds, 12.0);
+            assert_says(alarm.reason, "the state database has not flushed for 42 s");
+        });
+    }
+}

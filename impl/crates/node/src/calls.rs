@@ -35,3 +35,18 @@ impl Handle {
         Call(self.calls.clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_are_in_flight_until_the_last_is_dropped() {
+        let node = Handle::new(tokio::sync::mpsc::channel(1).0);
+        for call in [node.begin_call(), node.begin_call()] {
+            assert!(node.calls.are_under_way());
+            drop(call);
+        }
+        assert!(!node.calls.are_under_way());
+    }
+}

@@ -203,12 +203,12 @@ impl EventLoop {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::{id, raft, run, stepped};
 
     const LEADERLESS: i32 = 9;
 
     /// Groups 1 and 2 are routed.
     fn node(members: &[(i32, Option<Trouble>)]) -> Conditions {
-        let id = |id| GroupId::new(id).unwrap();
         let mut node = Conditions { routed: vec![id(1), id(2)], ..Conditions::default() };
         for &(group, trouble) in members {
             let leader = (group != LEADERLESS).then_some(NodeId(1));
@@ -247,5 +247,56 @@ mod tests {
         let mut node = node(&[(1, Some(Trouble::Removed))]);
         node.set(GroupId::new(1).unwrap(), None);
         assert!(node.unready().is_some_and(|why| why.contains("removed")));
+    }
+
+    #[test]
+    fn only_new_leaders_of_the_default_group_are_counted() {
+        let mut node = node(&[]);
+        let led = |leader: Option<u32>| {
+            Some(Condition { leader: leader.map(NodeId), ..Condition::default() })
+        };
+        let steps = [(1, Some(4)), (1, Some(4)), (2, Some(4)), (1, None), (1, Some(5))];
+        let elected = steps.map(|(group, leader)| node.set(id(group), led(leader)).map(|it| it.0));
+        assert_eq!(elected, [Some(4), None, Some(4), None, Some(5)]);
+        assert_eq!((node.leader_changes(), node.of_default_group()), (2, led(Some(5))));
+        node.set(id(1), None);
+        assert_eq!(node.of_default_group(), None);
+    }
+
+    #[test]
+    fn a_node_has_left_when_all_its_members_are_removed() {
+        let (handle, removed) =
+            (Handle::new(tokio::sync::mpsc::channel(1).0), Some(Trouble::Removed));
+        for (members, expected) in [
+            (&[][..], (false, false)),
+            (&[(1, removed)], (true, false)),
+            (&[(1, removed), (2, None)], (false, true)),
+        ] {
+            *handle.conditions.lock() = node(members);
+            assert_eq!((handle.has_left(), handle.is_ready()), expected);
+        }
+    }
+
+    #[test]
+    fn lagging_members_share_one_alarm() {
+        let (mut lagging, first) = (NotApplying::default(), explain(id(3), Trouble::Lag));
+        for (group, suffix) in [(3, ""), (4, " (2 groups in all)")] {
+            lagging.groups.insert(id(group), Trouble::Lag);
+            lagging.log(NodeId(1));
+            assert_eq!(lagging.alarm(NodeId(1)).unwrap().reason, format!("{first}{suffix}"));
+        }
+        lagging.groups.clear();
+        lagging.log(NodeId(1));
+        assert!(lagging.since.is_none() && lagging.alarm(NodeId(1)).is_none());
+    }
+
+    #[test]
+    fn a_later_generation_has_another_lineage() {
+        run(async {
+            let second = crate::GroupOptions { generation: 2, ..raft(2, "text", &[1]) };
+            let incarnation = second.incarnation(0).0;
+            let node = stepped(&[raft(1, "text", &[1]), second]).await;
+            assert_eq!([1, 2].map(|it| node.refounding(id(it))), [0, incarnation]);
+        });
     }
 }

@@ -501,3 +501,6 @@ fn peer_status(
     };
     PeerStatus { id: peer.node.0, addr: peer.address.clone(), state, header_version, reason }
 }
+
+#[cfg(test)]
+mod tests;

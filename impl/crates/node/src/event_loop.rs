@@ -359,7 +359,7 @@ impl EventLoop {
             || self.ending.as_ref().is_some_and(|ending| ending.deadline <= self.now() || drained())
     }
 
-    fn turn(&mut self) {
+    pub(super) fn turn(&mut self) {
         loop {
             let (now, backlog) = (self.now(), self.parts.durability.backlog());
             let Parts { port, shard, calls, .. } = &mut self.parts;
@@ -421,3 +421,6 @@ const MIN_CLOSING: Duration = Duration::from_millis(100);
 fn gather<T>(into: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
     into.extend(std::iter::from_fn(next).take(BATCH_MAX));
 }
+
+#[cfg(test)]
+mod tests;

@@ -134,4 +134,19 @@ mod tests {
         (0..500).for_each(|_| events.note(Millis(8_000), Kind::Peer, String::new()));
         assert_eq!(events.rows(NodeId(2), Millis(8_000)).len(), EVENTS_MAX);
     }
+
+    #[test]
+    fn changes_of_members_are_merged_once_per_group() {
+        let mut events = Events::default();
+        let texts = [1, 1, 2].map(|group| {
+            events.note_group(Millis(0), Kind::Members, GroupId::new(group).unwrap(), || {
+                "changed one".to_owned()
+            });
+            events.rows(NodeId(2), Millis(0)).remove(0).text
+        });
+        assert_eq!(
+            texts,
+            ["node 2 changed one", "node 2 changed one", "node 2 changed the members of 2 groups"]
+        );
+    }
 }

@@ -70,4 +70,17 @@ mod tests {
         assert_eq!(room(refused.needed - 1, 2).unwrap_err().needed, refused.needed);
         assert!(room(refused.needed, 3).is_err());
     }
+
+    #[test]
+    fn each_peer_reserves_its_connections() {
+        assert_eq!([0, 3].map(|peers| room(1024, peers)), [Ok(664), Ok(640)]);
+        assert_eq!(connections_max(16, 0), Ok(16));
+    }
+
+    #[test]
+    fn a_limit_that_cannot_be_met_is_logged() {
+        let most = connections_max(usize::MAX, 0).unwrap();
+        let warns = |asked| !crate::tests::logged(|| _ = connections_max(asked, 0)).is_empty();
+        assert_eq!([most, most + 1].map(warns), [false, true]);
+    }
 }

@@ -33,6 +33,8 @@ mod relay;
 mod set_aside;
 mod stored_users;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod threads;
 mod typed;
 mod watch;

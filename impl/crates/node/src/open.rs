@@ -439,3 +439,6 @@ pub(super) fn seed() -> u64 {
 pub(crate) fn millis(started: Instant) -> Millis {
     Millis(started.elapsed().as_millis() as u64)
 }
+
+#[cfg(test)]
+mod tests;

@@ -178,3 +178,6 @@ fn write_items(state: &dyn StateRead, out: &mut dyn Write) -> Written {
     })?;
     Ok(written?)
 }
+
+#[cfg(test)]
+mod tests;

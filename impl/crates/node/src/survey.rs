@@ -281,3 +281,37 @@ impl EventLoop {
 fn encode(value: &impl Serialize) -> Option<Bytes> {
     postcard::to_allocvec(value).ok().map(Bytes::from)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{run, stepped};
+    use roadstead_store::space::Room;
+
+    #[test]
+    fn alarms_become_events_at_the_next_poll() {
+        run(async {
+            let mut node = stepped(&[]).await;
+            node.look(Millis(1_000));
+            node.room_changed(Room::Tight);
+            for (now, newest) in
+                [(1_499, "node 1 started"), (1_500, "node 1 raised the alarm no_space")]
+            {
+                assert!(!node.serve_surveys(Millis(now)));
+                assert_eq!(node.report().events[0].text, newest);
+            }
+        });
+    }
+
+    #[test]
+    fn a_sync_is_reported_for_two_windows() {
+        run(async {
+            let mut node = stepped(&[]).await;
+            node.parts.durability.stats().synced(Duration::from_millis(50));
+            for now in [1, 29_999, 30_000, 30_001, 59_999, 60_000] {
+                node.look(Millis(now));
+                assert_eq!(node.report().sync_seconds[0] > 0.0, now < 60_000, "at {now}");
+            }
+        });
+    }
+}

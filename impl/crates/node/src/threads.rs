@@ -215,4 +215,33 @@ mod tests {
         drop((disk, background));
         assert_eq!(written.try_recv(), Ok(()));
     }
+
+    #[test]
+    fn every_log_read_is_answered_in_order() {
+        let reader = LogReader::new(Arc::new(roadstead_store::memory::MemoryEngine::new()));
+        let (done, mut answers) = tokio::sync::mpsc::unbounded_channel();
+        let key = roadstead_applier::GroupKey {
+            local: Default::default(),
+            incarnation: Default::default(),
+        };
+        let purpose = roadstead_shard::ReadFor::Apply;
+        let read = |entries_max| LogRead {
+            key,
+            purpose,
+            from: Default::default(),
+            entries_max,
+            bytes_max: 1,
+        };
+        let mut reads = LogReads::start(reader, done).unwrap();
+        let mut wanted = Vec::from_iter((0..2 * LOG_READS_MAX).map(read));
+        crate::tests::run(async {
+            for number in 0..wanted.len() {
+                assert!(reads.take(std::mem::take(&mut wanted)).is_ok());
+                let answer = answers.recv().await;
+                assert!(
+                    matches!(answer, Some(Internal::LogRead { read, .. }) if read.entries_max == number)
+                );
+            }
+        });
+    }
 }

@@ -260,4 +260,25 @@ mod tests {
         let all = Vec::from_iter(std::iter::from_fn(|| unread.pop()));
         assert_eq!(all, [state(2, Role::Follower, 9_999), state(1, Role::Stopped, 0)]);
     }
+
+    #[test]
+    fn a_watch_wakes_only_for_a_higher_applied_index() {
+        let (sender, mut watch) = watch::channel(state(1, Role::Leader, 1));
+        let (mut listeners, group) = (Listeners::default(), GroupId::new(1).unwrap());
+        listeners.watches.insert(group, sender);
+        for (index, wakes) in [(2, true), (2, false), (1, false)] {
+            listeners.applied(group, Index(index));
+            assert_eq!(watch.has_changed().unwrap(), wakes);
+            assert_eq!(watch.borrow_and_update().applied, Index(2));
+        }
+    }
+
+    #[test]
+    fn dropped_listeners_are_forgotten() {
+        crate::tests::run(async {
+            let mut node = crate::tests::stepped(&[]).await;
+            (0..3).for_each(|_| drop(node.events()));
+            assert_eq!(node.listeners.events.len(), 1);
+        });
+    }
 }

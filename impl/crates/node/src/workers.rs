@@ -203,3 +203,62 @@ fn turn(
     }
     Ok(done)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roadstead_applier::GroupKey;
+    use roadstead_spec::{Incarnation, Index};
+    use roadstead_store::{Local, memory::MemoryEngine};
+
+    const KEY: GroupKey = GroupKey { local: Local(1), incarnation: Incarnation(1) };
+
+    fn applies(count: usize, answers_from: Option<Index>) -> Vec<Job> {
+        let apply =
+            |_| Job::Group(KEY, Work::Apply { first: Index(1), entries: vec![], answers_from });
+        (0..count).map(apply).collect()
+    }
+
+    #[test]
+    fn few_jobs_that_nobody_awaits_are_held_briefly() {
+        let (internal, _done) = mpsc::unbounded_channel();
+        let applier = Applier::new(Arc::new(MemoryEngine::new()));
+        let mut applying = Applying::on_threads(applier, 0, &internal).unwrap();
+        // No time has elapsed since a moment in the future.
+        let (fresh, old) = (Instant::now() + Duration::from_secs(3600), Instant::now() - HOLD);
+        for (mut jobs, since, is_held) in [
+            (applies(HOLD_JOBS_MAX - 1, None), fresh, true),
+            (applies(HOLD_JOBS_MAX, None), fresh, false),
+            (applies(1, Some(Index(1))), fresh, false),
+            (applies(1, None), old, false),
+        ] {
+            if let Applying::Threads { held_since, .. } = &mut applying {
+                *held_since = Some(since);
+            }
+            assert!(applying.take(&mut jobs).is_ok());
+            assert_eq!(
+                (!jobs.is_empty(), applying.due()),
+                (is_held, is_held.then_some(since + HOLD))
+            );
+        }
+    }
+
+    #[test]
+    fn an_inline_applier_does_background_work_without_jobs() {
+        crate::tests::run(async {
+            let before = Instant::now();
+            let mut applying = Applying::inline(Applier::new(Arc::new(MemoryEngine::new())));
+            assert!(
+                applying
+                    .take(&mut vec![Job::Group(KEY, Work::Destroy)])
+                    .is_ok_and(|it| it.is_empty())
+            );
+            assert!(applying.due() > Some(before));
+            crate::tests::until(async || {
+                applying.take(&mut Vec::new()).is_ok_and(|it| it.len() == 1)
+            })
+            .await;
+            assert_eq!(applying.due(), None);
+        });
+    }
+}

@@ -188,3 +188,6 @@ fn remove<'a>(files: impl IntoIterator<Item = &'a PathBuf>, made: &Path) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

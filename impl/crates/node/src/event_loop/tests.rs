@@ -1,0 +1,87 @@
+use super::*;
+use crate::tests::{assert_says, options, raft, run, stepped, try_open};
+use roadstead_base::frame::{ConnId, Frame};
+use roadstead_spec::wire::{Header, LegacyRequest, MessageType};
+
+fn event(bytes: usize) -> PortEvent {
+    let header = Header::LegacyRequest(LegacyRequest {
+        message_type: MessageType::AppendEntries,
+        src: 2,
+        dst: 1,
+        term: 1,
+        last_log_term: 0,
+        last_log_index: 0,
+        commit_index: 0,
+        flags: 0,
+    });
+    let frames = vec![Frame { header, body: vec![0; bytes].into() }];
+    PortEvent::ClientFrames { conn: ConnId(1), frames }
+}
+
+#[test]
+fn a_turn_takes_a_bounded_share_of_each_inbox() {
+    run(async {
+        let filled = |count, bytes| {
+            let (sender, inbox) = mpsc::channel(count);
+            (0..count).for_each(|_| sender.try_send(event(bytes)).unwrap());
+            inbox
+        };
+        let quarter = TURN_BULK_BYTES_MAX / 4;
+        let mut inboxes = PortInboxes {
+            control: filled(BATCH_MAX + 1, 1),
+            clients: filled(BATCH_MAX + 2, 1),
+            bulk: filled(8, quarter),
+        };
+        stepped(&[]).await.gather_port(&mut inboxes, &mut vec![event(quarter)]);
+        assert_eq!([inboxes.control.len(), inboxes.clients.len(), inboxes.bulk.len()], [1, 2, 5]);
+    });
+}
+
+#[test]
+fn a_failed_node_reports_the_first_cause_that_a_thread_names() {
+    run(async {
+        let mut node = stepped(&[]).await;
+        node.fatal = Some("a thread is gone".to_owned());
+        for cause in ["first", "second"] {
+            node.parts.internal.send(Internal::Fatal(cause.to_owned())).unwrap();
+        }
+        assert_says(node.run().await.unwrap_err(), "first");
+
+        let mut node = stepped(&[]).await;
+        node.take_internal(Internal::Durable(Err("first".to_owned())));
+        node.take_internal(Internal::Fatal("second".to_owned()));
+        assert_says(
+            node.wait_until_open(&mut mpsc::unbounded_channel().1).await.unwrap_err(),
+            "first",
+        );
+    });
+}
+
+#[test]
+fn a_shutdown_ends_at_its_deadline() {
+    run(async {
+        let mut node = stepped(&[]).await;
+        node.turn();
+        assert!(node.next_deadline() > Millis(0));
+        node.parts.started -= Duration::from_secs(1);
+        for (deadline, is_over) in [(Millis::NEVER, false), (Millis(1_000), true)] {
+            node.ending = Some(Ending { deadline, replies: Vec::new() });
+            assert_eq!(node.is_over(), is_over);
+        }
+    });
+}
+
+#[test]
+fn a_traced_node_appends_its_records() {
+    run(async {
+        let dir = tempfile::tempdir().unwrap();
+        let options =
+            NodeOptions { trace: Some(dir.path().to_owned()), ..options(&[raft(1, "text", &[1])]) };
+        let (mut node, _) = try_open(options, None).await.unwrap();
+        let file = std::fs::read_dir(dir.path()).unwrap().next().unwrap().unwrap().path();
+        let before = file.metadata().unwrap().len();
+        node.turn();
+        node.end().await.unwrap();
+        assert!(file.metadata().unwrap().len() > before);
+    });
+}

@@ -1,0 +1,43 @@
+use super::*;
+use crate::tests::{DEADLINE, assert_says, id, member, on_disk, raft, run, start, try_open};
+use tokio::sync::mpsc;
+
+#[test]
+fn the_file_holds_the_data_of_the_group() {
+    run(async {
+        let dir = tempfile::tempdir().unwrap();
+        let options = || on_disk(dir.path(), &[raft(5, "text", &[1]), raft(6, KV, &[1])]);
+        let node = start(options()).await;
+        member(&node, 5).write("ab").await.answer().unwrap();
+        member(&node, 6)
+            .write(Request::Put(kv::PutRequest::new("key", "precious")).encode())
+            .await
+            .answer()
+            .unwrap();
+        node.shutdown(DEADLINE).await;
+
+        let (mut node, _) = try_open(options(), None).await.unwrap();
+        let (sender, mut done) = mpsc::unbounded_channel();
+        node.parts.internal = sender;
+        for group in [id(5), id(6)] {
+            node.set_aside(node.parts.shard.log_extent(group).unwrap().0, group);
+            assert!(node.waiting.set_aside.is_empty());
+            assert!(matches!(done.recv().await, Some(Internal::SetAside { written: Ok(_), .. })));
+        }
+        let read = |name| fs::read(dir.path().join("set-aside").join(name)).unwrap();
+        assert_eq!(read("group-5.1.state"), b"roadstead state 1\n\x04\0\0\0text\x02\0\0\0ab");
+        assert_says(read("group-6.2.backup").escape_ascii(), "precious");
+    });
+}
+
+#[test]
+fn a_file_does_not_use_the_reserve() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Disk::of(dir.path()).unwrap();
+    for (reserve, fits) in [(disk.total, false), (disk.free / 100, true), (0, true)] {
+        let written =
+            write_file(&dir.path().join("file"), reserve, |out| Ok(out.write_all(&[0; 999])?));
+        assert_eq!(written.is_ok(), fits);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), usize::from(fits));
+    }
+}

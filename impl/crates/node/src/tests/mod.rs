@@ -1,0 +1,146 @@
+//! Fixtures: nodes that run, event loops that a test steps, and handles with scripted responses.
+
+mod cluster;
+mod groups;
+mod logs;
+mod machines;
+mod peers;
+mod retries;
+mod single;
+
+pub(crate) use logs::logged;
+pub(crate) use machines::{Journal, Text};
+pub(crate) use peers::reserved;
+
+use crate::{
+    Data, Group, GroupOptions, Handle, NodeOptions, Resources, Services, StartError,
+    event_loop::EventLoop, handle::Command, nuraft::NuRaft,
+};
+use bytes::Bytes;
+use roadstead_applier::database::DatabaseMachine;
+use roadstead_base::{
+    keys::{Keyring, SecretKey},
+    response::Response,
+};
+use roadstead_config::Protocol;
+use roadstead_spec::{GroupId, Index, NodeId, Term};
+use std::{
+    num::NonZero,
+    path::Path,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+use tokio::{
+    runtime::Builder,
+    sync::mpsc,
+    task::{LocalSet, spawn_local},
+    time::{sleep, timeout},
+};
+
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
+static UNREACHABLE: LazyLock<(tokio::net::TcpSocket, String)> = LazyLock::new(reserved);
+
+pub(crate) fn run(test: impl Future<Output = ()>) {
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let test = Box::pin(test);
+    LocalSet::new().block_on(&runtime, async { timeout(2 * DEADLINE, test).await }).unwrap();
+}
+
+/// [`run`] has the deadline.
+pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    while !holds().await {
+        sleep(Duration::from_millis(2)).await;
+    }
+}
+
+pub(crate) async fn is_pending(future: impl Future) -> bool {
+    timeout(Duration::ZERO, future).await.is_err()
+}
+
+#[track_caller]
+pub(crate) fn assert_says(text: impl ToString, part: &str) {
+    let text = text.to_string();
+    assert!(text.contains(part), "{text:?} lacks {part:?}");
+}
+
+pub(crate) fn id(group: i32) -> GroupId {
+    GroupId::new(group).unwrap()
+}
+
+pub(crate) fn raft(group: i32, service: &str, members: &[u32]) -> GroupOptions {
+    GroupOptions::raft(id(group), service, &Vec::from_iter(members.iter().copied().map(NodeId)))
+}
+
+pub(crate) fn pbft(group: i32) -> GroupOptions {
+    GroupOptions { protocol: Protocol::Pbft, ..raft(group, "text", &[1, 2, 3, 4]) }
+}
+
+pub(crate) fn keys(own: u32) -> Arc<Keyring> {
+    let key = |node| SecretKey::from_bytes([node as u8; 32]);
+    Arc::new(Keyring::new(0, key(own), (1..=5).map(|it| (NodeId(it), key(it).public())).collect()))
+}
+
+/// Node 1, in memory. The other members of its groups are unreachable peers.
+pub(crate) fn options(groups: &[GroupOptions]) -> NodeOptions {
+    let mut options = NodeOptions::in_memory(NodeId(1), ANY_PORT.parse().unwrap());
+    let others = groups.iter().flat_map(|it| &it.members).filter(|it| it.0 != 1);
+    options.peers = others.map(|it| (*it, UNREACHABLE.1.clone())).collect();
+    options.groups = groups.to_vec();
+    options.keys = groups.iter().any(|it| it.protocol == Protocol::Pbft).then(|| keys(1));
+    options.services = Services::default()
+        .with("text", || Box::new(Text))
+        .with("journal", || Box::new(DatabaseMachine::new(Journal::new(true))));
+    options.timers.heartbeat = Duration::from_millis(10);
+    options.timers.election_timeout = Duration::from_millis(100);
+    options.timers.removed_keep = Duration::from_millis(100);
+    options.timers.reconnect_min = Duration::from_millis(5);
+    options
+}
+
+pub(crate) fn on_disk(dir: &Path, groups: &[GroupOptions]) -> NodeOptions {
+    NodeOptions { data: Data::Folder(dir.to_owned()), reserve_bytes: Some(4096), ..options(groups) }
+}
+
+pub(crate) async fn try_open(
+    options: NodeOptions,
+    nuraft: Option<NuRaft>,
+) -> Result<(EventLoop, Handle), StartError> {
+    let resources = Resources {
+        threads: 2,
+        copy_bytes_per_second: NonZero::new(1 << 30).unwrap(),
+        zone: Some("west".to_owned()),
+        priorities: Default::default(),
+    };
+    Box::pin(crate::open(options, &Default::default(), resources, nuraft, |_, _| None)).await
+}
+
+/// A node that does only what the test calls.
+pub(crate) async fn stepped(groups: &[GroupOptions]) -> EventLoop {
+    try_open(options(groups), None).await.unwrap().0
+}
+
+pub(crate) async fn start(options: NodeOptions) -> Handle {
+    let (node, handle) = try_open(options, None).await.unwrap();
+    spawn_local(node.run());
+    handle
+}
+
+pub(crate) fn member(node: &Handle, group: i32) -> Group {
+    Group::of(node.clone(), id(group), DEADLINE)
+}
+
+/// A handle whose commands go to `respond`.
+pub(crate) fn scripted(mut respond: impl FnMut(Command) + 'static) -> Handle {
+    let (sender, mut commands) = mpsc::channel(16);
+    spawn_local(async move {
+        while let Some(command) = commands.recv().await {
+            respond(command);
+        }
+    });
+    Handle::new(sender)
+}
+
+pub(crate) fn committed(answer: impl Into<Bytes>) -> Response {
+    Response::Committed { index: Index(9), term: Term(1), answer: answer.into() }
+}

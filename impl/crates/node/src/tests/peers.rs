@@ -1,0 +1,159 @@
+//! What the event loop makes of the port's events.
+
+use super::{groups::is_recovering, *};
+use roadstead_base::{close::CloseReason, frame::ConnId};
+use roadstead_net::port::{PeerIdentity, PortEvent, Via};
+use roadstead_shard::{Input, Millis};
+use roadstead_spec::wire::{Lane, Start, StoreId, Version, body::Address, negotiation::Loss};
+use tokio::net::TcpSocket;
+
+const PEER: NodeId = NodeId(2);
+const CONN: ConnId = ConnId(7);
+
+/// Without a store id the peer speaks the legacy header.
+fn up(lane: Lane, via: Via, store: Option<u128>) -> PortEvent {
+    let start = Start { boot: 1, number: 1 };
+    let identity = store.map(|it| PeerIdentity {
+        store: StoreId(it),
+        store_is_new: false,
+        start,
+        features: 0,
+    });
+    let version = if store.is_some() { Version::Extended } else { Version::Legacy };
+    PortEvent::PeerUp { peer: PEER, lane, via, conn: CONN, identity, version }
+}
+
+fn frames() -> PortEvent {
+    let (lane, via, version) = (Lane::Control, Via::Dialled, Version::Extended);
+    PortEvent::PeerFrames { peer: PEER, lane, via, conn: CONN, version, frames: Vec::new() }
+}
+
+fn inputs(node: &mut EventLoop, event: PortEvent) -> Vec<Input> {
+    node.take_port(event);
+    std::mem::take(&mut node.inbox)
+}
+
+#[test]
+fn frames_count_only_while_the_peer_has_the_stored_directory() {
+    run(async {
+        let node = &mut stepped(&[]).await;
+        let first = inputs(node, up(Lane::Control, Via::Dialled, Some(5)));
+        assert!(matches!(&first[..], [Input::Linked(it), Input::Introduced { .. }] if it.dialled));
+        assert!(inputs(node, frames()).is_empty());
+        node.turn();
+        assert!(node.introductions.is_up(PEER));
+        assert!(matches!(inputs(node, frames())[..], [Input::PeerFrames { .. }]));
+        assert_eq!(
+            node.parts.surveyed.events.rows(NodeId(1), Millis(0))[0].text,
+            "node 1 connected to node 2"
+        );
+
+        assert_eq!(inputs(node, up(Lane::Control, Via::Dialled, Some(6))).len(), 1);
+        assert!(inputs(node, frames()).is_empty());
+        assert_eq!(inputs(node, up(Lane::Bulk, Via::Dialled, Some(5))).len(), 1);
+        assert_eq!(inputs(node, up(Lane::Control, Via::Accepted(CONN), Some(5))).len(), 2);
+        assert_eq!(inputs(node, frames()).len(), 1);
+        assert!(matches!(
+            inputs(node, up(Lane::Control, Via::Dialled, None))[..],
+            [_, Input::LegacyUp { .. }]
+        ));
+        let (lane, via, version, reason) =
+            (Lane::Control, Via::Dialled, Version::Extended, CloseReason::Ended);
+        let down = PortEvent::PeerDown { peer: PEER, lane, via, conn: CONN, version, reason };
+        assert!(matches!(inputs(node, down)[..], [Input::PeerDown(PEER)]));
+    });
+}
+
+#[test]
+fn one_peer_fences_raft_groups_and_two_members_fence_pbft_groups() {
+    run(async {
+        let mut node = stepped(&[raft(1, "text", &[1, 2]), pbft(2)]).await;
+        for peer in [2, 5] {
+            node.outdated(NodeId(peer), Loss::OlderCopy { met: 9 }, 1, true);
+            node.turn();
+            assert_eq!([1, 2].map(|it| is_recovering(&node, it)), [true, false]);
+        }
+        node.signers_changed(id(2), [1, 2, 3, 5].map(NodeId).into());
+        node.turn();
+        assert!(node.parts.registry.boots().forgot && is_recovering(&node, 2));
+    });
+}
+
+/// An address that refuses connections while the socket lives.
+pub(crate) fn reserved() -> (TcpSocket, String) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(ANY_PORT.parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
+}
+
+/// Whether the node dials `peer` at this address afterwards.
+fn learns(node: &mut EventLoop, peer: u32, at: &str, version: u64, is_proven: bool) -> bool {
+    node.found(NodeId(peer), Address { version, host_port: Some(at.to_owned()) }, is_proven);
+    node.parts.options.peers.get(&NodeId(peer)).is_some_and(|it| it == at)
+}
+
+#[test]
+fn only_a_node_that_lost_data_learns_addresses_from_callers() {
+    run(async {
+        let ((_first, first), (_second, second)) = (reserved(), reserved());
+        let node = &mut stepped(&[raft(1, "text", &[1, 2])]).await;
+        assert!(!learns(node, 3, &first, 0, true));
+        node.lost(id(1), PEER);
+        assert!(!learns(node, 3, "not an address", 0, true));
+        assert!(learns(node, 3, &first, 0, false) && learns(node, 3, &second, 0, false));
+        assert!(node.parts.registry.addresses().is_empty());
+        assert!(!learns(node, 2, &first, 0, true), "the configuration wins");
+        assert!(learns(node, 2, &first, 1, true), "but not over an address set at run time");
+        assert!(learns(node, 3, &first, 1, true) && !learns(node, 3, &second, 0, true));
+        assert_eq!((10..300).filter(|peer| learns(node, *peer, &first, 0, true)).count(), 255);
+    });
+}
+
+#[test]
+fn a_caller_needs_a_certificate_beside_pbft_or_unreplicated_data() {
+    run(async {
+        let (_socket, address) = reserved();
+        let alone = || raft(1, "text", &[1]);
+        for (groups, is_believed) in [
+            (vec![], true),
+            (vec![alone()], false),
+            (vec![alone(), raft(2, "text", &[1, 2])], true),
+            (vec![pbft(2)], false),
+        ] {
+            let node = &mut stepped(&groups).await;
+            until(async || {
+                node.turn();
+                node.parts.shard.status(id(1)).is_none_or(|it| it.last > 0)
+            })
+            .await;
+            node.lost(id(1), PEER);
+            assert_eq!(learns(node, 9, &address, 0, false), is_believed, "{groups:?}");
+            assert!(learns(node, 9, &address, 0, true));
+        }
+    });
+}
+
+#[test]
+fn callers_without_a_certificate_are_remembered_up_to_the_limit() {
+    run(async {
+        let (_socket, address) = reserved();
+        let node = &mut stepped(&[pbft(1)]).await;
+        node.lost(id(1), PEER);
+        assert!((2..300).all(|peer| !learns(node, peer, &address, 0, false)));
+        assert_eq!(
+            [2, 261, 260].map(|peer| learns(node, peer, &address, 0, true)),
+            [false, false, true]
+        );
+    });
+}
+
+#[test]
+fn the_advice_to_replace_a_directory_is_logged_once() {
+    run(async {
+        let (mut node, loss) =
+            (stepped(&[]).await, Loss::OtherFolder { remembered: Some(StoreId(5)) });
+        assert_says(logged(|| node.outdated(PEER, loss, 1, false)), "--replaces");
+        assert_eq!(logged(|| node.outdated(PEER, loss, 1, false)), "");
+    });
+}
