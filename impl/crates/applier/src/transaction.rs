@@ -455,4 +455,13 @@ mod tests {
         assert_eq!(scan(&view, b"", &beyond, 9).len(), 1, "the longest key lies before the bound");
         assert_eq!(scan(&view, &beyond, b"", 9), vec![(b"z".to_vec(), vec![])]);
     }
+
+    #[test]
+    fn keys_fill_one_arena_before_the_next_is_allocated() {
+        let mut overlay = Overlay::default();
+        for left in [ARENA_BYTES / 2, 0, ARENA_BYTES / 2] {
+            overlay.full_key(b"ab", &[0; ARENA_BYTES / 2 - 2]);
+            assert_eq!(overlay.arena.capacity(), left);
+        }
+    }
 }

@@ -498,4 +498,19 @@ mod tests {
         let causes = [needed - 1, needed].map(|free| Cause::of(&fjall::Error::Poisoned, || free));
         assert!(matches!(causes, [Some(Cause::Full), Some(Cause::Poisoned)]));
     }
+
+    #[test]
+    fn a_backward_scan_starts_before_the_end_of_its_range() {
+        let (dir, mut batch, mut seen) =
+            (tempfile::tempdir().unwrap(), Batch::default(), Vec::new());
+        let engine = FjallEngine::open(dir.path(), Kind::State).unwrap();
+        ["a", "b", "c"].into_iter().for_each(|key| batch.put(Space::State, key, key));
+        engine.commit(batch, Durability::Buffered).unwrap();
+        let mut visit = |_: &[u8], value: Bytes| {
+            seen.push(value);
+            std::ops::ControlFlow::Continue(())
+        };
+        engine.scan_back(Space::State, b"a"..b"c", &mut visit).unwrap();
+        assert_eq!(seen, ["b", "a"]);
+    }
 }

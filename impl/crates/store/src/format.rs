@@ -318,4 +318,13 @@ mod tests {
         assert!(matches!(read_identity(&identity_path(dir.path())), Err(FormatError::Io { .. })));
         assert!(sync_folder(&dir.path().join("missing")).is_err());
     }
+
+    #[test]
+    fn a_lock_is_refused_until_it_is_dropped() {
+        let dir = tempfile::tempdir().unwrap();
+        let held = FolderLock::take(dir.path()).unwrap();
+        assert!(matches!(FolderLock::take(dir.path()), Err(FormatError::InUse { .. })));
+        drop(held);
+        FolderLock::take(dir.path()).unwrap();
+    }
 }

@@ -254,4 +254,15 @@ mod tests {
         assert!(witness.write(mark(1)).is_err());
         assert_eq!(Witness::open(Box::new(file.crash(true)), 9).unwrap().newest(), Mark::default());
     }
+
+    #[test]
+    fn slots_are_written_in_turn() {
+        let mut file = MemoryFile::default();
+        let mut witness = Witness::create(Box::new(file.clone()), 9).unwrap();
+        for batch in 1..=3 {
+            witness.write(mark(batch)).unwrap();
+        }
+        file.write_at(SLOT_BYTES as u64, b"torn").unwrap();
+        assert_eq!(Witness::open(Box::new(file), 9).unwrap().newest(), mark(2));
+    }
 }

@@ -140,7 +140,7 @@ fn the_crash_check_visits_every_step_and_finds_each_flaw() {
         (Flaw::SavesBeforeCommit, "step 3: the answer to command 0"),
         (Flaw::QueryShowsPath, "the answer to the query"),
         (Flaw::SnapshotShowsPath, "its snapshot differs"),
-        (Flaw::SyncFails, "no sync"),
+        (Flaw::SyncFails, "stopped while it had to sync"),
     ] {
         let error = check(Some(flaw), "abc").unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
