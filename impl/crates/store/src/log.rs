@@ -441,4 +441,17 @@ mod tests {
             assert_eq!((removed[log].delete_some(&mut batch), batch.changes.len()), expected);
         }
     }
+
+    #[test]
+    fn a_truncation_rewrites_the_item_that_it_splits() {
+        let (mut log, engine) = (after_5(), crate::memory::MemoryEngine::new());
+        log.append(Index(6), entries(&[2; 5])).unwrap();
+        for (from, left) in [(11, 5), (9, 3)] {
+            let mut batch = Batch::default();
+            log.truncate(Index(from)).unwrap();
+            log.flush(&engine, &mut batch).unwrap();
+            engine.commit(batch, roadstead_base::engine::Durability::Synced).unwrap();
+            assert_eq!(read_item(&engine, Local(1), Index(6)).unwrap().len(), left);
+        }
+    }
 }

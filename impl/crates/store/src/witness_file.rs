@@ -124,3 +124,14 @@ impl WitnessFile for MemoryFile {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sync_reaches_the_system() {
+        let pipe = std::os::fd::OwnedFd::from(io::pipe().unwrap().1);
+        assert!(DiskFile(pipe.into()).sync().is_err(), "a pipe cannot be synced");
+    }
+}

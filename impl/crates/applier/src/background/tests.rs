@@ -360,3 +360,20 @@ fn slices_notice_a_gap_and_trace_what_they_apply() {
     node.ask(1, [apply(2, "a")]);
     assert_eq!(node.slices(1), ["Failed"]);
 }
+
+#[test]
+fn a_change_of_pbft_members_resets_the_numbers_of_bundles() {
+    use roadstead_spec::{
+        pbft::epoch::{Seat, Stage},
+        wire::body::{Ballot, Resolution},
+    };
+    let seats = Vec::from_iter((1..=4).map(|it| Seat { node: NodeId(it), key: [it as u8; 32] }));
+    let ballot = Ballot { stage: Stage::Release, next: seats.try_into().unwrap() };
+    let change = Bytes::from(Resolution { ballot, votes: Vec::new() }.to_payload());
+    for (payload, again) in [(Bytes::new(), "Applied 0"), (change, "Applied 2")] {
+        let entries = vec![Entry { term: Term(1), kind: EntryKind::Config, payload }];
+        let config = Work::Apply { first: Index(4), entries, answers_from: None };
+        let done = Node::with_fast_groups().ask(0, [apply(1, "[ab"), config, apply(5, "[ab")]);
+        assert_eq!(words(done), ["Applied 2", "Applied 0", again]);
+    }
+}

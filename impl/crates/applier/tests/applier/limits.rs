@@ -95,3 +95,26 @@ fn diagnostics_name_their_subject() {
         [Work::Install { epoch: StateEpoch(3) }, Work::StageAbort { transfer: transfer(10) }];
     assert_eq!(format!("{work:?}"), "[Install(epoch 3), StageAbort(a of node 1)]");
 }
+
+#[test]
+fn closing_one_group_leaves_the_entries_of_another_queued() {
+    let mut node = Node::with_groups(&[1, 2]);
+    let jobs = [(1, apply(1, &["add a"])), (2, apply(1, &["add a"])), (1, Work::Close)];
+    let done = node.turn(jobs.map(|(local, work)| Job::Group(group(local), work)).into());
+    assert!(
+        matches!(done[..], [_, _, Done::Group(key, Outcome::Applied { .. })] if key == group(2))
+    );
+}
+
+#[test]
+fn an_earlier_sync_completes_no_later_checkpoint() {
+    let mut applier = Node::with_groups(&[]).applier;
+    let sync = |applier: &mut Applier| {
+        applier.turn(Duration::ZERO, &mut vec![Job::Checkpoint]).unwrap();
+        applier.sync_wanted().unwrap().sync().unwrap()
+    };
+    let first = sync(&mut applier);
+    assert_eq!(applier.synced(&first).len(), 1);
+    let second = sync(&mut applier);
+    assert_eq!([first, second].map(|it| applier.synced(&it).len()), [0, 1]);
+}

@@ -114,3 +114,38 @@ impl Group {
         self.handle.lead(self.id, to).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{id, member, raft, run, scripted, stepped, until};
+
+    #[test]
+    fn leadership_needs_a_quorum_and_lasts_for_one_term() {
+        run(async {
+            let mut node = stepped(&[raft(1, "text", &[1])]).await;
+            let watch = node.watch(id(1)).unwrap();
+            until(async || {
+                node.turn();
+                watch.get().role == Role::Leader
+            })
+            .await;
+            let (state, term) = (watch.get(), watch.get().term);
+            assert!(!leads_in(&state, Term(term.0 + 1)));
+            assert!(!leads_in(&MemberState { role: Role::Follower, ..state }, term));
+
+            let (sender, responses) = std::sync::mpsc::channel();
+            let confirmed = Response::Answered { applied: Index(0), term, answer: "".into() };
+            let mut script =
+                [Response::Rejected(Rejection::DeadlineExceeded), confirmed].into_iter();
+            let handle = scripted(move |command| match command {
+                Command::Request { reply, .. } => {
+                    sender.send(reply.send(script.next().unwrap())).unwrap()
+                }
+                other => node.command(other),
+            });
+            assert_eq!(member(&handle, 1).leadership().await.unwrap().token(), term.0);
+            assert_eq!(responses.try_iter().count(), 2);
+        });
+    }
+}

@@ -157,3 +157,30 @@ fn the_advice_to_replace_a_directory_is_logged_once() {
         assert_eq!(logged(|| node.outdated(PEER, loss, 1, false)), "");
     });
 }
+
+#[test]
+fn a_peer_connects_only_with_the_directory_that_a_leader_named() {
+    run(async {
+        for is_other in [false, true] {
+            let (mut node, mut options) =
+                (stepped(&[]).await, NodeOptions { node: PEER, ..options(&[]) });
+            if is_other {
+                node.learn_stores(&[(PEER, StoreId(5))]);
+            }
+            options.peers.insert(NodeId(1), node.local_addr().to_string());
+            let (peer, _handle) = try_open(options, None).await.unwrap();
+            let host_port = Some(peer.local_addr().to_string());
+            node.learn_addresses(vec![(PEER, Address { version: 1, host_port })]);
+            let is_refused = || {
+                [&node, &peer].iter().any(|it| {
+                    it.port_status()
+                        .peers
+                        .iter()
+                        .any(|it| matches!(it.state, roadstead_net::port::LinkState::Refused))
+                })
+            };
+            until(async || node.can_know_that_a_group_is_new() || (is_other && is_refused())).await;
+            assert_eq!(node.can_know_that_a_group_is_new(), !is_other);
+        }
+    });
+}
