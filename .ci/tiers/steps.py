@@ -84,15 +84,25 @@ NEMESES = [
 RANDOM_REQUESTS = "a_hundred_thousand_random_requests"
 # Each keeps two cores busy for minutes, and has deadlines, so no other test runs meanwhile.
 HEAVY_TESTS = ("many_keys_give_memory", "a_thousand_groups_go")
-TOOL_TESTS, SIM_TESTS, FAULT_TESTS = ignored("needs"), ignored("step sim-tests"), ignored("step fault-tests")
+TOOL_TESTS, SLOW_TESTS = ignored("needs"), ignored("step slow-tests")
+SIM_TESTS, FAULT_TESTS, PBFT_TESTS = ignored("step sim-tests"), ignored("step fault-tests"), "on_pbft::"
 # Every ignored test that no other step runs.
-LONG_TESTS = " --skip ".join(["--ignored", RANDOM_REQUESTS, *HEAVY_TESTS, *TOOL_TESTS, *SIM_TESTS, *FAULT_TESTS])
+LONG_TESTS = " --skip ".join(
+    ["", RANDOM_REQUESTS, PBFT_TESTS, *HEAVY_TESTS, *TOOL_TESTS, *SLOW_TESTS, *SIM_TESTS, *FAULT_TESTS]
+)
 CARGO_TEST = "cargo test --workspace --tests --no-fail-fast --"
 
 
-def ignored_tests(name: str, about: str, tests: list[str]) -> Step:
-    run = f"{CARGO_TEST} --ignored --test-threads 2"
-    return Step(name, about, f"{run} {' '.join(tests)}", 15, BUILT, pieces=lambda: [f"{run} {it}" for it in tests])
+def ignored_tests(name: str, about: str, selection: str) -> Step:
+    listing = f"{CARGO_TEST} --ignored {selection} --list --format terse 2>/dev/null | sed -n 's/: test$//p'"
+    pieces = each(f"{CARGO_TEST} --ignored --exact {{}}", listing)
+    return Step(name, about, f"{CARGO_TEST} --ignored --test-threads 2 {selection}", 35, BUILT, pieces=pieces)
+
+
+def tests_on_raft(name: str, about: str, tests: list[str]) -> Step:
+    return Step(
+        name, about, f"{CARGO_TEST} --ignored --test-threads 4 --skip {PBFT_TESTS} {' '.join(tests)}", 15, BUILT
+    )
 
 
 def simulation_pieces() -> list[str]:
@@ -198,13 +208,8 @@ ALWAYS = [
         beside=True,
     ),
     Step("tests", "the README's test command", readme_tests(), 40, BUILT),
-    Step(
-        "tool-tests",
-        "the tests that need etcd, TLC, root or another tool",
-        f"{CARGO_TEST} --ignored {' '.join(TOOL_TESTS)}",
-        15,
-        BUILT,
-    ),
+    tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS),
+    tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS),
     Step(
         "readme",
         "README and tutorial print what they show: model checker, counterexample, trace replay",
@@ -266,19 +271,12 @@ PARTS = {
             "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --document-private-items",
         ),
         light("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", BUILT),
-        ignored_tests("sim-tests", "the simulation's regressions and injected bugs", SIM_TESTS),
-        ignored_tests("fault-tests", "fault injection detects what it should; PBFT replaces all members", FAULT_TESTS),
-        Step(
-            "long-tests",
-            "floods, full disks, thousands of groups, long searches",
-            f"{CARGO_TEST} --test-threads 2 {LONG_TESTS}",
-            35,
-            BUILT,
-            pieces=each(
-                "cargo test --workspace --tests -- --ignored --exact {}",
-                f"cargo test -q --workspace --tests -- {LONG_TESTS} --list --format terse | sed -n 's/: test$//p'",
-            ),
+        ignored_tests("sim-tests", "the simulation's regressions and injected bugs", " ".join(SIM_TESTS)),
+        ignored_tests(
+            "fault-tests", "fault injection detects what it should; PBFT replaces all members", " ".join(FAULT_TESTS)
         ),
+        ignored_tests("pbft-tests", "the scenarios that other steps run on Raft", PBFT_TESTS),
+        ignored_tests("long-tests", "floods, full disks, thousands of groups, long searches", LONG_TESTS),
         Step(
             "heavy-tests",
             "300,000 keys give their space back, and 1,000 groups move",

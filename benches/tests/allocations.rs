@@ -30,6 +30,7 @@ fn allocations(mut call: impl FnMut()) -> f64 {
 /// node allocates per turn, not per entry. Method: count over many commits, of few and of many
 /// entries.
 #[test]
+#[ignore = "step slow-tests"]
 fn nothing_is_allocated_per_entry() {
     for batch in [1, 64, 4_096] {
         let mut members = Members::elected();

@@ -405,6 +405,7 @@ mod tests {
 
     /// Goal: a long history with many that nobody knows of does not take forever.
     #[test]
+    #[ignore = "step slow-tests"]
     fn long_histories_are_quick() {
         let mut history = Vec::new();
         let mut value = None;

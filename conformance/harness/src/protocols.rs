@@ -7,7 +7,8 @@ use roadstead_config::{PBFT_MEMBERS_MIN, Protocol};
 use roadstead_node::GroupOptions;
 use roadstead_spec::{GroupId, NodeId};
 
-/// Makes two tests of each function, one per protocol.
+/// Makes two tests of each function, one per protocol. That on PBFT costs about twice as much, and
+/// runs in a step of its own.
 #[macro_export]
 macro_rules! on_both_protocols {
     ($($(#[$attribute:meta])* $test:ident),* $(,)?) => {
@@ -18,8 +19,10 @@ macro_rules! on_both_protocols {
                 super::$test(roadstead::config::Protocol::Raft).await;
             })*
         }
+        #[allow(unused_attributes, reason = "a test may be ignored on both protocols")]
         mod on_pbft {
             $(#[tokio::test]
+            #[ignore = "step pbft-tests"]
             $(#[$attribute])*
             async fn $test() {
                 super::$test(roadstead::config::Protocol::Pbft).await;

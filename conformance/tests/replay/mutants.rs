@@ -38,6 +38,7 @@ fn check(tape: &Tape) -> Result<roadstead_conformance::verdict::Verdict, Unreada
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn every_damage_is_rejected_for_its_reason() {
     let tape = recorded();
     let untouched = check(&tape).unwrap();

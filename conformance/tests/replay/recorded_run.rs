@@ -13,6 +13,7 @@ const GROUPS: [i32; 2] = [1, 7];
 /// the leader is killed and a follower is away until it needs a snapshot; every start, also those
 /// after SIGKILL, must be from exactly what was durable.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_run_with_kills_and_restarts_conforms() {
     let mut cluster = Cluster::start(&GROUPS);
     cluster.write(&GROUPS, 100, 100);

@@ -222,6 +222,7 @@ fn a_command_runs_before_each_run_and_is_given_the_target() {
 /// Goal: a comparison takes turns, its ratios are those of its runs, and its results can be drawn.
 /// Method: one target twice, the second with fewer clients.
 #[test]
+#[ignore = "step slow-tests"]
 fn two_targets_take_turns_and_their_results_can_be_drawn() {
     let server = EtcdServer::start(1, 1);
     let folder = TempDir::new().unwrap();

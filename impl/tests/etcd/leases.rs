@@ -204,6 +204,7 @@ async fn renewals_of_one_stream_share_entries(protocol: Protocol) {
 /// Goal: nobody loses a lease because there was no leader. Method: the lead moves to a member by
 /// whose count much of the lease is over.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn a_new_leader_gives_leases_their_whole_time_again() {
     const TTL: i64 = 9;
     let cluster = Cluster::start().await;

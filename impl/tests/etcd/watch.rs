@@ -429,5 +429,6 @@ on_both_protocols! {
     progress_is_notified_to_synced_watches_only,
     a_large_revision_comes_in_fragments,
     a_stream_that_requires_a_leader_ends_without_one,
+    #[ignore = "step slow-tests"]
     thousands_of_watches_are_created_at_once,
 }

@@ -69,6 +69,7 @@ async fn ranges(
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn many_keys_load_range_and_survive_a_restart() {
     let keys = from_env("ROADSTEAD_KEYS").unwrap_or(KEYS);
     let mut cluster = Cluster::start(&[1], "");

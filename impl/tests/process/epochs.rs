@@ -36,6 +36,7 @@ fn new_key(cluster: &mut Cluster) {
 /// Goal: one command gives a node its vote back, whatever it has lost. Method: afterwards the group
 /// needs that vote.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_lost_disk_an_old_one_and_a_new_key_come_back_by_one_command() {
     let (mut cluster, mut load) = under_load("");
     cluster.does("group add 2 --members 1,2,3,4");
@@ -168,6 +169,7 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
     let mut cluster = Cluster::pbft(&[1], "").start_steady();
     grow(&mut cluster);

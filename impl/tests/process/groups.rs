@@ -51,6 +51,7 @@ fn stderr(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn groups_come_and_go_under_load_and_survive_kill_9() {
     let mut cluster = Cluster::start(&[1, 2], "");
     let endpoints = cluster.endpoints().join(",");

@@ -49,6 +49,7 @@ fn all_speak(cluster: &Cluster, version: u64) {
 /// Group 7 is refused by name while its members speak the legacy header, and works from the moment
 /// that they do not.
 #[test]
+#[ignore = "step slow-tests"]
 fn headers_are_switched_node_by_node_under_load() {
     let mut cluster = Cluster::new(&[0, 7], "");
     for node in &mut cluster.nodes {

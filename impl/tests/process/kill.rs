@@ -37,6 +37,7 @@ fn no_acknowledged_write_is_lost_by_kill_9_at_random_moments() {
 
 /// The same for groups of four, of which one may be away.
 #[test]
+#[ignore = "step slow-tests"]
 fn no_acknowledged_write_is_lost_by_kill_9_in_pbft_groups() {
     kill_at_random_moments(&Setting { groups: &[1, 2], header: "auto", pbft: true });
 }

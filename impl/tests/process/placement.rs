@@ -117,6 +117,7 @@ fn grow_and_shrink(groups: usize) {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_cluster_grows_to_five_nodes_and_back_under_load() {
     grow_and_shrink(20);
 }

@@ -80,6 +80,7 @@ fn a_member_that_missed_more_than_the_log_holds_gets_a_snapshot_under_load() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_transfer_survives_kill_9_of_the_receiver_and_of_the_sender() {
     let mut cluster = Cluster::start(&[1], LIMITS);
     let mut load = Load::new(&cluster, &[1], 2, Duration::from_secs(5));

@@ -102,7 +102,7 @@ fn every_service_has_a_row() {
 
 /// Makes a test of each row, per protocol.
 macro_rules! life_cycles {
-    ($($test:ident: $service:literal,)*) => {
+    ($($(#[$on_raft:meta])* $test:ident: $service:literal,)*) => {
         #[test]
         fn every_service_has_a_test() {
             assert!(service::names().eq([$($service),*]));
@@ -110,6 +110,7 @@ macro_rules! life_cycles {
 
         mod on_raft {
             $(#[test]
+            $(#[$on_raft])*
             fn $test() {
                 super::life_cycle($service, super::Protocol::Raft, super::Cluster::new);
             })*
@@ -117,7 +118,7 @@ macro_rules! life_cycles {
 
         mod on_pbft {
             $(#[test]
-            #[ignore = "long tier"]
+            #[ignore = "step pbft-tests"]
             fn $test() {
                 super::life_cycle($service, super::Protocol::Pbft, super::Cluster::pbft);
             })*
@@ -127,8 +128,11 @@ macro_rules! life_cycles {
 
 life_cycles! {
     life_cycle_of_kv: "kv",
+    #[ignore = "step slow-tests"]
     life_cycle_of_contract: "contract",
+    #[ignore = "step slow-tests"]
     life_cycle_of_utxo: "utxo",
+    #[ignore = "step slow-tests"]
     life_cycle_of_ledger: "ledger",
 }
 

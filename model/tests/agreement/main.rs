@@ -62,6 +62,7 @@ fn three_members_agree() {
 /// Goal: what replaces a conflicting entry is checked, too. Method: every transition of a
 /// configuration that is too large for the other way.
 #[test]
+#[ignore = "step slow-tests"]
 fn conflicts_are_allowed() {
     every_step_is_allowed(&CONFLICTS);
 }

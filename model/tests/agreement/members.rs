@@ -51,6 +51,7 @@ fn every_transition_is_allowed() {
 /// Goal: also with more servers and more changes. Method: random walks, which must take every
 /// action of the module.
 #[test]
+#[ignore = "step slow-tests"]
 fn walks_are_allowed() {
     let (spec, mut taken) = (spec(), BTreeSet::new());
     for scope in [MANY, GROW] {

@@ -42,6 +42,7 @@ fn the_quick_run_is_green() {
 /// default group for a removed second one, though frames of version 0 mean the first; the search
 /// was exhausted, with 422 states fewer than there are.)
 #[test]
+#[ignore = "step slow-tests"]
 fn states_with_one_fingerprint_behave_alike() {
     for configuration in Catalog::all().configurations() {
         let alike = configuration.system.alike(3_000);

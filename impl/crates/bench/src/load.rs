@@ -312,6 +312,7 @@ mod tests {
     /// begin; the one client of a closed loop sees it once in a thousand requests, and its 99th
     /// percentile does not, unless it is corrected.
     #[test]
+    #[ignore = "step slow-tests"]
     fn a_stall_of_a_second_shows_in_the_open_loop() {
         for in_flight_max in [10_000, 4] {
             let pace = Pace::Open { rate: 200.0, arrivals: Arrivals::Constant, in_flight_max };

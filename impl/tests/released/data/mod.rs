@@ -29,11 +29,13 @@ fn folders_of_0_1_open_whole() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn folders_of_0_2_open_whole() {
     opens_whole("0.2.0");
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn folders_of_0_3_open_whole() {
     opens_whole_with_a_derived_key("0.3.0");
 }

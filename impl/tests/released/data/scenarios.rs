@@ -49,6 +49,7 @@ fn a_node_that_0_3_fenced_stays_fenced_until_it_has_recovered() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_backup_of_all_services_of_0_3_is_restored_whole() {
     let mut fixture = Fixture::unpack("0.3.0-backup", 4);
     fixture.start();

@@ -36,8 +36,8 @@ const OF_THE_SYSTEM: [&str; 8] = [
 
 #[test]
 fn fields_of_json_stay() {
-    let parts: [fn() -> Lines; 8] =
-        [groups, rekey, services, one_run, comparison, dev, rare_states, nuraft];
+    let parts: [fn() -> Lines; 9] =
+        [groups, rekey, services, one_run, comparison, dev, rare_states, nuraft, trace];
     let lines: Lines = thread::scope(|scope| {
         let parts = parts.map(|part| scope.spawn(part));
         parts.into_iter().flat_map(|part| part.join().unwrap()).collect()
@@ -96,6 +96,16 @@ fn groups() -> Lines {
     cluster.node(1).kill();
     session.run_failing("status", "");
     folder(&mut session, &cluster.node(1).data());
+    session.lines
+}
+
+fn trace() -> Lines {
+    let directory = tempfile::tempdir().unwrap();
+    unpack("0.3.0-trace", directory.path(), &["./trace"]);
+    let trace = directory.path().join("trace").display().to_string();
+    let mut session = Session::new(&[]);
+    session.run("trace check", &trace);
+    session.run("trace show", &format!("{trace} --to 20"));
     session.lines
 }
 

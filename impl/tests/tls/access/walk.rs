@@ -188,16 +188,19 @@ async fn walk(demands: Option<Demands>) {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn the_table_holds_without_tls() {
     walk(None).await;
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn the_table_holds_where_tls_is_offered() {
     walk(Some(Demands::default())).await;
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn the_table_holds_with_tls() {
     walk(Some(Demands::STRICT)).await;
 }

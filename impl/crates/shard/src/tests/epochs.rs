@@ -343,7 +343,8 @@ fn survives_kills(steps: usize) {
 }
 
 #[test]
-fn a_change_survives_the_kill_of_any_node() {
+#[ignore = "step slow-tests"]
+fn a_change_survives_the_kill_of_each_node() {
     survives_kills(5);
 }
 
