@@ -14,6 +14,7 @@ use roadstead_conformance::sim::{
 use std::{collections::BTreeSet, mem::discriminant, process::Command};
 
 #[test]
+#[ignore = "step sim-tests"]
 fn the_first_seeds_hold() {
     for seed in 1..=4 {
         let report = sim::run(&Plan::new(seed), None);

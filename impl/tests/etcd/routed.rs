@@ -287,6 +287,7 @@ async fn a_token_from_a_node_without_a_member_lasts() {
 
 /// Method: group 1 has users as release 0.2 leaves them, and group 9 as a restore does.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn a_key_that_others_may_know_is_replaced_when_all_members_can_take_it() {
     let mut cluster = start(PATIENT, &[(1, &[1, 2, 3]), (9, &[1])], routes(1, &[])).await;
     for node in NODES {

@@ -421,6 +421,7 @@ async fn a_watch_follows_its_route_and_spans_no_groups(protocol: Protocol) {
 
 on_both_protocols! {
     a_watch_follows_its_route_and_spans_no_groups,
+    #[ignore = "step slow-tests"]
     watches_see_each_change_once_and_in_order,
     sessions_are_those_with_etcd,
     a_greedy_watcher_leaves_room_for_others,

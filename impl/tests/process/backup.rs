@@ -84,6 +84,7 @@ fn plan(file: &str) -> Arc<Plan> {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn a_restore_goes_on_after_its_command_and_its_leader_have_died() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
     let (file, wanted) = saved(&cluster);

@@ -119,6 +119,7 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn placement_moves_members_only_to_nodes_with_keys() {
     let (mut cluster, mut load) = under_load("");
     cluster.refuses("group members 1 remove 4", "4 to 7 members, not 3");

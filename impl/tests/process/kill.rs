@@ -44,6 +44,7 @@ fn no_acknowledged_write_is_lost_by_kill_9_in_pbft_groups() {
 
 /// The same for group 0 in NuRaft's bodies.
 #[test]
+#[ignore = "step slow-tests"]
 fn no_acknowledged_write_is_lost_by_kill_9_over_the_legacy_header() {
     kill_at_random_moments(&Setting { groups: &[0], header: "legacy", pbft: false });
 }

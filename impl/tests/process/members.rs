@@ -82,6 +82,7 @@ impl Membership for Cluster {
 
 /// In the end no founder is left, so all that is read came by snapshots and survived a restart.
 #[test]
+#[ignore = "step slow-tests"]
 fn dead_nodes_are_replaced_while_clients_write() {
     let mut cluster = Cluster::start(&[1, 2], SHORT_LOGS);
     (0..3).for_each(|_| cluster.grow(SHORT_LOGS));
@@ -103,6 +104,7 @@ fn dead_nodes_are_replaced_while_clients_write() {
 
 /// `CHANGES=200` for a long run.
 #[test]
+#[ignore = "step slow-tests"]
 fn every_goal_is_reached_whoever_is_killed() {
     let mut cluster = Cluster::start(&[1], SHORT_LOGS);
     (0..2).for_each(|_| cluster.grow(SHORT_LOGS));
@@ -496,6 +498,7 @@ fn a_sole_founder_that_lost_its_data_waits_for_those_that_came_later() {
 
 /// Method: node 4 is invited, and gets nothing: it waits for an answer of node 3, which is dead.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.grow("[etcd]\ndefault_group = 1");

@@ -259,6 +259,7 @@ fn thousands_of_groups_elect_on_disks_slower_than_their_timeouts() {
 /// Goal: groups get leaders where campaigns without a bound would never end: nine of ten groups
 /// would stay without one. Method: a round with a vote of each takes two election timeouts.
 #[test]
+#[ignore = "step slow-tests"]
 fn elections_do_not_outrun_their_syncs() {
     Cluster::new(1_000, 5_000, 2_000, 1).elect(1_000, 20_000);
 }

@@ -131,6 +131,7 @@ impl Engine for Dying {
 
 /// It ends before the batch, before the witness, before the identity file, and after all of them.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_migration_that_breaks_off_at_any_step_goes_on_at_the_next_start() {
     for (steps, reaches_identity, format) in
         [(0, true, 1), (1, true, 1), (2, false, 1), (2, true, FORMAT)]

@@ -24,6 +24,7 @@ use std::{
 const RELEASES: [(&str, u32); 4] = [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2), ("0.3.0", 2)];
 
 #[test]
+#[ignore = "step slow-tests"]
 fn folders_of_0_1_open_whole() {
     opens_whole("0.1.0");
 }
@@ -70,6 +71,7 @@ fn a_backup_of_format_1_is_restored_whole() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn backups_of_0_2_are_restored_whole() {
     let fixture = Fixture::unpack("0.2.0", 4);
     fixture.cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
