@@ -156,8 +156,6 @@ REFUSED = [
     ]
 ]
 COMPARE = f"ROADSTEAD=$PWD/{CHECKED}/roadstead ROUNDS=1 SECONDS_EACH=1 WARMUP=0 QUIET_WAIT=0 RATE=100"
-# Compiling jemalloc once more would take minutes.
-BUILT_JEMALLOC = f'JEMALLOC_OVERRIDE="$(find "$PWD/{DEBUG}/build" -name libjemalloc_pic.a -print -quit)"'
 AS_BUILT = f"ROADSTEAD={DEBUG}/roadstead"
 BUILT, OPTIMIZED = ("tools", "build"), ("tools", "optimized")
 
@@ -183,14 +181,8 @@ ALWAYS = [
         beside=True,
     ),
     Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 35),
-    Step(
-        "lints",
-        "clippy finds nothing",
-        f"{BUILT_JEMALLOC} cargo clippy --workspace --all-targets --target-dir target/lints -- -D warnings",
-        20,
-        ("build",),
-        beside=True,
-    ),
+    # In the build's directory, which has the macros and the C libraries already.
+    Step("lints", "clippy finds nothing", "cargo clippy --workspace --all-targets -- -D warnings", 20, ("build",)),
     Step(
         "model-quick",
         "the model's quick configuration holds",
