@@ -50,7 +50,7 @@ pub enum Unreadable {
     #[error("{}: {}", path.display(), match why {
         BadFrame::Short => "truncated within its header; copy it from the node again",
         BadFrame::Damaged => "its header is corrupt; copy it from the node again",
-        BadFrame::Foreign => "not a trace file that this release can read",
+        BadFrame::Foreign => "not a trace file that this release can read; move it elsewhere",
     })]
     Head {
         /// Which file.
@@ -244,6 +244,11 @@ pub(crate) fn scan(folder: &Path) -> Result<(Run, Vec<String>), Unreadable> {
     Ok((run, warnings))
 }
 
+/// Whether a directory contains trace files.
+pub fn has_traces(directory: &Path) -> bool {
+    list(directory, "trace").is_ok_and(|files| !files.is_empty())
+}
+
 /// Bytes of all records of a run.
 pub(crate) fn record_bytes(run: &Run) -> u64 {
     run.values().flatten().map(|boot| boot.bytes - boot.start).sum()
@@ -253,7 +258,10 @@ fn list(folder: &Path, extension: &str) -> Result<Vec<PathBuf>, Unreadable> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(folder).map_err(Unreadable::io(folder))? {
         let path = entry.map_err(Unreadable::io(folder))?.path();
-        if path.extension().is_some_and(|it| it == extension) {
+        // Archives from macOS have such a file beside each real one.
+        let is_metadata =
+            path.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"._"));
+        if path.extension().is_some_and(|it| it == extension) && !is_metadata {
             paths.push(path);
         }
     }

@@ -109,6 +109,9 @@ impl Gaps {
             .map(|node| format!("no trace of node {node}: its steps and messages are not checked"))
             .collect();
         for (node, boots) in &self.run {
+            if let Some(first @ 2..) = boots.first().map(|file| file.header.boot) {
+                warnings.push(format!("no trace of node {node} before boot {first}"));
+            }
             warnings.extend(skipped_boots(boots).map(|(_, first, last)| {
                 if first == last {
                     format!("no trace of node {node}, boot {first}")

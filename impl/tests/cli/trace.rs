@@ -103,6 +103,7 @@ fn exit_code_with_closed_pipe(command: &str, dir: &TempDir) -> Option<i32> {
 #[test]
 fn a_run_with_a_killed_node_is_accepted() {
     let dir = recorded();
+    fs::write(dir.path().join("._node-001-boot-000001.trace"), "metadata of macOS").unwrap();
     let (out, _) = trace("check", dir.path(), 0);
     let summary = "of 1 group on 3 nodes (4 process starts, 1 killed or still running)\nok:";
     assert!(out.contains(summary), "{out}");
@@ -187,6 +188,10 @@ fn missing_files_are_named() {
     warns(&dir, "no trace of node 3");
     fs::write(path(&dir, 3, 1), "").unwrap();
     warns(&dir, "node-003-boot-000001.trace is empty");
+    for node in [1, 2, 3] {
+        fs::remove_file(path(&dir, node, 1)).unwrap();
+    }
+    warns(&dir, "no trace of node 1 before boot 2");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Folders, files and ports of a cluster on this machine.
 
+use roadstead_checker::files::has_traces;
 use std::{
     collections::BTreeMap,
     fmt::{self, Write},
@@ -122,6 +123,13 @@ impl Layout {
             args.port.or_else(|| kept.first().map(|first| first.listen.port())).unwrap_or(PORT);
         let trace = args.trace.as_deref().map(std::path::absolute).transpose();
         let trace = trace.map_err(|error| Failure::failed(format!("--trace: {error}")))?;
+        if let Some(trace) = trace.as_deref().filter(|it| kept.is_empty() && has_traces(it)) {
+            return Err(Failure::Usage(format!(
+                "{} holds traces of another cluster; delete them, or name a new directory with \
+                 --trace",
+                trace.display()
+            )));
+        }
         let place = |id| Place {
             trace: trace.clone(),
             ..Place::new(&args.dir, id, port.saturating_add(id as u16 - 1))
@@ -458,6 +466,19 @@ mod tests {
     }
 
     /// Goal: a cluster whose groups survive a lie keeps its keys, and its protocol.
+    #[test]
+    fn a_new_cluster_refuses_a_used_trace_directory_before_it_deletes_anything() {
+        let (dir, traces) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let trace = Some(traces.path().to_owned());
+        let traced = Args { port: Some(free_ports(8)), trace, ..args(dir.path()) };
+        let log = prepare(&traced).nodes[0].log();
+        fs::write(&log, "").unwrap();
+        fs::write(traces.path().join("node-001-boot-000002.trace"), "").unwrap();
+        prepare(&traced);
+        assert!(refusal(&Args { fresh: true, ..traced }).contains("traces of another cluster"));
+        assert!(log.exists());
+    }
+
     #[test]
     fn a_folder_remembers_its_protocol_and_keys() {
         let dir = tempfile::tempdir().unwrap();
