@@ -1,5 +1,6 @@
 //! Addresses on loopback for tests that run side by side, in one process or in several.
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::{Domain, Socket, Type};
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -26,6 +27,7 @@ pub fn free_ports(count: u16) -> u16 {
     let mut unused = UNUSED.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         if unused.len() < count.into() {
+            raise_open_file_limit();
             *unused = reserve_block();
         }
         let first = unused.start;
@@ -34,6 +36,12 @@ pub fn free_ports(count: u16) -> u16 {
             return first;
         }
     }
+}
+
+/// The nodes and connections of eight tests exceed the usual soft limit of 1,024.
+fn raise_open_file_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).ok();
 }
 
 /// Binds without listening. A child that another thread is spawning briefly holds a copy of every

@@ -11,7 +11,6 @@ use roadstead_spec::wire::{
     ClusterId,
     negotiation::{Caller, Dialer, FEATURES, Target},
 };
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     io::{Read, Write},
     net::TcpStream,
@@ -55,8 +54,6 @@ fn crowd_at(endpoint: &str) -> Vec<TcpStream> {
 
 #[test]
 fn clients_that_take_all_connections_take_no_file_of_the_databases() {
-    let limit = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
     let mut cluster = Cluster::new(&[1], "");
     cluster.nodes.iter_mut().for_each(|node| node.limit_open_files(OPEN_FILES));
     cluster.start_all();
