@@ -150,9 +150,6 @@ def main(words: list[str]) -> int:
     os.chdir(ROOT)
     os.environ.pop("CARGO_TARGET_DIR", None)  # the steps name `target`
     os.environ.update(CI="true", CARGO_TERM_COLOR="never", RUST_BACKTRACE="1")
-    if not (ROOT / "target").exists():
-        # A clean clone builds once. What a second build would need takes gigabytes.
-        os.environ.setdefault("CARGO_INCREMENTAL", "0")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     # One failure decides a change; a night's run is to find all of them.
     run = Run(ends_at_failure=words[:1] != ["--full"])

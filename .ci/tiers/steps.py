@@ -199,7 +199,7 @@ ALWAYS = [
         BUILT,
         beside=True,
     ),
-    Step("tests", "the README's test command", readme_tests(), 40, BUILT),
+    Step("tests", "the README's test command", readme_tests(), 20, BUILT),
     tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS),
     tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS),
     Step(
