@@ -33,7 +33,10 @@ pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
         if peer.removed.get() {
             return;
         }
-        peer.on(lane).state.set(LinkState::Connecting);
+        // Status shows a refusal until the next attempt has an outcome.
+        if peer.on(lane).state.get() != LinkState::Refused {
+            peer.on(lane).state.set(LinkState::Connecting);
+        }
         let began = Instant::now();
         let reason = attempt(&inner, &peer, lane, &mut address).await;
         // A link that is closed as soon as it is up is no success: do not knock at the fastest rate

@@ -417,3 +417,16 @@ fn peers_are_added_and_removed_at_run_time() {
         assert!(one.port.status().peers.is_empty());
     });
 }
+
+#[test]
+fn a_refusal_stays_in_the_status_during_the_next_attempt() {
+    run(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut known = peer(2, listener.local_addr().unwrap());
+        known.store = Some(store_of(9));
+        let node = Node::start(PortOptions { peers: vec![known], ..options(1) });
+        drop(Hand::accept(&listener, local(2)).await);
+        let _unanswered = listener.accept().await.unwrap();
+        assert_eq!(node.port.status().peers[0].state, LinkState::Refused);
+    });
+}
