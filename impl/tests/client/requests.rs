@@ -657,3 +657,24 @@ fn one_client_serves_several_threads() {
         assert_eq!(node.port.status().connections.clients, 1);
     });
 }
+
+#[test]
+fn a_query_that_the_deadline_interrupts_reports_the_failure_before() {
+    run(async {
+        let asked = Rc::new(Cell::new(0));
+        let count = Rc::clone(&asked);
+        let node = scripted(1, move |_| match count.replace(count.get() + 1) {
+            0 => Act::Answer(Said::Rejected(Rejection::Busy)),
+            _ => Act::Silence,
+        });
+        for timeout in (0..8).map(|doubled| Duration::from_millis(100 << doubled)) {
+            asked.set(0);
+            let group = client(&[node.address]).with_timeout(timeout);
+            let error = group.query("q", Consistency::Stale).await.unwrap_err().to_string();
+            if error.contains("did not answer") && error.contains("busy") {
+                return;
+            }
+        }
+        panic!("no error named both attempts");
+    });
+}

@@ -113,7 +113,7 @@ pub(super) struct Attempts<'a> {
     /// Why the last of those that cannot be asked could not.
     legacy: Option<String>,
     /// Why the last attempt failed. That says more than an attempt which the deadline cut short.
-    last_failure: String,
+    last_failure: Option<String>,
     /// Why an earlier attempt may have had an effect.
     pub(super) doubt: Option<Unknown>,
 }
@@ -139,7 +139,7 @@ impl<'a> Attempts<'a> {
             redirected: 0,
             not_here: 0,
             legacy: None,
-            last_failure: "connecting to a node".to_owned(),
+            last_failure: None,
         }
     }
 
@@ -195,7 +195,7 @@ impl<'a> Attempts<'a> {
             if Instant::now() >= deadline {
                 return self.timed_out(why);
             }
-            self.last_failure = why;
+            self.last_failure = Some(why);
         }
     }
 
@@ -222,7 +222,8 @@ impl<'a> Attempts<'a> {
             Err(_) => {
                 // Or requests with little time would all end at the one node that does not answer.
                 self.nodes.rotate(self.target, at);
-                return Ok(self.timed_out(self.last_failure.clone()));
+                let why = self.last_failure.as_deref().unwrap_or("connecting to a node");
+                return Ok(self.timed_out(why.to_owned()));
             }
         };
         let began = Instant::now();
@@ -427,7 +428,8 @@ impl<'a> Attempts<'a> {
         if self.is_write() {
             End::Unknown(Unknown::TimedOut)
         } else {
-            self.timed_out("the node did not answer".to_owned())
+            let earlier = self.last_failure.as_ref().map(|why| format!("; before that: {why}"));
+            self.timed_out(format!("the node did not answer{}", earlier.unwrap_or_default()))
         }
     }
 
