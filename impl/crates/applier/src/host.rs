@@ -93,6 +93,15 @@ impl Applier {
         self
     }
 
+    /// Keeps no earlier chunks of a snapshot, for a caller that holds them until they are
+    /// acknowledged, as the shard does.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn reading_chunks_once(mut self) -> Self {
+        self.views.reads_once = true;
+        self
+    }
+
     /// Takes the jobs out of the list and does them, as far as one turn reaches; the next ones go
     /// on. `now` is monotonic time since any fixed moment. One commit without a sync for all
     /// groups, unless a job in between needs what was committed before. An error is final: the

@@ -356,7 +356,7 @@ pub enum Gone {
     /// There are [`super::VIEWS_MAX`] views, and this receiver has one.
     #[error("too many snapshot transfers at once; try again when one has ended")]
     TooMany,
-    /// Not read for [`super::VIEW_IDLE_MAX`], or older than [`super::VIEW_AGE_MAX`].
+    /// Not read for [`super::VIEW_IDLE_MAX`].
     #[error("the view was held for {0:?} and given back; open a new one")]
     TooOld(Duration),
     /// The disk gave an error, which the log tells. The group goes on with what it can read.

@@ -33,6 +33,7 @@ mod job;
 mod machine;
 mod nuraft;
 mod queries;
+mod recent;
 mod restore;
 mod run;
 mod sending;
@@ -77,7 +78,7 @@ pub use roadstead_base::settings::CHUNK_BYTES_MAX;
 pub const VIEWS_MAX: usize = 8;
 /// A view that nobody has read for so long is given back.
 pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);
-/// A view that is so old is given back, even when it is being read.
+/// No longer a limit: a view that is being read does not expire.
 pub const VIEW_AGE_MAX: Duration = Duration::from_secs(3600);
 /// Chunks behind the newest that a receiver may ask for again; an older one ends the transfer.
 pub const RESUME_CHUNKS_MAX: usize = 256;

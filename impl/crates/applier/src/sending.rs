@@ -1,28 +1,30 @@
 //! Read views of the snapshots that are being sent. A view keeps old data from being reclaimed, so
-//! their number, age and idle time are bounded.
+//! their number and idle time are bounded.
 
-use bytes::Bytes;
 use roadstead_spec::{EntryId, NodeId};
 use std::{
     collections::{BTreeMap, VecDeque},
-    ops::ControlFlow,
+    iter::Peekable,
     time::Duration,
 };
 
 use super::{
-    RESUME_CHUNKS_MAX, VIEW_AGE_MAX, VIEW_IDLE_MAX, VIEWS_MAX,
+    RESUME_CHUNKS_MAX, VIEW_IDLE_MAX, VIEWS_MAX,
     chunk::{Chunk, ITEM_HEADER_BYTES, encode_item},
     database::{Image, Stream},
     job::{Gone, GroupKey, TransferId},
+    recent::Recent,
     transaction::Keys,
 };
-use roadstead_base::engine::{EngineError, Read, Space};
+use roadstead_base::engine::{Cursor, Read, Space, cursor};
 use roadstead_store::prefix::Local;
 
 /// All views, over all groups.
 #[derive(Default)]
 pub(super) struct Views {
     views: BTreeMap<Name, View>,
+    /// See [`crate::Applier::reading_chunks_once`].
+    pub(super) reads_once: bool,
 }
 
 /// A group and a transfer of it.
@@ -53,16 +55,12 @@ enum Chunks {
 }
 
 struct Stored {
-    read: Box<dyn Read + Send + Sync>,
-    keys: Keys,
+    items: Peekable<Cursor>,
+    prefix_bytes: usize,
     /// What the first chunk begins with.
     head: Vec<u8>,
     chunk_bytes: usize,
-    /// Full first keys of consecutive chunks; the front is chunk `front`. The last one has not been
-    /// read yet, unless the end was.
-    starts: VecDeque<Bytes>,
-    front: u64,
-    ended: bool,
+    recent: Recent,
 }
 
 /// Why a chunk could not be read.
@@ -80,16 +78,9 @@ impl Source {
         keys: Keys,
         chunk_bytes: usize,
     ) -> Self {
-        let starts = VecDeque::from([Bytes::copy_from_slice(keys.prefix())]);
-        Self(Chunks::Stored(Stored {
-            read,
-            keys,
-            head,
-            chunk_bytes,
-            starts,
-            front: 0,
-            ended: false,
-        }))
+        let items = cursor(read, Space::State, keys.prefix()..keys.end()).peekable();
+        let (prefix_bytes, recent) = (keys.prefix().len(), Recent::new(usize::MAX));
+        Self(Chunks::Stored(Stored { items, prefix_bytes, head, chunk_bytes, recent }))
     }
 
     pub(super) fn of_database(
@@ -122,7 +113,14 @@ impl Views {
         if has_one && alike >= VIEWS_MAX && !self.views.contains_key(&name) {
             return Err(Gone::TooMany);
         }
-        self.views.insert(name, View { to, source: source()?, opened: now, used: now });
+        let mut source = source()?;
+        if self.reads_once {
+            match &mut source.0 {
+                Chunks::Stored(stored) => stored.recent.keep_only_newest(),
+                Chunks::Written { stream, .. } => stream.recent.keep_only_newest(),
+            }
+        }
+        self.views.insert(name, View { to, source, opened: now, used: now });
         Ok(())
     }
 
@@ -193,7 +191,7 @@ impl Views {
 
 impl View {
     fn expires_at(&self) -> Duration {
-        (self.used + VIEW_IDLE_MAX).min(self.opened + VIEW_AGE_MAX)
+        self.used + VIEW_IDLE_MAX
     }
 
     fn expired(&self, now: Duration) -> Option<Gone> {
@@ -203,46 +201,23 @@ impl View {
 
 impl Stored {
     fn read_chunk(&mut self, transfer: TransferId, sequence: u64) -> Result<Chunk, ReadError> {
-        let next = self.front + self.starts.len() as u64 - 1;
-        let start = sequence
-            .checked_sub(self.front)
-            .and_then(|at| self.starts.get(usize::try_from(at).ok()?));
-        let Some(start) = start else {
-            return Err(ReadError::Gone(Gone::OutOfReach { wanted: sequence, next }));
-        };
-        let head = if sequence == 0 { &self.head[..] } else { &[] };
-        let (items, behind) =
-            self.items_from(head, start).map_err(|error| ReadError::Engine(error.to_string()))?;
-        let chunk = Chunk::new(transfer, sequence, items, behind.is_none());
-        if sequence == next && !self.ended {
-            match behind {
-                Some(behind) => self.starts.push_back(behind),
-                None => self.ended = true,
-            }
-            if self.starts.len() > RESUME_CHUNKS_MAX + 1 {
-                self.starts.pop_front();
-                self.front += 1;
-            }
+        if let Some(kept) = self.recent.get(sequence) {
+            return kept.map_err(ReadError::Gone);
         }
+        let mut items = std::mem::take(&mut self.head);
+        items.reserve(self.chunk_bytes);
+        while let Some(item) = self.items.next_if(|item| {
+            let Ok((key, value)) = item else { return true };
+            let length = ITEM_HEADER_BYTES + key.len() - self.prefix_bytes + value.len();
+            items.is_empty() || items.len() + length <= self.chunk_bytes
+        }) {
+            let (key, value) = item.map_err(|error| ReadError::Engine(error.to_string()))?;
+            encode_item(&key[self.prefix_bytes..], &value, &mut items);
+        }
+        // A window holds many small snapshots, and counts only their lengths.
+        items.shrink_to_fit();
+        let chunk = Chunk::new(transfer, sequence, items.into(), self.items.peek().is_none());
+        self.recent.push(&chunk);
         Ok(chunk)
-    }
-
-    /// The items of one chunk and the first key behind it.
-    fn items_from(&self, head: &[u8], start: &[u8]) -> Result<(Bytes, Option<Bytes>), EngineError> {
-        let mut items = Vec::with_capacity(self.chunk_bytes);
-        items.extend_from_slice(head);
-        let mut behind = None;
-        let prefix_bytes = self.keys.prefix().len();
-        self.read.scan(Space::State, start..self.keys.end(), &mut |key, value| {
-            let relative = key.get(prefix_bytes..).unwrap_or_default();
-            let length = ITEM_HEADER_BYTES + relative.len() + value.len();
-            if !items.is_empty() && items.len() + length > self.chunk_bytes {
-                behind = Some(Bytes::copy_from_slice(key));
-                return ControlFlow::Break(());
-            }
-            encode_item(relative, &value, &mut items);
-            ControlFlow::Continue(())
-        })?;
-        Ok((items.into(), behind))
     }
 }

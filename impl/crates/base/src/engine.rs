@@ -88,6 +88,33 @@ pub trait Read {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError>;
+    /// A cursor that outlives this view, if that costs less than keeping the view. Use [`cursor`].
+    #[doc(hidden)]
+    fn detach(&self, _: Space, _: Range<&[u8]>) -> Option<Cursor> {
+        None
+    }
+}
+
+/// The keys and values of a range at one moment, in ascending order.
+#[doc(hidden)]
+pub type Cursor = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + Send>;
+
+/// Trades a view for a cursor over one range. Whoever reads at the pace of a network must do so:
+/// while a view exists, an engine may keep all later writes in memory.
+#[doc(hidden)]
+pub fn cursor(view: Box<dyn Read + Send + Sync>, space: Space, range: Range<&[u8]>) -> Cursor {
+    if let Some(cursor) = view.detach(space, range.clone()) {
+        return cursor;
+    }
+    let (mut next, end) = (Some(range.start.to_vec()), range.end.to_vec());
+    Box::new(std::iter::from_fn(move || {
+        let (start, mut item) = (next.take()?, None);
+        let scanned = view.scan(space, &start..&end, &mut |key, value| {
+            (next, item) = (Some([key, &[0]].concat()), Some((Bytes::copy_from_slice(key), value)));
+            ControlFlow::Break(())
+        });
+        scanned.map(|()| item).transpose()
+    }))
 }
 
 /// An ordered store. Reads through the engine itself see the newest committed state.

@@ -22,7 +22,9 @@ use fjall::{
     AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, OwnedWriteBatch,
     PersistMode, Readable, Snapshot,
 };
-use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
+use roadstead_base::engine::{
+    Batch, Change, Cursor, Durability, Engine, EngineError, Read, Space, Visit,
+};
 use roadstead_base::memory::{
     Databases, LOG_MEMTABLE_BYTES, META_MEMTABLE_BYTES, SEALED_MEMTABLES_MAX, STATE_MEMTABLE_BYTES,
 };
@@ -396,6 +398,18 @@ impl Read for View {
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
         self.visit(self.range(space, range)?.rev(), visit)
+    }
+
+    // A snapshot keeps every later version of the tree, each with its memtable. The tree's own
+    // iterator counts references to the memtables and files of one version, and needs no snapshot.
+    fn detach(&self, space: Space, range: Range<&[u8]>) -> Option<Cursor> {
+        let (keyspace, path) = (self.spaces.get(space, &self.path).ok()?, self.path.clone());
+        let range = range.start..range.end.max(range.start);
+        Some(Box::new(keyspace.tree.range(range, self.snapshot.seqno(), None).map(move |item| {
+            let (key, value) = lsm_tree::Guard::into_inner(item)
+                .map_err(|source| error("scan", &path, source.into()))?;
+            Ok((key.into(), value.into()))
+        })))
     }
 }
 

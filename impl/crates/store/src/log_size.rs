@@ -55,6 +55,12 @@ impl LogSize {
         }
     }
 
+    /// Bytes of the entries that follow `index`, to within one stretch.
+    #[doc(hidden)]
+    pub fn bytes_after(&self, index: Index) -> u64 {
+        self.stretches.iter().rev().take_while(|it| it.first > index).map(|it| it.bytes).sum()
+    }
+
     /// How many entries up to `at` have at most `bytes` together; `u64::MAX` if all have.
     pub fn entries_within(&self, at: Index, bytes: u64) -> u64 {
         let (mut left, mut first) = (bytes, at.next());

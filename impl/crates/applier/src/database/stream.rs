@@ -5,10 +5,10 @@ use super::Image;
 use crate::{
     chunk::{Chunk, encode_item},
     job::{Gone, TransferId},
+    recent::Recent,
     sending::ReadError,
 };
 use std::{
-    collections::VecDeque,
     io,
     sync::mpsc::{Receiver, RecvTimeoutError, sync_channel},
     thread::Builder,
@@ -22,9 +22,7 @@ const KEPT_BYTES_MAX: usize = 16 << 20;
 
 pub(crate) struct Stream {
     written: Receiver<Result<Chunk, String>>,
-    /// The newest chunks.
-    kept: VecDeque<Chunk>,
-    kept_bytes: usize,
+    pub(crate) recent: Recent,
 }
 
 impl Stream {
@@ -49,15 +47,13 @@ impl Stream {
                 let _ = chunks.send(Err(text));
             }
         })?;
-        Ok(Self { written, kept: VecDeque::new(), kept_bytes: 0 })
+        Ok(Self { written, recent: Recent::new(KEPT_BYTES_MAX) })
     }
 
     /// `None` if the chunk is not written within `wait`.
     pub(crate) fn read(&mut self, wanted: u64, wait: Duration) -> Option<Result<Chunk, ReadError>> {
-        let next = self.kept.back().map_or(0, |chunk| chunk.sequence + 1);
-        if wanted != next || self.kept.back().is_some_and(|chunk| chunk.done) {
-            let kept = self.kept.iter().find(|chunk| chunk.sequence == wanted).cloned();
-            return Some(kept.ok_or(ReadError::Gone(Gone::OutOfReach { wanted, next })));
+        if let Some(kept) = self.recent.get(wanted) {
+            return Some(kept.map_err(ReadError::Gone));
         }
         let chunk = match self.written.recv_timeout(wait) {
             Ok(Ok(chunk)) => chunk,
@@ -67,11 +63,7 @@ impl Stream {
             }
             Err(RecvTimeoutError::Timeout) => return None,
         };
-        self.kept_bytes += chunk.items.len();
-        while let Some(old) = self.kept.pop_front_if(|_| self.kept_bytes > KEPT_BYTES_MAX) {
-            self.kept_bytes -= old.items.len();
-        }
-        self.kept.push_back(chunk.clone());
+        self.recent.push(&chunk);
         Some(Ok(chunk))
     }
 }

@@ -227,7 +227,7 @@ fn a_chunk_can_be_read_again_within_the_window_and_not_beyond() {
     }
     assert_eq!(
         read_chunk(&mut from, transfer(1), oldest - 1).unwrap_err(),
-        Gone::OutOfReach { wanted: oldest - 1, next: last }
+        Gone::OutOfReach { wanted: oldest - 1, next: last + 1 }
     );
     assert!(matches!(read_chunk(&mut from, transfer(1), last + 1), Err(Gone::OutOfReach { .. })));
 
@@ -285,7 +285,10 @@ fn views_are_bounded_in_number_and_time() {
         sequence += 1;
     }
     from.now = VIEW_AGE_MAX;
-    assert_eq!(read_chunk(&mut from, transfer(1), sequence), Err(Gone::TooOld(VIEW_AGE_MAX)));
+    read_chunk(&mut from, transfer(1), sequence).expect("a view that is being read stays");
+    from.now += VIEW_IDLE_MAX;
+    let age = VIEW_AGE_MAX + VIEW_IDLE_MAX;
+    assert_eq!(read_chunk(&mut from, transfer(1), sequence), Err(Gone::TooOld(age)));
     assert_eq!(from.applier.background_due(), None, "no view is left");
 }
 

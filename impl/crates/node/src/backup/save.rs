@@ -13,7 +13,7 @@ use roadstead_backup::{
 };
 use roadstead_base::{
     api_types::GroupState,
-    engine::{Read, Space},
+    engine::{Cursor, Space, cursor},
     response::Response,
     restore::{self, Message, Origin, Progress},
 };
@@ -23,7 +23,6 @@ use roadstead_store::prefix::{self, Prefix};
 use rustix::time::{ClockId, clock_gettime};
 use std::{
     io::{self, Write},
-    ops::ControlFlow,
     sync::Arc,
     time::Duration,
 };
@@ -46,8 +45,8 @@ pub(crate) struct View {
 }
 
 enum Items {
-    /// In a view of the state database.
-    Stored(Box<dyn Read + Send + Sync>, Prefix),
+    /// In the state database.
+    Stored(Cursor, Prefix),
     /// In the group's own database.
     Exported(Box<Export>),
 }
@@ -58,17 +57,17 @@ impl Items {
         self,
         mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
     ) -> io::Result<Result<(), String>> {
-        let (database, prefix) = match self {
-            Self::Stored(database, prefix) => (database, prefix),
+        let (items, prefix) = match self {
+            Self::Stored(items, prefix) => (items, prefix),
             Self::Exported(export) => return export.scan(visit),
         };
-        let mut outcome = Ok(());
-        let read =
-            database.scan(Space::State, prefix.as_slice()..&prefix.end(), &mut |key, value| {
-                outcome = visit(prefix.strip(key).unwrap_or(key), &value);
-                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            });
-        outcome.map(|()| read.map_err(|error| error.to_string()))
+        for item in items {
+            match item {
+                Ok((key, value)) => visit(prefix.strip(&key).unwrap_or(&key), &value)?,
+                Err(error) => return Ok(Err(error.to_string())),
+            }
+        }
+        Ok(Ok(()))
     }
 }
 
@@ -162,7 +161,9 @@ impl EventLoop {
             }
             header.applied = standing.applied.0;
             header.origin = standing.origin.unwrap_or(header.origin);
-            Ok(View { header, items: Items::Stored(database, prefix::state_data(local, epoch.0)) })
+            let prefix = prefix::state_data(local, epoch.0);
+            let items = cursor(database, Space::State, prefix.as_slice()..&prefix.end());
+            Ok(View { header, items: Items::Stored(items, prefix) })
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
         let _ = self.parts.background.run(move || drop(reply.send(view())));

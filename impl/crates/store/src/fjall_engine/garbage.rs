@@ -384,6 +384,24 @@ mod tests {
     }
 
     #[test]
+    fn a_cursor_reads_its_moment_and_keeps_no_later_version() {
+        for value_bytes in [100, 64 << 10] {
+            let (_folder, engine) = filled(25, value_bytes, 10);
+            let cursor = roadstead_base::engine::cursor(engine.snapshot(), Space::State, &[]..&[1]);
+            for key in 0..5 {
+                delete(&engine, key * 5..key * 5 + 5);
+                engine.flush(u64::MAX).unwrap();
+            }
+            engine.reclaim(u64::MAX).unwrap();
+            tidy(&engine);
+            assert!(engine.spaces.all().all(|it| it.tree.version_free_list_len() < 5));
+            let expected = (0..25_u32)
+                .map(|key| (key.to_be_bytes().to_vec().into(), vec![7; value_bytes].into()));
+            assert!(cursor.map(Result::unwrap).eq(expected));
+        }
+    }
+
+    #[test]
     fn a_view_keeps_what_it_reads_until_it_is_dropped() {
         let (folder, engine) = filled(40, 256 << 10, 10);
         let view = engine.snapshot();
