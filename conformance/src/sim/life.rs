@@ -166,7 +166,7 @@ impl Life {
             storage: store.storage,
             waiting: Vec::new(),
             round: Vec::new(),
-            applier: Applier::new(store.state).traced(),
+            applier: Applier::new(store.state).reading_chunks_once().traced(),
             jobs: Vec::new(),
             apply_at: None,
             sync: None,

@@ -12,11 +12,13 @@ mod alarms;
 mod approvals;
 mod members;
 mod nuraft;
+mod transfers;
 
 pub use alarms::NamedAlarm;
 pub use approvals::{Approval, Approvals, PendingChange};
 pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
 pub use nuraft::{NuRaftStatus, TakeOver};
+pub use transfers::TransferStatus;
 
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, ops::Deref};
@@ -43,6 +45,9 @@ pub struct StatusAnswer {
     /// By group, the priorities that count before that one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub group_priorities: BTreeMap<i32, u8>,
+    /// What this node sends to replicas that are catching up; at most 1,000, running ones first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub transfers: Vec<TransferStatus>,
 }
 
 impl StatusAnswer {
@@ -55,6 +60,7 @@ impl StatusAnswer {
             zone: None,
             priority: None,
             group_priorities: BTreeMap::new(),
+            transfers: Vec::new(),
         }
     }
 }

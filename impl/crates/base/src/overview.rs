@@ -25,6 +25,8 @@ pub struct Overview {
     pub groups: Vec<GroupRow>,
     /// The newest first.
     pub events: Vec<EventRow>,
+    /// To replicas that are catching up, by sender.
+    pub transfers: Vec<crate::api_types::TransferStatus>,
 }
 
 /// How a group or a cluster is, from best to worst.

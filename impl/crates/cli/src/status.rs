@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt::Write};
 use clap::Args as ClapArgs;
 use serde::Serialize;
 
-use roadstead_base::api_types::{NamedAlarm, PeerState, PeerStatus, StatusAnswer};
+use roadstead_base::api_types::{NamedAlarm, PeerState, PeerStatus, StatusAnswer, TransferStatus};
 use roadstead_spec::priority::DEFAULT;
 
 use super::{
@@ -109,6 +109,7 @@ fn text(report: &Report, all: bool) -> String {
     text.push('\n');
     text.push_str(&nodes_text(&report.nodes));
     text.extend(report.nodes.iter().filter_map(|node| priorities(node.status.as_ref()?)));
+    text.push_str(&transfers_text(&report.nodes, all));
     for problem in problems(report) {
         let _ = writeln!(text, "! {problem}");
     }
@@ -255,6 +256,37 @@ fn legacy(peers: &[PeerStatus]) -> String {
         0 => String::new(),
         count => format!(", {count} legacy"),
     }
+}
+
+/// Replicas that are catching up. Queued snapshots are only counted, unless `all` are wanted.
+fn transfers_text(nodes: &[NodeReport], all: bool) -> String {
+    let transfers = nodes.iter().filter_map(|it| it.status.as_ref()).flat_map(|it| &it.transfers);
+    let count = transfers.clone().count();
+    if count == 0 {
+        return String::new();
+    }
+    let is_queued = |it: &TransferStatus| it.phase == TransferStatus::QUEUED;
+    let queued = transfers.clone().filter(|it| is_queued(it)).count();
+    let megabytes = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);
+    let mut rows = table(&["GROUP", "FROM", "TO", "PHASE", "SNAPSHOT", "LOG TO SEND", "AGE"]);
+    let shown = if all { count } else { GROUPS_SHOWN };
+    for it in transfers.filter(|it| all || !is_queued(it)).take(shown) {
+        let snapshot = match it.snapshot_bytes {
+            _ if it.phase == TransferStatus::LOG => "-".to_owned(),
+            Some(total) => format!("{} of about {}", megabytes(it.sent_bytes), megabytes(total)),
+            None => megabytes(it.sent_bytes),
+        };
+        rows.add_row([
+            it.group.to_string(),
+            it.from.to_string(),
+            it.to.to_string(),
+            it.phase.escape_debug().to_string(),
+            snapshot,
+            megabytes(it.log_bytes),
+            seconds(it.seconds),
+        ]);
+    }
+    format!("\nreplicas catching up: {count}, of which {queued} queued\n{}", lines(&rows))
 }
 
 /// Several nodes may report the same one; it is shown once.

@@ -113,6 +113,7 @@ async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
     let priorities = admin.handle.priorities().await.ok_or_else(ApiError::ending)?;
     answer.priority = Some(priorities.node).filter(|it| *it != priority::DEFAULT);
     answer.group_priorities = priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect();
+    answer.transfers = admin.handle.transfers(None).await;
     answer.zone = admin.zone;
     Ok(Json(answer))
 }

@@ -33,7 +33,8 @@ impl EventLoop {
     pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
         let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
         let not_applying = self.not_applying.alarm(self.parts.options.node);
-        flushes.into_iter().chain(not_applying).chain(self.parts.shard.corruptions()).collect()
+        let own = flushes.into_iter().chain(not_applying);
+        own.chain(self.parts.shard.corruptions()).chain(self.parts.shard.falling_behind()).collect()
     }
 }
 

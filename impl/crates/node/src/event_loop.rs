@@ -362,7 +362,10 @@ impl EventLoop {
     pub(super) fn turn(&mut self) {
         loop {
             let (now, backlog) = (self.now(), self.parts.durability.backlog());
-            let Parts { port, shard, calls, .. } = &mut self.parts;
+            let Parts { port, shard, calls, space, .. } = &mut self.parts;
+            if let Some(space) = space {
+                shard.set_spare_space(space.disk().free.saturating_sub(space.reserve().bytes()));
+            }
             if self.ending.is_some() {
                 shard.set_has_calls(calls.are_under_way());
             }

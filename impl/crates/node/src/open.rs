@@ -111,7 +111,7 @@ pub async fn open(
         .map_err(|source| StartError::System { what: "the thread that watches flushes", source })?;
 
     let threads = resources.threads.min(POOL_THREADS_MAX);
-    let applier = Applier::new(Arc::clone(&store.state));
+    let applier = Applier::new(Arc::clone(&store.state)).reading_chunks_once();
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
         Data::Folder(_) => (

@@ -8,7 +8,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::{
-    api_types::NamedAlarm,
+    api_types::{NamedAlarm, TransferStatus},
     histogram::{Counts, quantile},
     overview::EventRow,
     response::{Rejection, Response},
@@ -41,6 +41,7 @@ pub(crate) enum Question {
     Node,
     Groups { from: i32 },
     Group(i32),
+    Transfers,
 }
 
 /// What a node says of itself.
@@ -115,6 +116,12 @@ impl Handle {
     #[doc(hidden)]
     pub async fn node_report(&self, peer: Option<NodeId>) -> Result<NodeReport, NoReport> {
         self.survey(peer, Question::Node).await
+    }
+
+    /// What it sends to replicas that are catching up. Releases before 0.4 report nothing.
+    #[doc(hidden)]
+    pub async fn transfers(&self, peer: Option<NodeId>) -> Vec<TransferStatus> {
+        self.survey(peer, Question::Transfers).await.unwrap_or_default()
     }
 
     /// How its member of a group is, if it has one.
@@ -217,6 +224,7 @@ impl EventLoop {
         match question {
             Question::Ping => encode(&()),
             Question::Node => encode(&self.report()),
+            Question::Transfers => encode(&shard.transfers()),
             Question::Groups { from } => {
                 let (page, next) = shard.summaries(GroupId::new(from)?);
                 encode(&(page, next.map(GroupId::get)))

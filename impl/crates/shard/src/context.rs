@@ -21,6 +21,7 @@ use super::{
     },
     space::Space,
     timers::{Millis, Timers},
+    transfers::{Transfers, retention::Budget},
 };
 use crate::{relayed::RelayedWrites, trace::Keeper};
 use rand::{RngExt, rngs::StdRng};
@@ -174,6 +175,8 @@ pub(crate) struct Context {
     pub(crate) bulk_room: BTreeMap<NodeId, usize>,
     /// Of copies to learners.
     pub(crate) bandwidth: Bandwidth,
+    pub(crate) transfers: Transfers,
+    pub(crate) retention: Budget,
     pub(crate) checks: Lent,
     /// Room on the disks.
     pub(crate) space: Space,
@@ -226,6 +229,8 @@ impl Context {
             backlog: Backlog::default(),
             bulk_room: BTreeMap::new(),
             bandwidth: Bandwidth::default(),
+            transfers: Transfers::default(),
+            retention: Budget::default(),
             checks: Lent::default(),
             space: Space::default(),
             effects: Vec::new(),

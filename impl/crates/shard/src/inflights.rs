@@ -41,6 +41,15 @@ impl Inflights {
         }
     }
 
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The last entry in flight.
+    pub(crate) fn last(&self) -> Option<Index> {
+        self.sent.back().map(|sent| sent.last)
+    }
+
     /// The lane that the newest entries under way are on.
     pub(crate) fn lane(&self) -> Lane {
         self.sent.back().map_or(Lane::Control, |sent| sent.lane)
@@ -71,9 +80,10 @@ impl Inflights {
         }
     }
 
-    /// Entries through `last`, so many bytes, leave now: on this lane.
-    pub(crate) fn send(&mut self, last: Index, bytes: usize) -> Lane {
-        let lane = self.lane_for(bytes);
+    /// Entries through `last` leave now, on this lane. `others`: bytes in flight of other groups that
+    /// count against the control lane together with these.
+    pub(crate) fn send(&mut self, last: Index, bytes: usize, others: usize) -> Lane {
+        let lane = self.lane_for(bytes + others);
         self.bytes += bytes;
         self.sent.push_back(Sent { last, bytes, lane });
         lane
@@ -92,23 +102,23 @@ mod tests {
         let mut inflights = Inflights::default();
         assert_eq!(
             [
-                inflights.send(Index(1), 100),
-                inflights.send(Index(2), 1 << 20),
-                inflights.send(Index(3), 100)
+                inflights.send(Index(1), 100, 0),
+                inflights.send(Index(2), 1 << 20, 0),
+                inflights.send(Index(3), 100, 0)
             ],
             [Control, Bulk, Bulk]
         );
         inflights.acknowledged(Index(2));
-        assert_eq!(inflights.send(Index(4), 100), Bulk, "entry 3 is still under way there");
+        assert_eq!(inflights.send(Index(4), 100, 0), Bulk, "entry 3 is still under way there");
         inflights.acknowledged(Index(4));
-        assert_eq!(inflights.send(Index(5), 100), Control);
+        assert_eq!(inflights.send(Index(5), 100, 0), Control);
     }
 
     #[test]
     fn many_small_appends_are_bulk() {
         let mut inflights = Inflights::default();
         let lanes: Vec<Lane> =
-            (1..=10).map(|index| inflights.send(Index(index), 10 << 10)).collect();
+            (1..=10).map(|index| inflights.send(Index(index), 10 << 10, 0)).collect();
         assert_eq!(lanes, [[Control; 6].as_slice(), &[Bulk; 4]].concat());
     }
 
@@ -117,9 +127,9 @@ mod tests {
         let mut inflights = Inflights::default();
         assert_eq!(inflights.fitting(WINDOW, [8 << 20, 1].into_iter()), 1);
         assert_eq!(inflights.fitting(WINDOW, [1 << 20; 9].into_iter()), 4);
-        inflights.send(Index(1), 3 << 20);
+        inflights.send(Index(1), 3 << 20, 0);
         assert!(!inflights.is_full(WINDOW));
-        inflights.send(Index(2), 1 << 20);
+        inflights.send(Index(2), 1 << 20, 0);
         assert!(inflights.is_full(WINDOW));
         inflights.lost(Index(2));
         assert!(!inflights.is_full(WINDOW), "what was lost is not under way");

@@ -51,6 +51,7 @@ mod tail;
 mod tests;
 mod timers;
 pub mod trace;
+mod transfers;
 
 pub use condition::{Condition, Trouble};
 pub use context::{Counters, Latencies, ShardOptions};
@@ -243,6 +244,9 @@ impl Shard {
         }
         if now >= self.next_tick {
             self.tick();
+        }
+        while let Some(transfers::Id { peer, local }) = self.ctx.next_transfer() {
+            self.with(local, |member, ctx| member.resume_transfer(ctx, peer));
         }
         if now >= self.announcement_due || self.ctx.counted.len() > self.announced {
             self.announce_to_all();
@@ -477,6 +481,10 @@ impl Shard {
         let heartbeat = self.ctx.heartbeat_ms();
         let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
         self.ctx.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
+        self.ctx.tick_transfers();
+        if self.ctx.transfers.are_many() {
+            self.ctx.pace.beat_seldom(&self.ctx.options.timers);
+        }
         let (mut long_log, mut leading) = (false, 0);
         self.ctx.beat();
         self.sweep_sleepers();

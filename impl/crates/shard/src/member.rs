@@ -77,6 +77,8 @@ pub(crate) trait Member {
     fn unreachable(&mut self, ctx: &mut Context, peer: NodeId);
     /// The same of the connection for bulk data.
     fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId);
+    /// It is the turn of its [transfer](crate::transfers) to `peer`.
+    fn resume_transfer(&mut self, ctx: &mut Context, peer: NodeId);
     /// A member says that it does not have this group.
     fn absent_at(&mut self, peer: NodeId);
     /// This node's data folder turned out to be an older copy of itself.

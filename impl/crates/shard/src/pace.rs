@@ -37,8 +37,14 @@ impl Pace {
         self.last = late;
         self.ticks += 1;
         self.commits = (self.commits.1, 0);
-        let most = timers.election_timeout.as_millis() as u64 / heartbeat / BEATS_PER_TIMEOUT;
-        self.beat_every = (leading / BEATS_PER_TICK).clamp(1, most.max(1));
+        self.beat_seldom(timers);
+        self.beat_every = (leading / BEATS_PER_TICK).clamp(1, self.beat_every);
+    }
+
+    /// Until the next tick, idle groups get as few heartbeats as their followers need.
+    pub(crate) fn beat_seldom(&mut self, timers: &Timeouts) {
+        let ticks = (timers.election_timeout.as_millis() / timers.heartbeat.as_millis()) as u64;
+        self.beat_every = (ticks / BEATS_PER_TIMEOUT).max(1);
     }
 
     /// Counts a commit, and returns how many there are per tick.

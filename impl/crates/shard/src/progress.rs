@@ -95,7 +95,6 @@ impl Progress {
         let first = self.given.next();
         let bytes = entries.iter().map(weight).sum::<usize>();
         ctx.applying_bytes += bytes;
-        ctx.bandwidth.applied_bytes += bytes as u64;
         self.bytes += bytes;
         self.given = self.given.plus(entries.len() as u64);
         self.under_way.push_back((self.given, bytes, ctx.now));

@@ -269,6 +269,7 @@ impl Slot {
         let Some(running) = self.running() else { return };
         running.member_mut().dismiss(ctx, rejection);
         running.member_mut().release(ctx);
+        ctx.transfers.end_group(self.key.local);
         ctx.counters.wakes += u64::from(std::mem::take(&mut self.sleep).is_asleep());
         ctx.sleepers.awake.remove(&self.key.local);
         // Other members may sleep, and would not miss this one (I-Q1).

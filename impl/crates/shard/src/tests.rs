@@ -19,7 +19,9 @@ mod partitions;
 mod priorities;
 mod quiet;
 mod requests;
+mod scheduling;
 mod sent;
+mod slow_links;
 mod transfers;
 mod views;
 

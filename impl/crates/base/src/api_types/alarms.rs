@@ -26,6 +26,8 @@ pub struct NamedAlarm {
 impl NamedAlarm {
     /// The members of a group hold different states after the same entry. etcd's CORRUPT.
     pub const CORRUPT: &'static str = "corrupt";
+    /// Groups take writes faster than the node receives them, so its replicas cannot catch up.
+    pub const FALLING_BEHIND: &'static str = "falling_behind";
     /// A database of the node does not get its data from memory into its tables.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A member on the node does not apply what its group has committed.

@@ -226,6 +226,7 @@ pub(super) fn overview(node: u32, nodes: &[Heard]) -> Overview {
         nodes: nodes.iter().map(node_row).collect(),
         groups,
         events: events(nodes),
+        transfers: Vec::new(),
     }
 }
 

@@ -20,7 +20,7 @@ use futures_util::future::join_all;
 use merge::{Heard, Said};
 use roadstead_base::{
     api_types::{ErrorCode, PeerState},
-    overview::{GroupDetail, NodeState},
+    overview::{GroupDetail, NodeState, Overview},
 };
 use roadstead_node::{Handle, NoReport};
 use roadstead_spec::NodeId;
@@ -57,7 +57,11 @@ pub(super) async fn overview(State(admin): State<Admin>) -> Result<impl IntoResp
             Some(before) => merge::keep_earlier_answers(&mut nodes, before.nodes),
             None => drop(tokio::spawn(forget_when_unused(Arc::downgrade(&admin.surveys)))),
         }
-        let json = serde_json::to_vec(&merge::overview(node, &nodes)).unwrap_or_default().into();
+        let up = nodes.iter().filter(|it| it.state == NodeState::Up);
+        let peers = Vec::from_iter(up.map(|it| (it.id != node).then_some(NodeId(it.id))));
+        let transfers = join_all(peers.into_iter().map(|peer| admin.handle.transfers(peer))).await;
+        let overview = Overview { transfers: transfers.concat(), ..merge::overview(node, &nodes) };
+        let json = serde_json::to_vec(&overview).unwrap_or_default().into();
         *last = Some(Survey { ended: Instant::now(), nodes, json });
     }
     let json = last.as_ref().map(|it| it.json.clone()).unwrap_or_default();

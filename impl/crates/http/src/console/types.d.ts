@@ -10,6 +10,18 @@ interface Overview {
   nodes: NodeRow[];
   groups: Group[];
   events: EventRow[];
+  transfers?: Transfer[];
+}
+
+interface Transfer {
+  group: number;
+  from: number;
+  to: number;
+  phase: string;
+  sent_bytes: number;
+  snapshot_bytes: number | null;
+  log_bytes: number;
+  seconds: number;
 }
 
 interface Problem {

@@ -8,6 +8,7 @@ mod etcd;
 mod etcd_meter;
 mod groups;
 mod node;
+mod transfers;
 
 pub use etcd_meter::{EtcdMeter, Method};
 
@@ -39,6 +40,7 @@ pub(super) async fn exposition(
     let ids = chosen.iter().filter_map(|it| GroupId::new(it.id)).collect();
     let observation = handle.observe_some(ids).await.ok_or_else(ApiError::ending)?;
     let (alarms, conditions) = (handle.named_alarms().await, handle.conditions());
+    let transfers = handle.transfers(None).await;
     let default = match conditions.default_group() {
         Some(group) => handle.group(group).await,
         None => None,
@@ -60,6 +62,7 @@ pub(super) async fn exposition(
     node::alarms(registry, &observation, &alarms);
     node::troubles(registry, &conditions);
     node::peers(registry, &observation);
+    transfers::register(registry, &transfers, room);
     node::storage(registry, &observation.storage);
     groups::totals(registry, id, &summaries, chosen.len());
     groups::statuses(registry, &observation.groups, chosen.len() == summaries.len());

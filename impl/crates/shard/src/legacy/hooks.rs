@@ -97,11 +97,6 @@ pub(crate) fn probe_snapshot(ctx: &mut Context, core: &Core, to: NodeId, at: Ent
     }
 }
 
-/// Chunks in flight to `to`. NuRaft sends one at a time, so a heartbeat waits behind one at most.
-pub(crate) fn snapshot_window(ctx: &Context, to: NodeId, usual: u64) -> u64 {
-    if ctx.legacy.speaks_legacy(to) { 1 } else { usual }
-}
-
 /// Forwards a write of group 0. Returns the lane that it counts for, or why there is no room.
 pub(crate) fn forward(
     ctx: &mut Context,

@@ -15,7 +15,7 @@ mod nuraft;
 
 pub(crate) use hooks::{
     answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, probe_snapshot,
-    send, send_chunk, snapshot_window,
+    send, send_chunk,
 };
 pub(crate) use nuraft::MET_NURAFT;
 

@@ -5,14 +5,18 @@
 //! - A longer committed stretch comes in segments. The others sign how far they have committed, and
 //!   a segment is committed when f + 1 have signed for it.
 //!
-//! One fetch is in flight at a time. After no reply, or a wrong one, the next member is asked.
+//! One fetch is in flight at a time, and those of all groups share a [window](crate::transfers).
+//! After no reply, or a wrong one, the next member is asked.
 
 use super::{
-    batch::{BATCH_ENTRIES_MAX, bytes_of},
+    batch::{BATCH_ENTRIES_MAX, bytes_of, link},
     chain::Chain,
     core::{Core, timeout_ms},
+    laggards::{Laggards, id},
     peers::Peers,
     signer::Statement,
+    sources::Sources,
+    state_transfer::SILENT_TIMEOUTS,
     step::{NO_PAYLOAD, Payload},
 };
 use crate::{context::Context, timers::Millis};
@@ -44,6 +48,11 @@ const BYTES_PER_MS: usize = 2 << 10;
 /// The timeout doubles with each fetch in a row that timed out, at most this often. Then a state
 /// transfer is requested too, whatever the others report of their logs.
 const TIMEOUTS_MAX: u32 = 4;
+/// Set in the index of an empty reply that announces a large one. Release 0.3 ignores it.
+pub(super) const NOTICE: u64 = 1 << 63;
+/// What a fetch counts in the window. Its size is not known before, and need not be: the window
+/// follows the rate at which fetches complete.
+const FETCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
@@ -51,13 +60,16 @@ pub(super) struct CatchUp {
     wanted: Option<Position>,
     /// A position for which a quorum signed COMMIT.
     proved: Option<Position>,
+    /// The latest such position, whether or not it is wanted.
+    latest_commit: Option<Position>,
     in_flight: Option<InFlight>,
     /// More is lacking than one reply holds: segments are fetched as far as others have committed.
     by_segments: bool,
     /// Fetches in a row that timed out.
     timeouts: u32,
-    /// Fetches so far, for the round robin.
-    attempts: usize,
+    sources: Sources,
+    /// Source and start of the last fetch, until it is accounted for; and whether it has succeeded.
+    last: Option<(NodeId, Millis, bool)>,
 }
 
 #[derive(Debug)]
@@ -68,6 +80,11 @@ struct InFlight {
     source: NodeId,
     replies: usize,
     since: Millis,
+    /// The source has announced a large reply, which may take long on a slow link.
+    is_announced: bool,
+    /// A quorum signed COMMIT for the position that it fetches. It then stays useful when a later
+    /// one is wanted: under steady writes no fetch would otherwise complete.
+    is_proved: bool,
     received: Payload,
     /// How far each member has signed that it committed.
     committed: Vec<(NodeId, Position)>,
@@ -80,11 +97,16 @@ impl CatchUp {
 
     pub(super) fn want(&mut self, wanted: Position) {
         self.wanted = Some(wanted);
-        self.in_flight.take_if(|it| it.fetch.wanted.is_some_and(|other| other != wanted));
+        self.in_flight
+            .take_if(|it| !it.is_proved && it.fetch.wanted.is_some_and(|other| other != wanted));
     }
 
     /// A quorum signed COMMIT for `at`. It is fetched, unless the core wants something else.
     pub(super) fn want_committed(&mut self, core: &Core, at: Position) {
+        self.latest_commit = Some(at);
+        if let Some(it) = &mut self.in_flight {
+            it.is_proved |= it.fetch.wanted == Some(at);
+        }
         if at.index > core.committed() && self.wanted.is_none() {
             self.proved = Some(at);
             self.want(at);
@@ -100,6 +122,7 @@ impl CatchUp {
         }
         let event = self.verify(core, chain)?;
         self.timeouts = 0;
+        self.last = self.last.map(|(source, since, _)| (source, since, true));
         Some((event, self.in_flight.take()?.received))
     }
 
@@ -114,7 +137,7 @@ impl CatchUp {
 
     /// The event that the replies so far justify, if any.
     fn verify(&mut self, core: &Core, chain: &Chain) -> Option<Event> {
-        let InFlight { fetch, received, committed, .. } = self.in_flight.as_ref()?;
+        let InFlight { fetch, received, committed, is_proved, .. } = self.in_flight.as_ref()?;
         let last = received.entries.last()?;
         if fetch.wanted.is_some_and(|wanted| fetch.after < wanted.index) {
             return None;
@@ -122,6 +145,13 @@ impl CatchUp {
         let branch = chain.branch(received.after, &received.entries);
         match (branch, fetch.wanted) {
             (Some(branch), Some(wanted)) if branch.ends.last() == Some(&wanted) => {
+                if *is_proved && self.wanted != Some(wanted) {
+                    return Some(Event::Learned {
+                        end: wanted,
+                        made: last.term,
+                        fork: branch.fork,
+                    });
+                }
                 Some(self.reached(wanted, last.term, branch.fork))
             }
             (Some(branch), None) => {
@@ -144,37 +174,73 @@ impl CatchUp {
 
     /// Starts a fetch if entries are lacking, and none is in flight or that one has timed out. A
     /// full disk takes fetched entries no more than proposed ones.
-    pub(super) fn fetch(&mut self, ctx: &mut Context, core: &Core, peers: &Peers, stalled: bool) {
-        let timeout = (timeout_ms(ctx) / 2) << self.timeouts;
-        let is_waiting =
-            self.in_flight.as_ref().is_some_and(|it| ctx.now.since(it.since) < timeout);
-        if is_waiting || ctx.space.room() == Room::Full {
-            return;
-        }
-        if self.in_flight.take().is_some() {
+    pub(super) fn fetch(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        (peers, laggards): (&Peers, &Laggards),
+        stalled: bool,
+    ) {
+        let id = id(core, core.state.id);
+        if let Some(it) = &self.in_flight {
+            let (waited, timeout) = (ctx.now.since(it.since), timeout_ms(ctx));
+            let timeout = if it.is_announced { SILENT_TIMEOUTS * timeout } else { timeout / 2 };
+            if waited >= timeout {
+                ctx.transfers.end(id);
+            }
+            if waited < timeout << self.timeouts {
+                return;
+            }
             // The other kind of fetch may fare better.
             (self.timeouts, self.by_segments) = ((self.timeouts + 1).min(TIMEOUTS_MAX), false);
+            self.in_flight = None;
         }
-        let is_behind = peers.committed(core) > core.committed();
-        self.by_segments &= is_behind;
+        if let Some((source, since, has_succeeded)) = self.last.take() {
+            self.sources.record(source, ctx.now.since(since), has_succeeded);
+            ctx.transfers.acknowledged(ctx.now, id, FETCH_BYTES);
+        }
+        let lacking = peers.committed(core).0.saturating_sub(core.committed().0);
+        self.by_segments &= lacking > 0;
         let near = core.committed().plus(OPEN_ENTRIES_MAX);
-        match self.wanted.filter(|wanted| wanted.index <= near && !self.by_segments) {
-            Some(wanted) => self.send_fetch(ctx, core, Some(wanted)),
-            None if is_behind && (self.by_segments || stalled) => {
-                self.by_segments = true;
-                self.send_fetch(ctx, core, None);
-            }
-            None => self.timeouts = 0,
+        let wanted = self.wanted.filter(|wanted| wanted.index <= near && !self.by_segments);
+        self.by_segments |= wanted.is_none() && lacking > 0 && stalled;
+        if (wanted.is_none() && !self.by_segments)
+            || ctx.space.room() == Room::Full
+            || (lacking > 0 && peers.have_discarded(ctx, core))
+        {
+            self.timeouts = 0;
+            return ctx.transfers.end(id);
+        }
+        let margin = laggards.margin(ctx, core, core.state.id);
+        ctx.transfers.follow_log(ctx.now, id, margin, lacking);
+        if ctx.may_transfer(id) {
+            self.send_fetch(ctx, core, wanted);
         }
     }
 
+    /// An announced reply may have been lost with the connection.
+    pub(super) fn on_disconnect(&mut self, peer: NodeId) {
+        self.in_flight.iter_mut().for_each(|it| it.is_announced &= it.source != peer);
+    }
+
     fn send_fetch(&mut self, ctx: &mut Context, core: &Core, wanted: Option<Position>) {
-        self.attempts += 1;
-        let Some(source) = core.nth_connected(ctx, self.attempts) else { return };
+        let Some(source) = self.sources.choose(ctx, core) else { return };
         let fetch = Fetch { after: core.committed(), wanted, signature_only: false };
         let received = Payload { after: fetch.after, ..NO_PAYLOAD };
-        let (since, committed) = (ctx.now, Vec::new());
-        self.in_flight = Some(InFlight { fetch, source, replies: 0, since, received, committed });
+        let is_proved = wanted.is_some() && wanted == self.latest_commit;
+        let (since, committed, is_announced) = (ctx.now, Vec::new(), false);
+        self.in_flight = Some(InFlight {
+            fetch,
+            source,
+            replies: 0,
+            since,
+            is_announced,
+            is_proved,
+            received,
+            committed,
+        });
+        self.last = Some((source, since, false));
+        ctx.transfers.sent(id(core, core.state.id), FETCH_BYTES);
         core.send(ctx, source, Lane::Control, &PbftBody::Fetch(fetch));
         if wanted.is_none() {
             let body = PbftBody::Fetch(Fetch { signature_only: true, ..fetch });
@@ -201,7 +267,14 @@ impl CatchUp {
         entries: Vec<Entry>,
     ) {
         let Some(it) = &mut self.in_flight else { return };
-        if (reply.after, reply.wanted) != (it.fetch.after, it.fetch.wanted) {
+        if (Index(reply.after.0 & !NOTICE), reply.wanted) != (it.fetch.after, it.fetch.wanted) {
+            return;
+        }
+        let has_segment = reply.wanted.is_none() && !it.received.entries.is_empty();
+        if reply.after.0 & NOTICE != 0 {
+            // Otherwise a view change may wait for it, which a faulty source must not delay.
+            let is_behind = peers.committed(core) > core.committed();
+            it.is_announced |= from == it.source && !has_segment && is_behind;
             return;
         }
         if let Some((at, signature)) = &reply.committed
@@ -210,10 +283,12 @@ impl CatchUp {
             it.committed.retain(|(other, _)| *other != from);
             it.committed.push((from, *at));
         }
-        if from != it.source || entries.is_empty() {
+        if from != it.source || entries.is_empty() || has_segment {
             return;
         }
         let Some(wanted) = reply.wanted else {
+            // Only signatures are missing now, and those are small.
+            (it.is_announced, it.since) = (false, ctx.now);
             it.received.entries = entries;
             return;
         };
@@ -224,7 +299,13 @@ impl CatchUp {
             // Committed entries come in segments, since each can be verified and kept on its own.
             // For uncommitted ones the same member is asked again.
             self.by_segments = peers.committed(core) > core.committed();
-            if self.by_segments
+            let has_batch = it.received.entries.iter().skip(1).any(|entry| link(entry).is_some());
+            if self.by_segments && has_batch {
+                // What has arrived is the first segment, and lacks only the signatures.
+                it.fetch = Fetch { after: it.received.after, wanted: None, signature_only: true };
+                (it.is_announced, it.since) = (false, ctx.now);
+                core.multicast(ctx, &PbftBody::Fetch(it.fetch));
+            } else if self.by_segments
                 || it.replies >= REPLIES_MAX
                 || bytes_of(&it.received.entries) > REPLY_BYTES_MAX
             {

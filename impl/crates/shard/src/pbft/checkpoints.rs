@@ -11,7 +11,7 @@ use super::{
     signer::Statement,
     state_transfer::Snapshot,
 };
-use crate::{comparisons, context::Context, timers::Millis};
+use crate::{comparisons, context::Context, timers::Millis, transfers::retention::Retained};
 use roadstead_applier::Chunk;
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -63,7 +63,8 @@ pub(super) struct Checkpoints {
     /// Where that was.
     pub(super) newest: Index,
     /// Size of the state at the last checkpoint.
-    state_bytes: u64,
+    pub(super) state_bytes: u64,
+    pub(super) retained: Retained,
     /// The state machine's data is durable through here.
     pub(super) durable: EntryId,
     /// An operator asked for a checkpoint.
@@ -104,7 +105,7 @@ impl Checkpoints {
         let has_grown = self.entries_since_stable(core, log) > 0;
         let kept = ctx.log_bytes_kept();
         let is_beyond_shrunk_state =
-            kept < ctx.options.limits.snapshot_bytes && log.size.bytes() / 2 >= kept;
+            kept < ctx.options.limits.snapshot_bytes && self.log_bytes(log) / 2 >= kept;
         let may_differ = has_grown || self.has_lost_member;
         self.is_log_long(ctx, core, log, 1)
             || (may_differ && elapsed >= comparisons::pause(ctx, self.state_bytes))
@@ -114,6 +115,11 @@ impl Checkpoints {
             || (has_grown && is_beyond_shrunk_state)
     }
 
+    /// Without what is retained for a laggard: no checkpoint would free that.
+    fn log_bytes(&self, log: &Log) -> u64 {
+        log.size.bytes().saturating_sub(self.retained.bytes)
+    }
+
     fn entries_since_stable(&self, core: &Core, log: &Log) -> u64 {
         core.committed().0.saturating_sub(self.stable().unwrap_or(log.first.prev()).0)
     }
@@ -121,7 +127,7 @@ impl Checkpoints {
     /// Whether the log has so many times its limit. A digest costs more as the state grows, so the
     /// log must have grown as much.
     fn is_log_long(&self, ctx: &Context, core: &Core, log: &Log, times: u64) -> bool {
-        let (limits, bytes) = (&ctx.options.limits, log.size.bytes() / times);
+        let (limits, bytes) = (&ctx.options.limits, self.log_bytes(log) / times);
         let is_long = self.entries_since_stable(core, log) / times >= limits.snapshot_entries
             || bytes >= limits.snapshot_bytes.saturating_mul(2);
         is_long && bytes >= self.state_bytes
@@ -171,6 +177,10 @@ impl Checkpoints {
         let snapshot = Snapshot::open(ctx, core, core.state.id);
         self.hashing = Some(Hashing { snapshot, of, hash: Sha256::new(), bytes: 0 });
         Some(of)
+    }
+
+    pub(super) const fn has_digest_pending(&self) -> bool {
+        self.hashing.is_some()
     }
 
     pub(super) fn is_hashing(&self, snapshot: Snapshot) -> bool {
@@ -253,7 +263,7 @@ impl Checkpoints {
         let limits = &ctx.options.limits;
         let fitting = log.size.entries_within(covered, ctx.log_bytes_kept());
         let keep = if ctx.space.is_short() { 0 } else { limits.snapshot_keep_entries.min(fitting) };
-        let through = Index(covered.0.saturating_sub(keep));
+        let through = self.retained.limit(Index(covered.0.saturating_sub(keep)));
         if through >= log.first {
             log.compact(ctx, through, core.state.log.last().index);
         }

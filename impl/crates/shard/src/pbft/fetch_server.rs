@@ -2,7 +2,7 @@
 
 use super::{
     batch::{link, pack, unpack},
-    catch_up::{SEGMENT_BYTES, SEGMENT_ENTRIES},
+    catch_up::{NOTICE, SEGMENT_BYTES, SEGMENT_ENTRIES},
     core::Core,
     log::Log,
     signer::Statement,
@@ -91,13 +91,15 @@ impl FetchServer {
     ) {
         let Some(job) = self.0.remove(&to) else { return };
         let through = |end: Position| end.index.0.saturating_sub(job.fetch.after.0) as usize;
-        if let Some(wanted) = job.fetch.wanted {
+        if read.is_empty() {
+            return;
+        } else if let Some(wanted) = job.fetch.wanted {
             return job.reply(ctx, core, None, read.iter().take(through(wanted)));
         }
         match job.segment_end(log.proved, read) {
             Some(end) if job.fetch.signature_only => job.reply(ctx, core, Some(end), []),
             Some(end) => job.reply(ctx, core, Some(end), &read[..through(end)]),
-            None if job.first_only || read.is_empty() => {}
+            None if job.first_only => {}
             None => self.read(ctx, core, Job { first_only: true, ..job }),
         }
     }
@@ -129,7 +131,18 @@ impl Job {
         let committed = committed.map(|end| (end, core.signer.sign(&Statement::committed(end))));
         let (Fetch { after, wanted, .. }, packed) = (self.fetch, pack(entries));
         let reply = Entries { after, wanted, committed, entries: &packed };
-        core.send(ctx, self.to, Lane::of_bytes(packed.len()), &PbftBody::Entries(reply));
+        let lane = Lane::of_bytes(packed.len());
+        if lane == Lane::Bulk && ctx.has_bulk_room(self.to) {
+            // An empty reply overtakes the entries, and says that they are on their way.
+            let notice = Entries {
+                after: Index(after.0 | NOTICE),
+                wanted,
+                committed: None,
+                entries: &pack([]),
+            };
+            core.send(ctx, self.to, Lane::Control, &PbftBody::Entries(notice));
+        }
+        core.send(ctx, self.to, lane, &PbftBody::Entries(reply));
     }
 }
 

@@ -124,7 +124,7 @@ impl Member for Replica {
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
                 if !self.checkpoints.is_hashing(Snapshot(transfer.number)) {
-                    self.state_sender.send_chunk(ctx, core, Snapshot(transfer.number), &chunk);
+                    self.state_sender.on_chunk(ctx, core, Snapshot(transfer.number), chunk);
                 } else if let Some(vote) = self.checkpoints.hash(ctx, core, &chunk) {
                     self.count_checkpoint(ctx, core.state.id, vote);
                 }
@@ -181,6 +181,7 @@ impl Member for Replica {
 
     fn on_tick(&mut self, ctx: &mut Context) {
         self.tick_handover(ctx);
+        self.track_laggards(ctx);
         let core = &self.core;
         self.timer.ticks_since_commit += 1;
         if ctx.pace.beats(core.key.local.0) || self.is_busy() {
@@ -192,7 +193,7 @@ impl Member for Replica {
         let needs_state = !self.is_removed()
             && self.timer.is_stalled()
             && self.catch_up.needs_state(ctx, core, &self.peers);
-        self.state_sender.tick(ctx, core);
+        self.state_sender.tick(ctx, core, self.checkpoints.has_digest_pending());
         self.state_receiver.tick(ctx, core, needs_state);
         if self.is_checkpoint_wanted()
             && self.checkpoints.add_unordered(ctx, &self.log, self.apply.given)
@@ -244,11 +245,24 @@ impl Member for Replica {
     }
 
     // Retransmission covers the frames that were lost.
-    fn unreachable(&mut self, _: &mut Context, peer: NodeId) {
+    fn unreachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.bulk_lost(ctx, peer);
         self.checkpoints.has_lost_member |= self.core.others().any(|other| other == peer);
     }
 
-    fn bulk_lost(&mut self, _: &mut Context, _: NodeId) {}
+    fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.state_sender.on_disconnect(ctx, peer);
+        self.catch_up.on_disconnect(peer);
+    }
+
+    fn resume_transfer(&mut self, ctx: &mut Context, _: NodeId) {
+        let wanted_checkpoint = self.state_sender.wants_checkpoint();
+        self.state_sender.pump(ctx, &self.core);
+        if self.state_sender.wants_checkpoint() && !wanted_checkpoint {
+            self.multicast_standing(ctx);
+        }
+        self.settle(ctx);
+    }
 
     fn absent_at(&mut self, peer: NodeId) {
         // The others are invited.
@@ -278,6 +292,7 @@ impl Member for Replica {
     }
 
     fn compact_if_long(&mut self, ctx: &mut Context) {
+        self.track_laggards(ctx);
         self.checkpoints.compact(ctx, &self.core, &mut self.log);
     }
 
@@ -352,6 +367,7 @@ impl Member for Replica {
     fn release(&mut self, ctx: &mut Context) {
         ctx.tail_bytes = ctx.tail_bytes.saturating_sub(self.log.tail.bytes());
         self.apply.release(ctx);
+        self.checkpoints.retained.release(ctx);
     }
 
     fn fill(&self, status: &mut GroupStatus, ctx: &Context) {

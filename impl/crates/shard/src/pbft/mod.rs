@@ -22,6 +22,7 @@ mod core;
 pub mod epochs;
 mod evidence;
 mod fetch_server;
+mod laggards;
 mod log;
 mod member;
 mod peers;
@@ -32,6 +33,8 @@ mod send;
 mod sha256;
 pub mod signer;
 mod slow_primary;
+mod sources;
+mod state_sender;
 mod state_transfer;
 mod step;
 #[cfg(test)]
@@ -78,13 +81,14 @@ pub(crate) struct Replica {
     sender: send::Sender,
     votes: votes::Votes,
     peers: peers::Peers,
+    laggards: laggards::Laggards,
     timer: view_change_timer::ViewChangeTimer,
     slow_primary: slow_primary::SlowPrimary,
     lag: Lag,
     checkpoints: checkpoints::Checkpoints,
     catch_up: catch_up::CatchUp,
     fetch_server: fetch_server::FetchServer,
-    state_sender: state_transfer::StateSender,
+    state_sender: state_sender::StateSender,
     state_receiver: state_transfer::StateReceiver,
     evidence: evidence::Evidence,
     expiries: time::Expiries,
@@ -151,6 +155,7 @@ impl Replica {
             sender: Default::default(),
             votes: Default::default(),
             peers: Default::default(),
+            laggards: Default::default(),
             checkpoints: checkpoints::Checkpoints::new(recovered.base),
             catch_up: Default::default(),
             fetch_server: Default::default(),

@@ -28,6 +28,13 @@ impl Peers {
         connected.filter(|(_, it)| (it.first..=it.committed).contains(&index)).count()
     }
 
+    /// Whether all connected members have discarded the entry that this one needs next.
+    pub(super) fn have_discarded(&self, ctx: &Context, core: &Core) -> bool {
+        let lacks =
+            |node| self.standings.get(&node).is_some_and(|it| it.first > core.committed().next());
+        core.others().filter(|node| ctx.links.contains(node)).all(lacks)
+    }
+
     /// Whether a member may need entries that the others have discarded, or discard through
     /// `checkpoint`.
     pub(super) fn may_need_state(&self, core: &Core, checkpoint: Index) -> bool {

@@ -91,11 +91,12 @@ impl Replica {
                     self.count_checkpoint(ctx, from, vote);
                 }
             }
-            PbftBody::State(StateTransfer::Wanted) => self.state_sender.on_wanted(ctx, core, from),
+            PbftBody::State(StateTransfer::Wanted) => {
+                let margin = self.laggards.margin(ctx, core, from);
+                self.state_sender.on_wanted(ctx, core, from, margin);
+            }
             PbftBody::State(StateTransfer::Ask { number, sequence }) => {
-                if self.state_sender.on_ask(ctx.now, from, Snapshot(number)) {
-                    Snapshot(number).read(ctx, core, sequence);
-                }
+                self.state_sender.on_ask(ctx, core, (from, Snapshot(number)), sequence);
             }
             PbftBody::State(StateTransfer::Offer { number, at, view, state, votes }) => {
                 let transfer = TransferId { sender: from, number };
@@ -116,7 +117,10 @@ impl Replica {
                 );
             }
             PbftBody::Standing(standing) => self.on_standing(ctx, from, standing),
-            PbftBody::Fetch(fetch) => self.fetch_server.on_fetch(ctx, core, &self.log, from, fetch),
+            PbftBody::Fetch(fetch) => {
+                self.laggards.on_fetch(ctx.now, from, fetch);
+                self.fetch_server.on_fetch(ctx, core, &self.log, from, fetch);
+            }
             PbftBody::Entries(reply) => {
                 let entries = unpack(&frame.slice_ref(reply.entries))?;
                 self.catch_up.on_reply(ctx, core, &self.peers, (from, &reply), entries);
@@ -194,9 +198,16 @@ impl Replica {
     /// Another member reports its view and commit point, and gets the messages that it lacks.
     fn on_standing(&mut self, ctx: &mut Context, from: NodeId, standing: Standing) {
         self.peers.standings.insert(from, standing);
+        self.laggards.on_committed(ctx.now, from, standing.committed);
+        self.state_sender.on_committed(ctx, &self.core, from, standing.committed);
+        // A laggard fetches what f + 1 have committed without proof. It reports with each heartbeat,
+        // so proofs for many groups that wait for their turn would fill its link.
+        let is_spared =
+            |at| self.is_dispensable(ctx, from) && self.peers.committed(&self.core) >= at;
         if let Some((at, commits)) = self.votes.committed(self.core.quorum())
             && standing.committed < at.index
             && self.timer.is_stalled()
+            && !is_spared(at.index)
         {
             commits.into_iter().for_each(|commit| forward(ctx, &self.core, from, commit));
         }

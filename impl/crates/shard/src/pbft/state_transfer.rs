@@ -2,24 +2,24 @@
 //! checkpoint instead.
 //!
 //! The receiver asks the others round robin. The sender has a checkpoint ordered, keeps a snapshot
-//! of its state there, and offers it once f + 1 members have signed its digest. The receiver pulls
-//! it chunk by chunk, stages it beside the data in use, and discards it if it has another digest.
-//! So a faulty sender costs one transfer.
+//! of its state there, and offers it once f + 1 members have signed its digest. The receiver stages
+//! it beside the data in use, and discards it if it has another digest. So a faulty sender costs one
+//! transfer. This is the receiver's side; [`super::state_sender`] is the other.
 
 use super::{
     chain::Chain,
-    checkpoints::{Point, Proof},
+    checkpoints::Proof,
     core::{Core, timeout_ms},
     signer::Statement,
 };
-use crate::{context::Context, timers::Millis};
+use crate::{context::Context, timers::Millis, transfers::stream::PROBE};
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     pbft::{Event, Position, View},
     wire::{
         Lane,
-        body::{PbftBody, StateTransfer},
+        body::{Fetch, PbftBody, StateTransfer},
     },
 };
 use sha2::{Digest, Sha256};
@@ -27,8 +27,12 @@ use sha2::{Digest, Sha256};
 /// Bytes of the chunks in which a state is read. Part of the protocol: all members must cut in the
 /// same places.
 const CHUNK_BYTES: usize = 128 << 10;
-/// Election timeouts of silence after which a transfer is abandoned.
-const SILENT_TIMEOUTS: u64 = 10;
+/// Election timeouts of silence after which a transfer is abandoned. For the receiver they double
+/// each time, so that they come to suffice for any link.
+pub(super) const SILENT_TIMEOUTS: u64 = 10;
+const DOUBLINGS_MAX: u32 = 3;
+/// Set in the sequence number of the `Ask` that refuses a probe. Others are only acknowledgements.
+pub(super) const REFUSAL: u64 = 1 << 63;
 /// How often one member is asked for its state before the next one is.
 const ATTEMPTS_PER_MEMBER: usize = 8;
 
@@ -52,116 +56,8 @@ impl Snapshot {
         ctx.out.job(core.key, Work::SnapshotClose { transfer: self.id(core) });
     }
 
-    fn id(self, core: &Core) -> TransferId {
+    pub(super) fn id(self, core: &Core) -> TransferId {
         TransferId { sender: core.state.id, number: self.0 }
-    }
-}
-
-/// One transfer for each member that asks, so that a faulty one cannot block the others.
-#[derive(Debug, Default)]
-pub(super) struct StateSender(Vec<Outgoing>);
-
-#[derive(Debug)]
-struct Outgoing {
-    to: NodeId,
-    /// When the receiver last asked for something.
-    heard: Millis,
-    snapshot: Option<(Snapshot, Point)>,
-    /// When the snapshot was opened.
-    opened: Millis,
-    offered: Option<Proof>,
-}
-
-impl Outgoing {
-    fn sends(&self, snapshot: Snapshot) -> bool {
-        self.snapshot.is_some_and(|(own, _)| own == snapshot)
-    }
-
-    fn close(&mut self, ctx: &mut Context, core: &Core) {
-        if let Some((snapshot, _)) = self.snapshot.take() {
-            snapshot.close(ctx, core);
-        }
-    }
-}
-
-impl StateSender {
-    pub(super) fn is_idle(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Whether a member waits for a snapshot, which takes a checkpoint.
-    pub(super) fn wants_checkpoint(&self) -> bool {
-        self.0.iter().any(|it| it.snapshot.is_none())
-    }
-
-    pub(super) fn tick(&mut self, ctx: &mut Context, core: &Core) {
-        let (now, timeout) = (ctx.now, SILENT_TIMEOUTS * timeout_ms(ctx));
-        let is_over = |since: Millis| now.since(since) >= timeout;
-        for it in &mut self.0 {
-            // If too few have signed for a snapshot, another checkpoint may fare better.
-            if is_over(it.heard) || it.offered.is_none() && is_over(it.opened) {
-                it.close(ctx, core);
-            }
-        }
-        self.0.retain(|it| !is_over(it.heard));
-    }
-
-    /// Their offers are of an epoch that is over.
-    pub(super) fn close_all(&mut self, ctx: &mut Context, core: &Core) {
-        self.0.drain(..).for_each(|mut it| it.close(ctx, core));
-    }
-
-    /// A member asks for the state.
-    pub(super) fn on_wanted(&mut self, ctx: &mut Context, core: &Core, to: NodeId) {
-        let Some(it) = self.0.iter_mut().find(|it| it.to == to) else {
-            let (heard, opened) = (ctx.now, ctx.now);
-            return self.0.push(Outgoing { to, heard, snapshot: None, opened, offered: None });
-        };
-        it.heard = ctx.now;
-        // The offer was lost, or the receiver had no room.
-        if let Some(proof) = it.offered.take() {
-            self.offer(ctx, core, &proof);
-        }
-    }
-
-    /// The state machine has reached a checkpoint: opens a snapshot for each member that waits.
-    pub(super) fn on_checkpoint(&mut self, ctx: &mut Context, core: &Core, of: Point) {
-        // An earlier checkpoint gets no more votes, since only each member's newest one counts.
-        self.0.iter_mut().filter(|it| it.offered.is_none()).for_each(|it| it.close(ctx, core));
-        for it in self.0.iter_mut().filter(|it| it.snapshot.is_none()) {
-            (it.snapshot, it.opened) = (Some((Snapshot::open(ctx, core, it.to), of)), ctx.now);
-        }
-    }
-
-    /// Offers the snapshots at a checkpoint for which f + 1 members have signed.
-    pub(super) fn offer(&mut self, ctx: &mut Context, core: &Core, proof: &Proof) {
-        for it in self.0.iter_mut().filter(|it| it.offered.is_none()) {
-            if let Some((Snapshot(number), _)) = it.snapshot.filter(|(_, of)| of.at == proof.at) {
-                let Proof { at, view, state, votes } = it.offered.insert(proof.clone()).clone();
-                let offer = StateTransfer::Offer { number, at, view, state, votes };
-                core.send(ctx, it.to, Lane::Control, &PbftBody::State(offer));
-            }
-        }
-    }
-
-    /// A member asks for a chunk of a snapshot; whether that snapshot is open for it.
-    pub(super) fn on_ask(&mut self, now: Millis, from: NodeId, snapshot: Snapshot) -> bool {
-        let outgoing = self.0.iter_mut().find(|it| it.to == from && it.sends(snapshot));
-        outgoing.map(|it| it.heard = now).is_some()
-    }
-
-    pub(super) fn send_chunk(&self, ctx: &mut Context, core: &Core, of: Snapshot, chunk: &Chunk) {
-        let Some(it) = self.0.iter().find(|it| it.sends(of)) else { return };
-        let Chunk { sequence, done, ref items, .. } = *chunk;
-        let piece = StateTransfer::Piece { number: of.0, sequence, done, items };
-        core.send(ctx, it.to, Lane::Bulk, &PbftBody::State(piece));
-    }
-
-    /// A snapshot that cannot be read is not offered again: the next request gets a new one.
-    pub(super) fn on_snapshot_gone(&mut self, ctx: &mut Context, core: &Core, snapshot: Snapshot) {
-        if self.0.extract_if(.., |it| it.sends(snapshot)).count() > 0 {
-            snapshot.close(ctx, core);
-        }
     }
 }
 
@@ -174,6 +70,10 @@ pub(super) struct StateReceiver {
     attempts: usize,
     /// Whose offer is awaited, so that a faulty member cannot get ahead of the others each time.
     source: Option<NodeId>,
+    /// Transfers in a row that were abandoned for silence.
+    timeouts: u32,
+    /// When the others last heard which checkpoint is being received.
+    announced: Millis,
 }
 
 #[derive(Debug)]
@@ -205,8 +105,15 @@ impl Incoming {
             && (!chunk.done || self.hash.clone().finalize()[..] == self.proof.state.hash)
     }
 
-    fn ask_next(&self, ctx: &mut Context, core: &Core) {
-        let ask = StateTransfer::Ask { number: self.transfer.number, sequence: self.next };
+    /// An empty fetch tells all members after which entry their logs will be needed.
+    fn announce(&self, ctx: &mut Context, core: &Core) {
+        let at = self.proof.at;
+        let fetch = Fetch { after: at.index, wanted: Some(at), signature_only: true };
+        core.multicast(ctx, &PbftBody::Fetch(fetch));
+    }
+
+    fn ask(&self, ctx: &mut Context, core: &Core, sequence: u64) {
+        let ask = StateTransfer::Ask { number: self.transfer.number, sequence };
         core.send(ctx, self.transfer.sender, Lane::Control, &PbftBody::State(ask));
     }
 }
@@ -219,18 +126,27 @@ impl StateReceiver {
     pub(super) fn tick(&mut self, ctx: &mut Context, core: &Core, needs_state: bool) {
         let (now, timeout) = (ctx.now, timeout_ms(ctx));
         let pulling = self.incoming.as_ref().filter(|it| it.staged.is_none());
+        if let Some(it) = pulling.filter(|_| now.since(self.announced) >= timeout) {
+            self.announced = now;
+            it.announce(ctx, core);
+        }
         match pulling {
-            Some(it) if now.since(it.heard) >= SILENT_TIMEOUTS * timeout => self.abort(ctx, core),
-            // The request or its chunk was lost.
+            Some(it) if now.since(it.heard) >= (SILENT_TIMEOUTS * timeout) << self.timeouts => {
+                self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
+                self.abort(ctx, core);
+            }
+            // The last request may have been lost.
             Some(it) if now.since(it.heard.max(self.asked)) >= timeout => {
                 self.asked = now;
-                it.ask_next(ctx, core);
+                it.ask(ctx, core, it.next);
             }
             _ => {}
         }
         if self.incoming.is_none() && needs_state && now.since(self.asked) >= 2 * timeout {
             (self.asked, self.attempts) = (now, self.attempts + 1);
-            if let Some(to) = core.nth_connected(ctx, self.attempts / ATTEMPTS_PER_MEMBER) {
+            // Groups begin with different members, to spread the load.
+            let nth = self.attempts / ATTEMPTS_PER_MEMBER + core.group.get() as usize;
+            if let Some(to) = core.nth_connected(ctx, nth) {
                 self.source = Some(to);
                 core.send(ctx, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
             }
@@ -273,8 +189,8 @@ impl StateReceiver {
 
     /// The applier is ready for the chunk with this sequence number.
     pub(super) fn pull(&self, ctx: &mut Context, core: &Core, staging: TransferId, next: u64) {
-        let incoming = self.incoming.iter().filter(|it| it.staging == staging && it.next == next);
-        incoming.for_each(|it| it.ask_next(ctx, core));
+        let incoming = self.incoming.iter().filter(|it| it.staging == staging);
+        incoming.for_each(|it| it.ask(ctx, core, next));
     }
 
     pub(super) fn stage(
@@ -286,11 +202,17 @@ impl StateReceiver {
     ) {
         let Some(it) = self.incoming.as_mut().filter(|it| it.transfer == id) else { return };
         let chunk = chunk(it.staging);
-        if it.next != chunk.sequence || it.staged.is_some() {
+        if chunk.sequence == PROBE {
+            return it.ask(ctx, core, it.next | REFUSAL);
+        } else if it.next != chunk.sequence || it.staged.is_some() {
             return;
         }
         it.heard = ctx.now;
         if it.verify(&chunk) {
+            if chunk.done {
+                self.timeouts = 0;
+                it.ask(ctx, core, it.next);
+            }
             return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }
         self.abort(ctx, core);

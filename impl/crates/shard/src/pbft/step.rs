@@ -56,7 +56,8 @@ impl Replica {
             } else if self.is_removed() {
                 return;
             } else {
-                return self.catch_up.fetch(ctx, &self.core, &self.peers, self.timer.is_stalled());
+                let Self { catch_up, core, peers, laggards, timer, .. } = self;
+                return catch_up.fetch(ctx, core, (peers, laggards), timer.is_stalled());
             }
         }
     }
@@ -242,7 +243,11 @@ impl Replica {
             return;
         }
         let signed = self.sender.sign(ctx, &self.core, &self.log, &self.votes, message);
-        self.sender.send(ctx, &self.core, to, signed, new);
+        // A laggard could not accept a proposal, and needs its bandwidth to catch up.
+        let is_proposal = matches!(signed.message, Message::PrePrepare { .. });
+        if !(is_proposal && self.is_dispensable(ctx, to)) {
+            self.sender.send(ctx, &self.core, to, signed, new);
+        }
     }
 
     fn write(&mut self, ctx: &mut Context, ticket: Ticket, write: Write, new: &Payload) {

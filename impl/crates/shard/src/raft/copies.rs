@@ -6,7 +6,6 @@
 
 use super::core::Core;
 use crate::{context::Context, timers::Millis};
-use roadstead_applier::VIEW_AGE_MAX;
 use roadstead_spec::{Index, NodeId};
 use std::num::NonZero;
 
@@ -17,17 +16,12 @@ pub(super) const KEY_COST: usize = 1 << 10;
 /// A piece of a log is what the bandwidth allows in one of so many parts of a second. Larger ones
 /// would keep the learner's threads busy for longer than a write takes.
 const PIECES_PER_SECOND: u64 = 200;
-/// While a snapshot's view is held, the state database keeps in memory what any group writes. So a
-/// snapshot is paced only until the node has applied this much.
-const APPLIED_BYTES_MAX: u64 = 32 << 20;
 
 /// What all copies of a node share.
 #[derive(Debug, Default)]
 pub(crate) struct Bandwidth {
     /// `None`: no limit.
     pub(crate) bytes_per_second: Option<NonZero<u64>>,
-    /// Of all entries that the applier was given since the start.
-    pub(crate) applied_bytes: u64,
     /// Until this microsecond it is spent.
     spent_until: u64,
 }
@@ -47,23 +41,16 @@ struct Copy {
     to: NodeId,
     /// What was committed when it began.
     through: Index,
-    begun: Millis,
-    /// [`Bandwidth::applied_bytes`] when it began.
-    applied_bytes: u64,
     resumes: Millis,
-}
-
-impl Copy {
-    /// Whether its view takes too much memory, or might expire before all is read.
-    fn must_give_view_back(&self, now: Millis, applied_bytes: u64) -> bool {
-        applied_bytes - self.applied_bytes > APPLIED_BYTES_MAX
-            || u128::from(now.since(self.begun)) > VIEW_AGE_MAX.as_millis() / 2
-    }
 }
 
 /// The copies of one group.
 #[derive(Debug, Default)]
-pub(super) struct Copies(Vec<Copy>);
+pub(super) struct Copies {
+    all: Vec<Copy>,
+    /// Of the group's log.
+    pub(super) retained_bytes: u64,
+}
 
 impl Copies {
     /// For entries that begin at `from`. A snapshot begins at 0.
@@ -76,21 +63,19 @@ impl Copies {
     ) -> Allowance {
         let rate = ctx.bandwidth.bytes_per_second.filter(|_| !core.config().is_voter(to));
         let Some(rate) = rate else { return Allowance::All };
-        let place = self.0.iter().position(|copy| copy.to == to).unwrap_or_else(|| {
-            let (through, applied_bytes) = (core.state.commit, ctx.bandwidth.applied_bytes);
-            self.0.push(Copy { to, through, begun: ctx.now, applied_bytes, resumes: ctx.now });
-            self.0.len() - 1
+        let place = self.all.iter().position(|copy| copy.to == to).unwrap_or_else(|| {
+            self.all.push(Copy { to, through: core.state.commit, resumes: ctx.now });
+            self.all.len() - 1
         });
-        let Copy { through, resumes, .. } = self.0[place];
-        // The log must still reach back to the snapshot when that has arrived.
-        let grown = core.state.commit.0.saturating_sub(through.0);
-        if from > through
-            || grown >= core.params.limits().keep_entries_transfer / 2
-            || (from == Index(0)
-                && self.0[place].must_give_view_back(ctx.now, ctx.bandwidth.applied_bytes))
-        {
+        let Copy { through, resumes, .. } = self.all[place];
+        // The log is retained for the copy, and should not grow for the sake of pacing.
+        let (grown, limits) = (core.state.commit.0.saturating_sub(through.0), &ctx.options.limits);
+        let is_outrun = grown >= limits.snapshot_entries / 2
+            || (from == Index(0) && self.retained_bytes >= limits.snapshot_bytes);
+        if from > through || is_outrun {
             Allowance::All
         } else if ctx.now < resumes {
+            ctx.transfers.paced(to);
             ctx.timers.arm(core.key.local.0, resumes);
             Allowance::Nothing
         } else {
@@ -105,34 +90,19 @@ impl Copies {
         let (now, latest) = (ctx.now.0 * 1_000, ctx.now.plus(ctx.election_ms() / 2).0 * 1_000);
         let until = ctx.bandwidth.spent_until.max(now) + cost as u64 * 1_000_000 / rate;
         ctx.bandwidth.spent_until = until.min(latest);
-        if let Some(copy) = self.0.iter_mut().find(|copy| copy.to == to) {
+        if let Some(copy) = self.all.iter_mut().find(|copy| copy.to == to) {
             copy.resumes = Millis(ctx.bandwidth.spent_until / 1_000);
         }
     }
 
     /// The peers that a copy goes to, or has gone to.
     pub(super) fn peers(&self) -> Vec<NodeId> {
-        self.0.iter().map(|copy| copy.to).collect()
+        self.all.iter().map(|copy| copy.to).collect()
     }
 
     /// Once per tick. A learner that comes back gets a new copy.
     pub(super) fn forget_ended(&mut self, ctx: &Context, core: &Core) {
         let is_learner = |id| core.config().part(id).is_some_and(|part| !part.votes());
-        self.0.retain(|it| core.leads() && is_learner(it.to) && ctx.reaches(core.group, it.to));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_snapshot_hurries_before_its_view_expires() {
-        let begun = Millis(7);
-        let copy =
-            Copy { to: NodeId(2), through: Index(1), begun, applied_bytes: 0, resumes: begun };
-        let half = VIEW_AGE_MAX.as_millis() as u64 / 2;
-        assert!(!copy.must_give_view_back(begun.plus(half), 0));
-        assert!(copy.must_give_view_back(begun.plus(half + 1), 0));
+        self.all.retain(|it| core.leads() && is_learner(it.to) && ctx.reaches(core.group, it.to));
     }
 }

@@ -1,7 +1,7 @@
 //! The bytes of a group's log, and when to compact it. The core knows only indices and terms.
 
 use super::{core::Core, records};
-use crate::{context::Context, progress::weight, tail::Tail};
+use crate::{context::Context, progress::weight, tail::Tail, transfers::retention::Retained};
 use roadstead_applier::StateEpoch;
 use roadstead_spec::{EntryId, Index, outbox::Ticket, raft::Event};
 use roadstead_store::{
@@ -10,9 +10,6 @@ use roadstead_store::{
     submission::{Submission, Write},
 };
 
-/// While a follower receives a snapshot, the log keeps this many times as much, so that the
-/// follower finds what it needs behind it.
-pub(super) const TRANSFER_KEEPS_TIMES: u64 = 10;
 /// While the disk runs full the log keeps this part of what it usually does: enough for followers
 /// that keep up.
 const SHORT_KEEPS_PART: u64 = 8;
@@ -28,11 +25,13 @@ pub(super) struct Log {
     pub(super) durable_state: EntryId,
     /// Last entry of which the core knows that.
     pub(super) snapshot: EntryId,
+    pub(super) retained: Retained,
 }
 
 impl Log {
     pub(super) fn new(base: EntryId, last: Index, size: LogSize, epoch: StateEpoch) -> Self {
-        Self { tail: Tail::behind(last), size, epoch, durable_state: base, snapshot: base }
+        let (tail, retained) = (Tail::behind(last), Retained::default());
+        Self { tail, size, epoch, durable_state: base, snapshot: base, retained }
     }
 
     pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
@@ -49,6 +48,7 @@ impl Log {
     pub(super) fn clear(&mut self, ctx: &mut Context, last: Index) {
         self.tail.change(ctx, |tail| *tail = Tail::behind(last));
         self.size = LogSize::default();
+        self.retained.release(ctx);
     }
 
     /// Drops cached entries that are applied and that no follower which keeps up needs.
@@ -61,34 +61,30 @@ impl Log {
     }
 
     /// Whether a snapshot through `at` is worthwhile: enough entries follow the last one, or the
-    /// log has twice the bytes that may stay. `is_sending`: a snapshot is on its way to a follower.
-    pub(super) fn is_long(&self, ctx: &Context, core: &Core, at: Index, is_sending: bool) -> bool {
-        let may_stay = bytes_max(ctx, is_sending);
+    /// log has twice the bytes that may stay. What is retained for a follower does not count.
+    pub(super) fn is_long(&self, ctx: &Context, core: &Core, at: Index) -> bool {
+        let (at, may_stay) = (self.retained.limit(at), bytes_max(ctx));
         let held = at.0.saturating_sub(core.state.log.base().index.0);
         at.0.saturating_sub(self.snapshot.index.0) >= ctx.options.limits.snapshot_entries
-            || (self.size.bytes() >= may_stay.saturating_mul(2)
+            || (self.size.bytes().saturating_sub(self.retained.bytes) >= may_stay.saturating_mul(2)
                 && self.size.entries_within(at, may_stay) < held)
     }
 
     /// The event that lets the core compact the log behind the durable state.
-    pub(super) fn take_snapshot(&mut self, ctx: &Context, is_sending: bool) -> Event {
-        let at = self.durable_state;
+    pub(super) fn take_snapshot(&mut self, ctx: &Context, core: &Core) -> Event {
+        let index = self.retained.limit(self.durable_state.index);
+        let at =
+            if index < self.durable_state.index { core.id_at(index) } else { self.durable_state };
         self.snapshot = at.max(self.snapshot);
-        let keep = self.size.entries_within(at.index, bytes_max(ctx, is_sending));
+        let keep = self.size.entries_within(at.index, bytes_max(ctx));
         Event::SnapshotTaken { at, keep }
     }
 }
 
 /// Bytes that may stay in the log when it is compacted.
-fn bytes_max(ctx: &Context, is_sending: bool) -> u64 {
+fn bytes_max(ctx: &Context) -> u64 {
     let usual = ctx.options.limits.snapshot_bytes;
-    if ctx.space.is_short() {
-        usual / SHORT_KEEPS_PART
-    } else if is_sending {
-        usual.saturating_mul(TRANSFER_KEEPS_TIMES)
-    } else {
-        ctx.log_bytes_kept()
-    }
+    if ctx.space.is_short() { usual / SHORT_KEEPS_PART } else { ctx.log_bytes_kept() }
 }
 
 /// Gives a write to the storage thread.

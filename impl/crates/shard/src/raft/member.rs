@@ -74,7 +74,7 @@ impl Member for Replica {
     }
 
     fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
-        let Self { core, sending, receiving, membership, .. } = self;
+        let Self { core, sending, receiving, .. } = self;
         match outcome {
             Outcome::Applied { through, answers, content } => {
                 core.note_whole(ctx, || Fact::Applied { content });
@@ -102,10 +102,11 @@ impl Member for Replica {
                 self.pump_snapshots(ctx);
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
-                sending.send_chunk(ctx, core, membership, transfer, &chunk);
+                sending.on_chunk(ctx, transfer, chunk);
+                self.pump_snapshots(ctx);
             }
-            Outcome::SnapshotGone { transfer, why } => {
-                let failed = sending.gone(ctx, core, transfer, &why);
+            Outcome::SnapshotGone { transfer, .. } => {
+                let failed = sending.gone(ctx, core, transfer);
                 self.step(ctx, failed);
             }
             Outcome::StageWants { transfer, sequence } => {
@@ -168,11 +169,11 @@ impl Member for Replica {
         self.flush_arrived(ctx);
 
         self.receiving.expire(ctx, &self.core);
-        for to in self.sending.stalled(ctx) {
+        for to in self.sending.stalled(ctx, &self.core) {
             let failed = self.sending.fail(ctx, &self.core, to);
             self.step(ctx, failed);
         }
-        self.sending.retransmit(ctx);
+        self.track_catch_up(ctx);
         self.pump_snapshots(ctx);
         self.copies.forget_ended(ctx, &self.core);
         if !self.is_busy() {
@@ -223,6 +224,11 @@ impl Member for Replica {
         }
     }
 
+    fn resume_transfer(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.sender().pump(ctx, peer);
+        self.pump_snapshots(ctx);
+    }
+
     fn absent_at(&mut self, peer: NodeId) {
         self.membership.mark_absent(&self.core, peer);
     }
@@ -237,12 +243,12 @@ impl Member for Replica {
     }
 
     fn wants_checkpoint(&self, ctx: &Context) -> bool {
-        self.log.is_long(ctx, &self.core, self.apply.applied.index, self.sending.is_active())
+        self.log.is_long(ctx, &self.core, self.apply.applied.index)
     }
 
     fn compact_if_long(&mut self, ctx: &mut Context) {
-        if self.log.is_long(ctx, &self.core, self.log.durable_state.index, self.sending.is_active())
-        {
+        self.track_catch_up(ctx);
+        if self.log.is_long(ctx, &self.core, self.log.durable_state.index) {
             self.take_snapshot(ctx);
         }
     }
@@ -250,7 +256,8 @@ impl Member for Replica {
     fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
         // While a snapshot is being installed, the log begins behind it already.
         if self.core.state.log.base().index <= self.apply.applied.index {
-            let taken = self.log.take_snapshot(ctx, self.sending.is_active());
+            self.track_catch_up(ctx);
+            let taken = self.log.take_snapshot(ctx, &self.core);
             self.step(ctx, taken);
         }
         self.log.snapshot.index

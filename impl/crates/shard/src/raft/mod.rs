@@ -6,6 +6,7 @@
 
 mod admission;
 mod apply;
+mod catch_up;
 mod commit_notice;
 pub(crate) mod copies;
 pub(crate) mod core;
@@ -23,7 +24,8 @@ pub(crate) mod records;
 mod replication;
 pub(crate) mod rounds;
 mod slow_leader;
-mod snapshots;
+mod snapshot_receiver;
+mod snapshot_sender;
 pub(crate) mod space;
 mod status;
 mod step;
@@ -39,7 +41,7 @@ use commit_notice::CommitNotice;
 use copies::Copies;
 use election::ElectionTimer;
 use histories::Histories;
-use log::{Log, TRANSFER_KEEPS_TIMES};
+use log::Log;
 use membership::{Membership, NotChanged};
 use priorities::Preference;
 use proposals::Proposals;
@@ -54,7 +56,8 @@ use roadstead_store::{
     Append, Entry, EntryKind, GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write,
 };
 use slow_leader::SlowLeader;
-use snapshots::{SnapshotReceiver, SnapshotSender};
+use snapshot_receiver::SnapshotReceiver;
+use snapshot_sender::SnapshotSender;
 
 /// A running Raft group.
 pub(crate) struct Replica {
@@ -189,7 +192,7 @@ impl Replica {
     }
 
     fn pump_snapshots(&mut self, ctx: &mut Context) {
-        self.sending.pump(ctx, &self.core, &mut self.copies);
+        self.sending.pump(ctx, &self.core, &self.membership, &mut self.copies);
     }
 
     /// What a comparison of states needs.
@@ -206,10 +209,8 @@ fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
         inflight_entries_max: limits.inflight_entries.try_into().unwrap_or(u32::MAX),
         slice_entries_max: limits.entries_per_message.try_into().unwrap_or(u32::MAX),
         keep_entries: limits.snapshot_keep_entries,
-        keep_entries_transfer: limits
-            .snapshot_keep_entries
-            .saturating_mul(TRANSFER_KEEPS_TIMES)
-            .max(limits.snapshot_entries),
+        // The driver retains the log for transfers, since that is bounded by bytes.
+        keep_entries_transfer: limits.snapshot_keep_entries,
         reads_max: limits.group_reads.try_into().unwrap_or(u32::MAX),
     };
     Params::new(members, limits).map_err(|error| error.to_string())

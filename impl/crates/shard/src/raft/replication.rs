@@ -1,8 +1,12 @@
 //! Turns the core's messages into frames. An AppendEntries names its entries by index only: it
 //! waits here until their bytes are in memory and the window to the peer has room, and is split to
 //! fit. Entries that come from the disk have their terms checked again.
+//!
+//! Entries that are committed before they are sent are a *backlog*: the follower is catching up, and
+//! they also wait for the window that all [transfers](crate::transfers) to its node share.
 
 use super::{
+    catch_up::{id, margin},
     copies::{Allowance, Copies, ENTRY_COST},
     core::Core,
     histories::Histories,
@@ -14,6 +18,8 @@ use crate::{
     io::{LogRead, ReadFor},
     legacy,
     tail::Tail,
+    timers::Millis,
+    transfers::Id,
 };
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -27,10 +33,6 @@ use roadstead_spec::{
 };
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
-
-/// Appends that wait for one peer; beyond it they are dropped, as a network may, and the core sends
-/// again.
-const WAITING_MAX: usize = 256;
 
 /// An AppendEntries whose bytes are not in memory, or for which the window has no room.
 #[derive(Debug)]
@@ -54,6 +56,10 @@ impl Waiting {
         self.slice.prev.index.next()
     }
 
+    fn is_backlog(&self, core: &Core) -> bool {
+        self.first() <= core.state.commit
+    }
+
     /// Cuts off what follows `last`.
     fn split(self, last: Index) -> (Self, Option<Self>) {
         let Some((now, later)) = self.slice.split(last) else { return (self, None) };
@@ -64,11 +70,59 @@ impl Waiting {
 /// Appends to one peer.
 #[derive(Debug, Default)]
 struct Appends {
-    /// In order: a later one never overtakes.
+    /// In order: a later one never overtakes. The core bounds their entries.
     waiting: VecDeque<Waiting>,
     /// The log reader was asked for entries of the first one, with this allowance.
     reading: Option<Allowance>,
     inflights: Inflights,
+    /// The last entry that was sent as backlog.
+    backlog_through: Index,
+    /// Bytes that count against the window of transfers.
+    charged: usize,
+    /// When entries were last sent or acknowledged.
+    active: Millis,
+}
+
+impl Appends {
+    /// The entries of `append` leave now, on this lane.
+    fn send(
+        &mut self,
+        ctx: &Context,
+        core: &Core,
+        to: NodeId,
+        append: &Waiting,
+        bytes: usize,
+    ) -> Lane {
+        let mut others = 0;
+        if append.is_backlog(core) {
+            self.backlog_through = append.slice.last;
+            others = ctx.transfers.in_flight(to).saturating_sub(self.charged);
+        }
+        self.active = ctx.now;
+        self.inflights.send(append.slice.last, bytes, others)
+    }
+
+    /// Charges the window of transfers with what is in flight, and with a frame for a running read.
+    fn charge(&mut self, ctx: &mut Context, id: Id) {
+        let reserved = if self.reading.is_some() { ctx.options.limits.max_frame_bytes } else { 0 };
+        let bytes = if ctx.transfers.sends_log(id) { self.inflights.bytes() + reserved } else { 0 };
+        let before = std::mem::replace(&mut self.charged, bytes);
+        if bytes > before {
+            ctx.transfers.sent(id, bytes - before);
+        } else if bytes < before {
+            ctx.transfers.release(id, before - bytes);
+        }
+    }
+
+    fn acknowledge(&mut self, ctx: &mut Context, id: Id, matched: Index) {
+        let before = self.inflights.bytes();
+        self.inflights.acknowledged(matched);
+        let bytes = before - self.inflights.bytes();
+        if bytes > 0 {
+            (self.active, self.charged) = (ctx.now, self.charged.saturating_sub(bytes));
+            ctx.transfers.acknowledged(ctx.now, id, bytes);
+        }
+    }
 }
 
 /// The appends that wait or are in flight, per peer.
@@ -100,15 +154,24 @@ impl Replication {
         self.0.iter().any(|(to, appends)| *to == peer && appends.inflights.lane() == Lane::Bulk)
     }
 
+    /// Whether entries for `peer` wait, or a backlog beyond `matched` is in flight.
+    pub(super) fn has_backlog(&self, peer: NodeId, matched: Index) -> bool {
+        let has_backlog = |it: &Appends| !it.waiting.is_empty() || it.backlog_through > matched;
+        self.0.iter().any(|(to, appends)| *to == peer && has_backlog(appends))
+    }
+
     /// This node has become leader: what it sent in an older term no longer counts as in flight.
     pub(super) fn begin_term(&mut self) {
-        self.0.iter_mut().for_each(|(_, appends)| appends.inflights = Inflights::default());
+        self.0.iter_mut().for_each(|(_, appends)| {
+            *appends = Appends { reading: appends.reading, ..Appends::default() }
+        });
     }
 
     /// Drops what waits for `to` or is in flight: the connection broke, or this node leads no more.
     pub(super) fn forget(&mut self, ctx: &mut Context, core: &Core, to: NodeId) {
         let appends = self.to(to);
         appends.inflights = Inflights::default();
+        appends.charge(ctx, id(core, to));
         std::mem::take(&mut appends.waiting).iter().for_each(|it| it.note_dropped(ctx, core, to));
     }
 }
@@ -153,7 +216,8 @@ impl Sender<'_> {
 
     /// The lane of a message without entries. A heartbeat that follows entries in flight takes
     /// their lane: if it overtook them, it would be refused. If appends wait, the first one is sent
-    /// in its place, even with a full window, and the result is `None`.
+    /// in its place, even with a full window, and the result is `None`. Of a backlog that happens
+    /// only after a silence: a follower that has dropped entries then refuses it.
     fn lane_of(&mut self, ctx: &mut Context, to: NodeId, message: &Message) -> Option<Lane> {
         let Message::AppendEntries { slice, .. } = message else { return Some(Lane::Control) };
         let progress = self.core.state.as_leader().and_then(|leader| leader.peers.get(to));
@@ -164,7 +228,11 @@ impl Sender<'_> {
         }
         let mut appends = std::mem::take(self.replication.to(to));
         let lane = appends.waiting.is_empty().then(|| appends.inflights.lane());
-        self.send_next(ctx, to, &mut appends, 0);
+        let is_silent = appends.inflights.last().is_some()
+            && ctx.now.since(appends.active) >= ctx.election_ms();
+        if is_silent || appends.waiting.front().is_some_and(|it| !it.is_backlog(self.core)) {
+            self.send_next(ctx, to, &mut appends, 0);
+        }
         *self.replication.to(to) = appends;
         lane
     }
@@ -172,14 +240,22 @@ impl Sender<'_> {
     /// Queues an append. It replaces earlier ones that have any of its entries, or later entries.
     fn enqueue(&mut self, ctx: &mut Context, to: NodeId, append: Waiting) {
         let appends = self.replication.to(to);
-        appends.inflights.lost(append.first());
         let kept = appends.waiting.partition_point(|waiting| waiting.slice.last < append.first());
         let mut dropped = appends.waiting.split_off(kept);
-        if appends.waiting.len() < WAITING_MAX {
-            appends.waiting.push_back(append);
-        } else {
-            ctx.counters.dropped += 1;
-            dropped.push_back(append);
+        // When a probe succeeds, the core begins again after what the follower has. The rest of the
+        // probe is still in flight, and is not sent twice.
+        let progress = self.core.state.as_leader().and_then(|leader| leader.peers.get(to));
+        let is_accepted = progress.is_some_and(|it| matches!(it.flow, Flow::Replicate { .. }));
+        match appends.inflights.last().filter(|last| is_accepted && *last >= append.first()) {
+            Some(last) => {
+                let (in_flight, rest) = append.split(last);
+                dropped.push_back(in_flight);
+                appends.waiting.extend(rest);
+            }
+            None => {
+                appends.inflights.lost(append.first());
+                appends.waiting.push_back(append);
+            }
         }
         dropped.iter().for_each(|append| append.note_dropped(ctx, self.core, to));
         self.pump(ctx, to);
@@ -192,10 +268,33 @@ impl Sender<'_> {
         let mut appends = std::mem::take(self.replication.to(to));
         if let Some(progress) = self.core.state.as_leader().and_then(|leader| leader.peers.get(to))
         {
-            appends.inflights.acknowledged(progress.matched);
+            appends.acknowledge(ctx, id(self.core, to), progress.matched);
         }
-        while !appends.inflights.is_full(window) && self.send_next(ctx, to, &mut appends, window) {}
+        while self.may_send(ctx, to, &mut appends, window)
+            && self.send_next(ctx, to, &mut appends, window)
+        {}
+        appends.charge(ctx, id(self.core, to));
         *self.replication.to(to) = appends;
+    }
+
+    fn may_send(
+        &self,
+        ctx: &mut Context,
+        to: NodeId,
+        appends: &mut Appends,
+        window: usize,
+    ) -> bool {
+        let Some(append) = appends.waiting.front() else { return false };
+        if appends.inflights.is_full(window) || appends.reading.is_some() {
+            return false;
+        } else if !append.is_backlog(self.core) {
+            return true;
+        }
+        let (id, margin) = (id(self.core, to), margin(ctx, self.core, to));
+        let entries = self.core.state.commit.0 - append.slice.prev.index.0;
+        ctx.transfers.follow_log(ctx.now, id, margin, entries);
+        appends.charge(ctx, id);
+        ctx.may_transfer(id)
     }
 
     /// Sends the first of what waits, or the part of it that fits `window`; false if it must wait,
@@ -221,6 +320,13 @@ impl Sender<'_> {
             Allowance::Piece(cost) => cost,
             Allowance::All => usize::MAX,
         };
+        // The shared window is asked for each frame of a backlog.
+        let frame_bytes = ctx.options.limits.max_frame_bytes.min(window);
+        let window = if append.is_backlog(self.core) {
+            window.min(appends.inflights.bytes() + frame_bytes)
+        } else {
+            window
+        };
         let Some(entries) = self.tail.range(from, last) else {
             if !ctx.has_bulk_room(to) {
                 appends.waiting.push_front(append);
@@ -228,7 +334,7 @@ impl Sender<'_> {
             }
             let (key, purpose) = (self.core.key, ReadFor::Send(to));
             let entries_max = (append.slice.entries() as usize).min(piece.div_ceil(ENTRY_COST));
-            let bytes_max = ctx.options.limits.max_frame_bytes.min(piece);
+            let bytes_max = frame_bytes.min(piece);
             ctx.out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
             appends.reading = Some(allowance);
             appends.waiting.push_front(append);
@@ -249,7 +355,7 @@ impl Sender<'_> {
         }
         let (now, later) = append.split(from.prev().plus(count as u64));
         later.into_iter().for_each(|later| appends.waiting.push_front(later));
-        let lane = appends.inflights.send(now.slice.last, bytes);
+        let lane = appends.send(ctx, self.core, to, &now, bytes);
         self.send_append(ctx, (to, lane), now, entries);
         true
     }
@@ -278,7 +384,7 @@ impl Sender<'_> {
             if entries.is_empty() || !terms_match || !ctx.reaches(self.core.group, to) {
                 now.note_dropped(ctx, self.core, to);
             } else {
-                let lane = appends.inflights.send(now.slice.last, bytes);
+                let lane = appends.send(ctx, self.core, to, &now, bytes);
                 self.send_append(ctx, (to, lane), now, entries.iter());
             }
         }

@@ -63,6 +63,7 @@ impl Replica {
         let mut actions = std::mem::take(&mut ctx.actions);
         self.outbox.accept(effects.drain(..), &mut actions);
         ctx.effects = effects;
+        self.sending.end_unwanted(ctx, &self.core);
         self.follow_role(ctx, term, led);
         self.election.after_step(ctx, &self.core, discriminant(&self.core.state.role) != role);
         self.commit_notice.after_step(ctx, &self.core, beats || has_appended);
@@ -78,14 +79,14 @@ impl Replica {
         if led_before != self.core.leads() {
             self.leadership_changed(ctx);
         }
-        let Self { core, replication, sending, .. } = self;
+        let Self { core, replication, .. } = self;
         match (led_before, core.leads()) {
             (false, true) => {
                 replication.begin_term();
                 self.slow_leader = SlowLeader::new(ctx.now);
             }
             (true, false) => {
-                sending.end_all(ctx, core);
+                ctx.transfers.end_group(core.key.local);
                 replication.waiting().into_iter().for_each(|to| replication.forget(ctx, core, to));
             }
             _ if core.state.hard.term == term_before => return,
@@ -143,7 +144,10 @@ impl Replica {
                         self.intake.reject(ctx, query.reply, Rejection::NotLeader { leader });
                     }
                 }
-                Action::SendSnapshot { to, at } => self.sending.begin(ctx, &self.core, to, at),
+                Action::SendSnapshot { to, .. } => {
+                    self.replication.forget(ctx, &self.core, to);
+                    self.sending.begin(ctx, &self.core, to);
+                }
                 Action::ResetElectionTimer => self.election.reset(ctx, &self.core),
                 Action::Overflow { to } => {
                     ctx.counters.dropped += 1;

@@ -14,7 +14,7 @@ const WRITE_BYTES: usize = 100_000;
 /// The writes take four seconds.
 const BYTES_PER_SECOND: u64 = 1_000_000;
 
-/// Logs that are compacted soon, and kept for a transfer over 100 entries.
+/// Logs that are compacted soon.
 fn short_logs() -> Limits {
     Limits { snapshot_entries: 10, snapshot_keep_entries: 10, ..Limits::default() }
 }
@@ -77,13 +77,13 @@ fn a_copy_hurries_before_the_log_outruns_it() {
 }
 
 #[test]
-fn a_snapshot_hurries_while_other_groups_fill_the_memory() {
-    let mut group = left_behind(short_logs(), true);
+fn a_snapshot_hurries_once_the_log_retains_much_for_it() {
+    let limits = Limits { snapshot_bytes: 500_000, ..Limits::default() };
+    let mut group = left_behind(limits, true);
     group.pass(300);
-    let applied = &mut group.host(group.leader).shard.ctx.bandwidth.applied_bytes;
-    assert!(*applied >= (WRITES * WRITE_BYTES) as u64);
-    *applied += 33 << 20;
+    group.fill(6, WRITE_BYTES);
     group.level(1_000);
+    assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1);
 }
 
 /// Goal: a paced copy to a new member raises no alarm, and a learner that falls behind later does.

@@ -74,6 +74,10 @@ pub(super) struct Group {
     /// How long frames of version 1 are under way, beside their step.
     pub(super) delay_ms: u64,
     under_way: VecDeque<(Millis, NodeId, Input)>,
+    /// The bandwidth of the bulk lanes to the third member, in bytes per millisecond.
+    pub(super) bulk_rate: Option<u64>,
+    /// Frames on those lanes, each with the microsecond of its arrival.
+    slow_link: VecDeque<(u64, Input)>,
     away: BTreeSet<NodeId>,
     is_lost: Box<dyn FnMut(&Sent) -> bool>,
     change: Option<Change>,
@@ -99,6 +103,8 @@ impl Group {
             answers: Vec::new(),
             delay_ms: 0,
             under_way: VecDeque::new(),
+            bulk_rate: None,
+            slow_link: VecDeque::new(),
             away: nodes.iter().copied().collect(),
             is_lost: Box::new(|_| false),
             change: None,
@@ -303,7 +309,22 @@ impl Group {
         for ((to, lane), bytes) in out.peers {
             let frames = self.arriving(peer, to, lane, bytes);
             let due = self.now.plus(self.delay_ms);
-            self.under_way.push_back((due, to, Input::PeerFrames { peer, frames }));
+            let Some(rate) = self.bulk_rate.filter(|_| (to, lane) == (self.third, Lane::Bulk))
+            else {
+                self.under_way.push_back((due, to, Input::PeerFrames { peer, frames }));
+                continue;
+            };
+            for frame in frames {
+                let free = self.slow_link.back().map_or(0, |(at, _)| *at).max(due.0 * 1_000);
+                let arrival = free + frame.body.len() as u64 * 1_000 / rate;
+                self.slow_link
+                    .push_back((arrival, Input::PeerFrames { peer, frames: vec![frame] }));
+            }
+        }
+        while let Some((_, input)) =
+            self.slow_link.pop_front_if(|(at, _)| *at <= self.now.0 * 1_000)
+        {
+            self.host(self.third).inbox.push(input);
         }
         while let Some((_, to, input)) = self.under_way.pop_front_if(|(due, ..)| *due <= self.now) {
             self.host(to).inbox.push(input);

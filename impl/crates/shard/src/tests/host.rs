@@ -77,7 +77,7 @@ impl Host {
             hard: HardState::default(),
             kept: Kept::default(),
             inbox: Vec::new(),
-            applier: Applier::new(Arc::new(state.clone())),
+            applier: Applier::new(Arc::new(state.clone())).reading_chunks_once(),
             state,
             log: BTreeMap::new(),
             disk_stalls: false,

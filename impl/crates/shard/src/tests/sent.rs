@@ -1,12 +1,13 @@
 //! Frames between the nodes of a test, by name.
 
+use crate::transfers::stream::PROBE;
 use roadstead_base::frame::Frame;
 use roadstead_spec::{
     NodeId,
     raft::Message,
     wire::{
         Header, Lane, Limits, MessageType,
-        body::{PbftBody, QuietBody, RaftBody, StateTransfer},
+        body::{PbftBody, QuietBody, RaftBody, SnapshotChunk, StateTransfer},
     },
 };
 
@@ -41,10 +42,16 @@ pub(super) fn name(frame: &Frame) -> String {
             // To print megabytes takes long.
             PbftBody::Requests(_) => "Requests".into(),
             PbftBody::Entries(_) => "Entries".into(),
+            PbftBody::State(StateTransfer::Piece { sequence: PROBE, .. }) => "Probe".into(),
             PbftBody::State(StateTransfer::Piece { .. }) => "Piece".into(),
             PbftBody::State(said) => variant(said),
             body => variant(body),
         },
+        MessageType::InstallSnapshot
+            if SnapshotChunk::decode(header, &frame.body).unwrap().1.sequence == PROBE =>
+        {
+            "Probe".into()
+        }
         MessageType::Quiet => {
             let message = QuietBody::decode(header, &frame.body).unwrap().1.message;
             message.map_or("NodeHeartbeat".into(), variant)

@@ -69,7 +69,7 @@ fn a_lost_chunk_is_sent_again(kind: Kind) {
             sent.name == chunk && chunks == lost
         });
         between(1_000, group.level(2_000), 2_000);
-        between(WRITES + 1, group.sent(chunk).len(), WRITES + WINDOW);
+        between(WRITES + 1, group.sent(chunk).len(), 2 * WRITES + 1 - lost);
         assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1, "it goes on where it was");
         group.rests_with(WRITES as u64);
     }
@@ -79,28 +79,27 @@ fn a_transfer_that_stands_still_is_given_up(kind: Kind) {
     let (mut group, chunk) = left_behind(kind);
     let receiver = group.third;
     group.within(1_000, |group| group.hosts[&receiver].asked("StageChunk") > 0);
-    group.lose(move |sent| sent.name == chunk || sent.name == "Ask");
+    group.lose(move |sent| [chunk, "Probe", "Ask"].contains(&&*sent.name));
     group.pass(50);
     let sender = group.sent(chunk)[0].from;
-    let closed = group.hosts[&sender].asked("SnapshotClose");
-    let given_up = |group: &Group| {
-        (
-            group.hosts[&receiver].asked("StageAbort"),
-            group.hosts[&sender].asked("SnapshotClose") > closed,
-        )
-    };
+    let age = |group: &Group| group.hosts[&sender].shard.transfers()[0].seconds;
+    let given_up = |group: &Group| group.hosts[&receiver].asked("StageAbort");
+    // PBFT turns to another member sooner, since this one may be faulty.
+    let seconds = if kind == Kind::Raft { 60 } else { 10 };
     group.sent.clear();
-    group.pass(9_800);
-    assert_eq!(given_up(&group), (0, false));
+    group.pass(seconds * 1_000 - 200);
+    assert_eq!((given_up(&group), group.sent(chunk).len()), (0, 0));
+    assert!(age(&group) > seconds as f64 - 1.0);
+    between(seconds * 8 / 10, group.sent("Probe").len() as u64, seconds);
     if kind == Kind::Raft {
-        between(8 * WINDOW, group.sent(chunk).len(), 9 * WINDOW);
         assert!(group.status(sender).progress.iter().any(|member| member.flow == Flow::Snapshot));
     } else {
-        // Each question may cost a piece, so it is not repeated at every tick.
+        // Release 0.3 responds to each with a chunk, so it is not repeated at every tick.
         between(8, group.sent("Ask").len(), 9);
     }
     group.pass(400);
-    assert_eq!(given_up(&group), (1, true));
+    assert_eq!(given_up(&group), 1);
+    assert!(group.hosts[&sender].shard.transfers().iter().all(|it| it.seconds < 1.0));
     group.lose(|_| false);
     group.level(25_000);
     group.rests_with(WRITES as u64);

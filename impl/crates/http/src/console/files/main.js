@@ -1,5 +1,5 @@
 // Starts the polls, and shows the view that the address names: `#group=7`, or else the whole cluster.
-/* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, samples, summary, theme */
+/* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, samples, summary, theme, transfersView */
 "use strict";
 
 (() => {
@@ -36,6 +36,7 @@
     if (!answer) return;
     summary.show(answer, isOld);
     nodesView.show(answer.nodes);
+    transfersView.show(answer.transfers ?? []);
     eventsView.show("events", answer.events, cluster.ageSeconds);
     groupsView.show(answer.groups);
   }

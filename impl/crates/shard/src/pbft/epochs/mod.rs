@@ -250,6 +250,7 @@ impl Replica {
         self.peers.standings.clear();
         self.peers.last_heard.retain(|node, _| self.core.params.members().contains(*node));
         self.state_sender.close_all(ctx, &self.core);
+        ctx.transfers.end_group(self.core.key.local);
         self.state_receiver.abort(ctx, &self.core);
 
         let (before, mut effects) = (self.core.state.hard, Vec::new());

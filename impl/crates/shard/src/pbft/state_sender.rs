@@ -1,0 +1,218 @@
+//! The sender's side of a [state transfer](super::state_transfer).
+
+use super::{
+    checkpoints::{Point, Proof},
+    core::{Core, timeout_ms},
+    laggards::id,
+    state_transfer::{REFUSAL, SILENT_TIMEOUTS, Snapshot},
+};
+use crate::{
+    context::Context,
+    timers::Millis,
+    transfers::{Margin, stream::Stream},
+};
+use roadstead_applier::Chunk;
+use roadstead_spec::{
+    Index, NodeId,
+    wire::{
+        Lane,
+        body::{PbftBody, StateTransfer},
+    },
+};
+
+/// Election timeouts after which a member that has not accepted an offer has turned to another one.
+/// It repeats its request every two.
+const UNWANTED_TIMEOUTS: u64 = 3;
+
+/// One transfer for each member that asks, so that a faulty one cannot block the others.
+#[derive(Debug, Default)]
+pub(super) struct StateSender(Vec<Outgoing>);
+
+#[derive(Debug)]
+struct Outgoing {
+    to: NodeId,
+    /// When the receiver last asked for something.
+    heard: Millis,
+    /// When its turn came, or its snapshot was opened since; `None` while it is queued.
+    admitted: Option<Millis>,
+    snapshot: Option<(Snapshot, Point)>,
+    offered: Option<Proof>,
+    /// Once the receiver has accepted the offer.
+    stream: Option<Stream>,
+}
+
+impl Outgoing {
+    fn sends(&self, snapshot: Snapshot) -> bool {
+        self.snapshot.is_some_and(|(own, _)| own == snapshot)
+    }
+
+    fn close(&mut self, ctx: &mut Context, core: &Core) {
+        match (self.snapshot.take(), self.stream.take()) {
+            (_, Some(mut stream)) => stream.close(ctx),
+            (Some((snapshot, _)), None) => snapshot.close(ctx, core),
+            (None, None) => {}
+        }
+    }
+
+    fn is_over(&self, ctx: &Context) -> bool {
+        let has_lasted = |since, timeouts: u64| ctx.now.since(since) >= timeouts * timeout_ms(ctx);
+        match &self.stream {
+            Some(stream) => stream.is_stalled(ctx) || has_lasted(self.heard, SILENT_TIMEOUTS),
+            // If too few have signed for a snapshot, another checkpoint may fare better.
+            None => {
+                has_lasted(self.heard, UNWANTED_TIMEOUTS)
+                    || self.admitted.is_some_and(|since| has_lasted(since, SILENT_TIMEOUTS))
+            }
+        }
+    }
+}
+
+impl StateSender {
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn serves(&self, member: NodeId) -> bool {
+        self.0.iter().any(|it| it.to == member)
+    }
+
+    /// Whether a member waits for a snapshot, which takes a checkpoint.
+    pub(super) fn wants_checkpoint(&self) -> bool {
+        self.0.iter().any(|it| it.admitted.is_some() && it.snapshot.is_none())
+    }
+
+    /// `is_hashing`: the digest of a large state takes long, and no offer can come before it.
+    pub(super) fn tick(&mut self, ctx: &mut Context, core: &Core, is_hashing: bool) {
+        for it in self.0.iter_mut().filter(|it| is_hashing && it.offered.is_none()) {
+            it.admitted = it.admitted.and(Some(ctx.now));
+        }
+        let over = Vec::from_iter(self.0.iter().filter(|it| it.is_over(ctx)).map(|it| it.to));
+        self.end(ctx, core, |it| over.contains(&it.to));
+        self.pump(ctx, core);
+    }
+
+    fn end(&mut self, ctx: &mut Context, core: &Core, is_over: impl Fn(&Outgoing) -> bool) {
+        for mut it in self.0.extract_if(.., |it| is_over(it)) {
+            it.close(ctx, core);
+            ctx.transfers.end(id(core, it.to));
+        }
+    }
+
+    /// Their offers are of an epoch that is over.
+    pub(super) fn close_all(&mut self, ctx: &mut Context, core: &Core) {
+        self.end(ctx, core, |_| true);
+    }
+
+    /// A member asks for the state.
+    pub(super) fn on_wanted(&mut self, ctx: &mut Context, core: &Core, to: NodeId, margin: Margin) {
+        // It has given up on the chunks so far.
+        self.end(ctx, core, |it| it.to == to && it.stream.is_some());
+        if !self.serves(to) {
+            let (admitted, snapshot, offered, stream) = Default::default();
+            self.0.push(Outgoing { to, heard: ctx.now, admitted, snapshot, offered, stream });
+        }
+        let Some(it) = self.0.iter_mut().find(|it| it.to == to) else { return };
+        it.heard = ctx.now;
+        if it.admitted.is_none() {
+            ctx.transfers.queue_snapshot(ctx.now, id(core, to), margin);
+        } else if let Some(proof) = it.offered.take() {
+            // The offer was lost, or the receiver had no room.
+            self.offer(ctx, core, &proof);
+        }
+    }
+
+    /// A member has committed through `index`. Release 0.3 does not acknowledge the last chunk.
+    pub(super) fn on_committed(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        by: NodeId,
+        index: Index,
+    ) {
+        let is_covered = |it: &Outgoing| it.offered.as_ref().is_some_and(|it| it.at.index <= index);
+        self.end(ctx, core, |it| it.to == by && is_covered(it));
+    }
+
+    /// The state machine has reached a checkpoint: opens a snapshot for each member whose turn it is.
+    pub(super) fn on_checkpoint(&mut self, ctx: &mut Context, core: &Core, of: Point) {
+        for it in self.0.iter_mut().filter(|it| it.admitted.is_some() && it.offered.is_none()) {
+            // An earlier checkpoint gets no more votes, since only each member's newest one counts.
+            it.close(ctx, core);
+            (it.snapshot, it.admitted) =
+                (Some((Snapshot::open(ctx, core, it.to), of)), Some(ctx.now));
+        }
+    }
+
+    /// Offers the snapshots at a checkpoint for which f + 1 members have signed.
+    pub(super) fn offer(&mut self, ctx: &mut Context, core: &Core, proof: &Proof) {
+        for it in self.0.iter_mut().filter(|it| it.offered.is_none()) {
+            if let Some((Snapshot(number), _)) = it.snapshot.filter(|(_, of)| of.at == proof.at) {
+                let Proof { at, view, state, votes } = it.offered.insert(proof.clone()).clone();
+                let offer = StateTransfer::Offer { number, at, view, state, votes };
+                core.send(ctx, it.to, Lane::Control, &PbftBody::State(offer));
+            }
+        }
+    }
+
+    /// A member names the chunk that it expects next.
+    pub(super) fn on_ask(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        (from, snapshot): (NodeId, Snapshot),
+        sequence: u64,
+    ) {
+        let Some(it) = self.0.iter_mut().find(|it| it.to == from && it.sends(snapshot)) else {
+            return;
+        };
+        it.heard = ctx.now;
+        let stream =
+            it.stream.get_or_insert(Stream::new(ctx.now, core.key, from, snapshot.id(core)));
+        let next = sequence & !REFUSAL;
+        let goes_on =
+            stream.acknowledge(ctx, next) || next == sequence || stream.on_refusal(ctx, next);
+        if !goes_on || stream.is_delivered() {
+            self.end(ctx, core, |it| it.to == from);
+        }
+        self.pump(ctx, core);
+    }
+
+    /// The connection to `peer` broke. Release 0.3 would not respond to a probe.
+    pub(super) fn on_disconnect(&mut self, ctx: &mut Context, peer: NodeId) {
+        let streams = self.0.iter_mut().filter(|it| it.to == peer).flat_map(|it| &mut it.stream);
+        streams.for_each(|stream| stream.rewind(ctx));
+    }
+
+    /// The applier has read a chunk.
+    pub(super) fn on_chunk(&mut self, ctx: &mut Context, core: &Core, of: Snapshot, chunk: Chunk) {
+        if let Some(Outgoing { stream: Some(stream), .. }) =
+            self.0.iter_mut().find(|it| it.sends(of))
+        {
+            stream.push(ctx, chunk);
+            self.pump(ctx, core);
+        }
+    }
+
+    /// Notes whose turn has come, and sends what the window allows.
+    pub(super) fn pump(&mut self, ctx: &mut Context, core: &Core) {
+        for it in &mut self.0 {
+            if ctx.transfers.is_admitted(id(core, it.to)) {
+                it.admitted.get_or_insert(ctx.now);
+            }
+            while ctx.links.contains(&it.to)
+                && let (Some((Snapshot(number), _)), Some(stream)) = (it.snapshot, &mut it.stream)
+                && let Some(chunk) = stream.probe(ctx).or_else(|| stream.next_chunk(ctx))
+            {
+                let Chunk { sequence, done, ref items, .. } = chunk;
+                let piece = StateTransfer::Piece { number, sequence, done, items };
+                core.send(ctx, it.to, Lane::Bulk, &PbftBody::State(piece));
+            }
+        }
+    }
+
+    /// A snapshot that cannot be read is not offered again: the next request gets a new one.
+    pub(super) fn on_snapshot_gone(&mut self, ctx: &mut Context, core: &Core, snapshot: Snapshot) {
+        let is_read = |it: &Outgoing| it.stream.as_ref().is_some_and(Stream::is_read);
+        self.end(ctx, core, |it| it.sends(snapshot) && !is_read(it));
+    }
+}

@@ -1,0 +1,136 @@
+//! Tests of a member that catches up over a link that is slow, but loses nothing.
+
+use super::group::{Group, Kind, between, on};
+use roadstead_base::{api_types::NamedAlarm, settings::Limits};
+
+on! {
+    delay_causes_no_resend: Raft Pbft;
+    a_long_round_trip_does_not_limit_a_snapshot: Raft Pbft;
+    a_transfer_survives_a_reconnect: Raft Pbft;
+    one_snapshot_suffices_under_writes: Raft Pbft;
+    writes_faster_than_the_link_raise_an_alarm: Raft Pbft;
+    the_retained_log_is_bounded_by_free_space: Raft Pbft;
+}
+
+const WRITE_BYTES: usize = 100_000;
+
+fn short_logs() -> Limits {
+    Limits {
+        snapshot_entries: 10,
+        snapshot_keep_entries: 0,
+        snapshot_bytes: 1 << 20,
+        ..Limits::default()
+    }
+}
+
+/// The third member has just come back, over a link of `rate` kB/s.
+fn left_behind(kind: Kind, limits: Limits, writes: usize, rate: u64) -> Group {
+    let mut group = Group::with(kind, limits);
+    group.disconnect(group.third);
+    group.fill(writes, WRITE_BYTES);
+    group.pass(2_000);
+    group.sent.clear();
+    group.bulk_rate = Some(rate);
+    group.connect(group.third);
+    group
+}
+
+/// What was sent to the third member, in whole writes.
+fn carried(group: &Group) -> usize {
+    let frames = group.sent.iter().filter(|sent| sent.to == group.third);
+    frames.map(|sent| sent.bytes).sum::<usize>() / WRITE_BYTES
+}
+
+fn write_steadily(group: &mut Group, writes: usize, pause_ms: u64) {
+    for _ in 0..writes {
+        group.write(group.leader, vec![7; WRITE_BYTES]);
+        group.pass(pause_ms);
+    }
+}
+
+fn alarms(group: &Group) -> Vec<NamedAlarm> {
+    group.hosts.values().flat_map(|host| host.shard.falling_behind()).collect()
+}
+
+/// Each frame takes longer than an election timeout.
+fn delay_causes_no_resend(kind: Kind) {
+    for (limits, rate) in [(short_logs(), 80), (Limits::default(), 160)] {
+        let mut group = left_behind(kind, limits, 20, rate);
+        group.level(2_300_000 / rate);
+        between(20, carried(&group), 21);
+        assert_eq!(alarms(&group), []);
+        group.rests_with(20);
+    }
+}
+
+#[test]
+fn the_entries_of_a_successful_probe_are_sent_once() {
+    let mut group = left_behind(Kind::Raft, Limits::default(), 10, 1_000);
+    group.disconnect(group.third);
+    group.restart(group.leader);
+    group.within(5_000, |group| group.leads().is_some());
+    group.connect(group.third);
+    group.level(2_000);
+    assert_eq!(carried(&group), 10);
+}
+
+fn a_long_round_trip_does_not_limit_a_snapshot(kind: Kind) {
+    let limits = Limits { snapshot_window_bytes: 128 << 10, ..short_logs() };
+    let mut group = left_behind(kind, limits, 100, 100_000);
+    group.delay_ms = 40;
+    group.within(3_000, |group| carried(group) > 0);
+    // The initial window would take fifty round trips.
+    group.level(1_000);
+}
+
+fn a_transfer_survives_a_reconnect(kind: Kind) {
+    let mut group = left_behind(kind, short_logs(), 40, 1_000);
+    group.pass(2_000);
+    let transfers = Vec::from_iter(group.hosts.values().flat_map(|host| host.shard.transfers()));
+    let [transfer] = &transfers[..] else { panic!("{transfers:?}") };
+    assert_eq!((transfer.to, &*transfer.phase), (group.third.0, "snapshot"));
+    between(1_000_000, transfer.sent_bytes, 2_000_000);
+    group.disconnect(group.third);
+    group.pass(3_000);
+    group.connect(group.third);
+    group.level(4_000);
+    assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1);
+    group.pass(1_000);
+    assert!(group.hosts.values().all(|host| host.shard.transfers().is_empty()));
+}
+
+/// The writes take half of the link, and the log would be compacted many times meanwhile.
+fn one_snapshot_suffices_under_writes(kind: Kind) {
+    let mut group = left_behind(kind, short_logs(), 60, 1_000);
+    write_steadily(&mut group, 80, 200);
+    group.level(500);
+    assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1);
+    between(140, carried(&group), 160);
+    assert_eq!(alarms(&group), []);
+}
+
+fn writes_faster_than_the_link_raise_an_alarm(kind: Kind) {
+    for limits in [short_logs(), Limits::default()] {
+        let mut group = left_behind(kind, limits, 30, 200);
+        write_steadily(&mut group, 60, 200);
+        let [alarm] = &alarms(&group)[..] else { panic!("{:?}", alarms(&group)) };
+        assert_eq!((alarm.node, &*alarm.kind), (group.third.0, "falling_behind"));
+        group.bulk_rate = Some(100_000);
+        group.level(10_000);
+        group.within(500, |group| alarms(group).is_empty());
+    }
+}
+
+fn the_retained_log_is_bounded_by_free_space(kind: Kind) {
+    let mut group = left_behind(kind, short_logs(), 10, 100);
+    group.hosts.values_mut().for_each(|host| host.shard.set_spare_space(1_000_000));
+    group.pass(1_000);
+    write_steadily(&mut group, 60, 100);
+    group.host(group.leader).shard.take_snapshot(super::group::GROUP).unwrap();
+    group.pass(1_500);
+    let log = group.hosts[&group.leader].log.values();
+    between(0, log.map(|entry| entry.payload.len()).sum(), 1_200_000);
+    assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1, "the transfer goes on");
+    group.bulk_rate = Some(100_000);
+    group.level(10_000);
+}
