@@ -414,6 +414,7 @@ PARTS = {
             "comparisons",
             "the comparisons of `benches` run",
             f"export {COMPARE} BENCH_OPTIONS=--allow-load; {CHECKED}/embedded --writers 8 --seconds 1; "
+            f"python3 conformance/releases/catch_up.py {CHECKED}/roadstead --groups 16 --rates 12 --seconds 2; "
             "cd benches/compare; ./etcd; ./port-sharing; ./protocols; ./numbers; KEYS=1000 ./epochs; "
             "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams",
             15,

@@ -4,6 +4,7 @@
 
 Each node is first killed a few times while it starts. No acknowledged write may be lost, every mix of releases must
 take writes, and in the end all members hold the same bytes. The clients are the commands of both releases.
+With a release that a node can go back to, snapshots also travel in both directions, with both protocols.
 """
 
 import json
@@ -15,6 +16,7 @@ import threading
 import time
 from collections.abc import Callable
 from functools import partial
+from itertools import permutations, product
 from pathlib import Path
 
 from build import RELEASES, ROOT, program
@@ -63,6 +65,13 @@ class Load:
         self.over.set()
         for thread in self.threads:
             thread.join()
+
+    def verify(self, cluster: Cluster) -> None:
+        for (group, _), keys in self.keys.items():
+            stored = json.loads(cluster.run("kv", "range", "--group", group, "--json"))["kvs"]
+            if lost := set(keys) - {it["key"] for it in stored if it["value"] == it["key"]}:
+                sys.exit(f"group {group} has lost {sorted(lost)}")
+            cluster.run("group", "digest", group)
 
 
 def expect_refusal(what: str, attempt: Callable[[], object]) -> None:
@@ -123,14 +132,34 @@ def upgrade(release: str, new: Path, folder: Path) -> None:
         cluster.program = new
         cluster.settle()
         until("a lease", grant)
-        for (group, _), keys in load.keys.items():
-            stored = json.loads(cluster.run("kv", "range", "--group", group, "--json"))["kvs"]
-            if lost := set(keys) - {it["key"] for it in stored if it["value"] == it["key"]}:
-                sys.exit(f"group {group} has lost {sorted(lost)}")
-            cluster.run("group", "digest", group)
+        load.verify(cluster)
         if any("older copy" in cluster.log(node) for node in cluster.addresses):
             raise RefusedError("a node was taken for an older copy")
         print(f"{release}: upgraded, with all of {sum(map(len, load.keys.values()))} acknowledged writes")
+
+
+def exchange_snapshots(sender: Path, receiver: Path, protocol: str, folder: Path) -> None:
+    """The last node needs a snapshot of several chunks while clients write. All others run the other program."""
+    with Cluster(sender, folder, 4 if protocol == "pbft" else 3) as cluster:
+        *others, last = cluster.addresses
+        cluster.configure(TABLES, keys=True)
+        for node in cluster.addresses:
+            cluster.start(node, receiver if node == last else sender)
+        add = ("group", "add", f"1..{len(GROUPS)}", "--replicas", last, "--consensus-protocol", protocol)
+        until("the groups", partial(cluster.run, *add))
+        cluster.stop(last)
+        cluster.settle()
+        held = cluster.http(1, "/v1/groups/1")["last"]
+        for number in range(30):
+            cluster.run("kv", "put", f"large{number}", "x" * 100_000, "--group", 1)
+        load = Load(cluster, [sender])
+        until("compaction", lambda: all(cluster.http(it, "/v1/groups/1")["first"] > held + 1 for it in others))
+        committed = cluster.http(1, "/v1/groups/1")["commit"]
+        cluster.start(last, receiver)
+        until("the snapshot", lambda: cluster.http(last, "/v1/groups/1")["applied"] >= committed)
+        load.stop()
+        cluster.settle()
+        load.verify(cluster)
 
 
 if __name__ == "__main__":
@@ -139,3 +168,8 @@ if __name__ == "__main__":
     for name in sys.argv[2:] or RELEASES:
         with tempfile.TemporaryDirectory() as scratch:
             upgrade(name, Path(sys.argv[1]).resolve(), Path(scratch))
+            if name in REVERSIBLE:
+                pairs = permutations((program(name), Path(sys.argv[1]).resolve()))
+                for run, ((one, other), kind) in enumerate(product(pairs, ("raft", "pbft"))):
+                    exchange_snapshots(one, other, kind, Path(scratch, str(run)))
+                print(f"{name}: snapshots travel in both directions, with Raft and with PBFT")
