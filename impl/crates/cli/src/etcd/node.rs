@@ -289,6 +289,7 @@ fn tls(flags: &Flags, prefix: &str) -> Result<Tls, String> {
         } else {
             Some(flags.list("cipher-suites")).filter(|it| !it.is_empty())
         },
+        ..Policy::default()
     };
     Ok((TlsOptions::new(file("cert-file")?, file("key-file")?, ca), policy))
 }

@@ -2,15 +2,12 @@
 
 use super::{
     error::TlsError,
-    options::{Protection, node_of},
+    options::{Policy, Protection, node_of},
     proof::{ClientName, Proof},
 };
 use roadstead_base::{close::CloseReason, input};
 use roadstead_spec::NodeId;
-use rustls::{
-    RootCertStore,
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
-};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject};
 use std::{fs, io, path::Path, time::Duration};
 use x509_cert::{
     Certificate,
@@ -55,15 +52,6 @@ pub(super) fn read_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> 
     })
 }
 
-/// The authorities of a file.
-pub(super) fn read_authorities(file: &Path) -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for authority in read_chain("ca", file)? {
-        roots.add(authority).map_err(|error| malformed("ca", file, error.to_string()))?;
-    }
-    Ok(roots)
-}
-
 /// Whom a certificate names, and until when.
 #[derive(Debug)]
 pub(super) struct Named {
@@ -73,8 +61,6 @@ pub(super) struct Named {
     pub(super) common_name: Option<String>,
     /// End of its validity, since 1970.
     pub(super) not_after: Duration,
-    /// The same for a person.
-    pub(super) valid_until: String,
 }
 
 impl Named {
@@ -100,7 +86,6 @@ impl Named {
             names: names.into_iter().filter_map(dns).collect(),
             common_name: common.next_back().and_then(|attribute| text(&attribute.value)),
             not_after: read.validity.not_after.to_unix_duration(),
-            valid_until: read.validity.not_after.to_string(),
         })
     }
 
@@ -114,6 +99,22 @@ pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, host: &str) -> bool
     let read =
         webpki::EndEntityCert::try_from(certificate).ok().zip(ServerName::try_from(host).ok());
     read.is_some_and(|(read, name)| read.verify_is_valid_for_subject_name(&name).is_ok())
+}
+
+/// Checks a certificate against the Common Names and hosts that `policy` allows.
+pub(super) fn check_allowed(
+    certificate: &CertificateDer<'_>,
+    policy: &Policy,
+) -> Result<(), CloseReason> {
+    let Policy { common_names, hosts, .. } = policy;
+    let named = Named::by(certificate).map_err(CloseReason::InvalidCertificate)?;
+    let name = named.common_name.unwrap_or_default();
+    let has_name = common_names.is_empty() || common_names.contains(&name);
+    if has_name && (hosts.is_empty() || hosts.iter().any(|it| is_valid_for(certificate, it))) {
+        return Ok(());
+    }
+    let expected = [&common_names[..], hosts].concat().join(" or ");
+    Err(CloseReason::OtherCertificate { expected, found: format!("{name:?}") })
 }
 
 /// What the other end has proven with this chain, which was verified.

@@ -1,11 +1,12 @@
 //! TLS for clients: the trusted authority, the client's own certificate, and the handshake.
 
 use super::{
-    certificate::{Named, read_authorities, read_chain, read_key},
+    certificate::{Named, read_chain, read_key},
     credentials,
     error::TlsError,
     handshake::shake,
     session::reason_of,
+    verifier::Verifier,
 };
 use crate::port::Cipher;
 use roadstead_base::{close::CloseReason, settings::HostPort};
@@ -16,7 +17,7 @@ use tokio::net::TcpStream;
 /// A client's TLS: whose nodes it trusts, and who it is. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
-    config: Arc<ClientConfig>,
+    pub(super) config: Arc<ClientConfig>,
     user: Option<Arc<str>>,
 }
 
@@ -28,14 +29,15 @@ impl ClientTls {
     /// # Errors
     /// See [`TlsError`]: what is wrong with which file.
     pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
-        let authorities = read_authorities(ca)?;
+        let verifier = Arc::new(Verifier::load(ca)?);
         let shown = identity
             .map(|(cert, key)| Ok::<_, TlsError>((read_chain("cert", cert)?, read_key(key)?)))
             .transpose()?;
         let key_file = identity.map_or(ca, |(_, key)| key);
         let user =
             shown.as_ref().and_then(|(chain, _)| Named::by(chain.first()?).ok()?.common_name);
-        let config = Arc::new(credentials::client(authorities, shown, key_file)?);
+        let config =
+            Arc::new(credentials::client(verifier, rustls::ALL_VERSIONS, shown, key_file)?);
         Ok(Self { config, user: user.filter(|name| !name.is_empty()).map(Arc::from) })
     }
 

@@ -1,31 +1,30 @@
 //! Loads a node's certificate, key and trusted authority into rustls configurations.
 
 use super::{
-    certificate::{Named, malformed, read_authorities, read_chain, read_key},
+    certificate::{Named, malformed, read_chain, read_key},
+    constraints::Purpose,
     ecdsa::{self, P521Key},
     error::TlsError,
     expiry::Expiry,
     options::{Policy, Role, TlsOptions},
     session::{KEYS, cause, names},
-    verifier::{ClientVerifier, readable},
+    verifier::{Verifier, readable},
 };
 use roadstead_spec::NodeId;
 use rustls::{
-    CertificateError, ClientConfig, Error, RootCertStore, ServerConfig,
-    client::{Resumption, WebPkiServerVerifier, danger::ServerCertVerifier},
+    CertificateError, ClientConfig, ServerConfig, SupportedProtocolVersion,
+    client::Resumption,
     crypto::{
         CryptoProvider,
         ring::{self, kx_group},
     },
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime},
-    server::{
-        NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier,
-        danger::ClientCertVerifier,
-    },
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime},
+    server::NoServerSessionStorage,
     sign::{CertifiedKey, SigningKey, SingleCertAndKey},
     version::{TLS12, TLS13},
 };
 use std::{path::Path, sync::Arc, time::Duration};
+use x509_cert::der::DateTime;
 
 /// The protocols that an HTTP client may choose: HTTP/2 first, since gRPC needs it.
 const HTTP: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -37,7 +36,10 @@ pub(super) struct Credentials {
     pub(super) server: Arc<ServerConfig>,
     /// For connections to peers.
     pub(super) client: Arc<ClientConfig>,
-    /// End of the certificate's validity, since 1970.
+    pub(super) leaf: CertificateDer<'static>,
+    pub(super) intermediates: Vec<CertificateDer<'static>>,
+    pub(super) verifier: Arc<Verifier>,
+    /// When the certificate or one of its CAs expires, since 1970.
     pub(super) not_after: Duration,
     /// The same for a person.
     pub(super) valid_until: String,
@@ -54,27 +56,33 @@ impl Credentials {
         let chain = read_chain("cert", &options.cert)?;
         let key = read_key(&options.key)?;
         let asks = policy.role == Role::Node || !options.ca.as_os_str().is_empty();
-        let authorities =
-            if asks { read_authorities(&options.ca)? } else { RootCertStore::empty() };
-        let own =
-            chain.first().ok_or_else(|| malformed("cert", &options.cert, "no certificate"))?;
-        let own = Named::by(own).map_err(|why| malformed("cert", &options.cert, why))?;
-        let verifier = if asks {
-            verifier(options, &authorities)?
-        } else {
-            WebPkiClientVerifier::no_client_auth()
-        };
+        let mut verifier = if asks { Verifier::load(&options.ca)? } else { Verifier::empty() };
+        // On a node's single port the need depends on the request, which is not known yet.
+        verifier.requires_certificate = asks && policy.role != Role::Node;
+        let verifier = Arc::new(verifier);
+        let (leaf, intermediates) = chain
+            .split_first()
+            .ok_or_else(|| malformed("cert", &options.cert, "no certificate"))?;
+        let own = Named::by(leaf).map_err(|why| malformed("cert", &options.cert, why))?;
         if policy.role == Role::Node {
             check_name(options, node, &own)?;
-            verify(options, node, &authorities, &chain, own.not_after, &*verifier)?;
+            check_chain(&verifier, leaf, intermediates, own.not_after).map_err(|why| {
+                let why = format!("other nodes will refuse it: {}", cause(&why));
+                malformed("cert", &options.cert, why)
+            })?;
         }
-        let expiry = Expiry::of(&chain, &read_chain("ca", &options.ca).unwrap_or_default());
-        let shown = (chain, key);
+        let expiry = Expiry::of(&chain, verifier.roots());
+        let not_after = expiry.own.min(expiry.authority.unwrap_or(Duration::MAX));
+        let valid_until = DateTime::from_unix_duration(not_after).map(|it| it.to_string());
+        let shown = (chain.clone(), key);
         Ok(Self {
-            server: Arc::new(server(options, policy, verifier, &shown)?),
-            client: Arc::new(client(authorities, Some(shown), &options.key)?),
-            not_after: own.not_after,
-            valid_until: own.valid_until,
+            server: Arc::new(server(options, policy, Arc::clone(&verifier), &shown)?),
+            client: Arc::new(client(Arc::clone(&verifier), &[&TLS13], Some(shown), &options.key)?),
+            leaf: leaf.clone(),
+            intermediates: intermediates.to_vec(),
+            verifier,
+            not_after,
+            valid_until: valid_until.unwrap_or_default(),
             expiry,
         })
     }
@@ -92,53 +100,21 @@ fn check_name(options: &TlsOptions, node: NodeId, named: &Named) -> Result<(), T
     })
 }
 
-/// A certificate is asked for and not demanded: what a connection needs depends on what it carries,
-/// which is known later.
-fn verifier(
-    options: &TlsOptions,
-    authorities: &RootCertStore,
-) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    let authorities = Arc::new(authorities.clone());
-    let usual = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider())
-        .allow_unauthenticated()
-        .build()
-        .map_err(|error| malformed("ca", &options.ca, error.to_string()))?;
-    let algorithms = provider().signature_verification_algorithms;
-    Ok(Arc::new(ClientVerifier { usual, authorities, algorithms }))
-}
-
-/// Checks that other nodes will accept this certificate: when they dial they take it for a
-/// server's, when they are dialled for a client's. `at`: a time in which it is valid. That it has
-/// expired stops no start, since the node may still serve.
-fn verify(
-    options: &TlsOptions,
-    node: NodeId,
-    authorities: &RootCertStore,
-    chain: &[CertificateDer<'_>],
+/// Checks that other nodes will accept this chain, both when they dial and when they are dialled.
+/// The leaf is valid `at` that time. Dates do not stop a start, since the node may still serve.
+fn check_chain(
+    verifier: &Verifier,
+    leaf: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
     at: Duration,
-    verifier: &dyn ClientCertVerifier,
-) -> Result<(), TlsError> {
-    let refused = |why: String| {
-        malformed("cert", &options.cert, format!("other nodes will refuse it: {why}"))
-    };
-    let unfit = |error: VerifierBuilderError| malformed("ca", &options.ca, error.to_string());
-    let authorities = Arc::new(authorities.clone());
-    let of_servers = WebPkiServerVerifier::builder_with_provider(authorities, provider())
-        .build()
-        .map_err(unfit)?;
-    let name = ServerName::try_from(options.node_name(node))
-        .map_err(|error| refused(error.to_string()))?;
-    let (own, between) = chain.split_first().ok_or_else(|| refused("it is empty".to_owned()))?;
-    let at = UnixTime::since_unix_epoch(at);
-    let dialled = of_servers.verify_server_cert(own, between, &name, &[], at).map(drop);
-    match dialled.and_then(|()| verifier.verify_client_cert(own, between, at).map(drop)) {
-        Ok(())
-        | Err(Error::InvalidCertificate(
-            CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        )) => Ok(()),
-        Err(Error::InvalidCertificate(why)) => Err(refused(cause(&why))),
-        Err(error) => Err(refused(error.to_string())),
-    }
+) -> Result<(), CertificateError> {
+    use CertificateError::{Expired, ExpiredContext, NotValidYetContext};
+    [Purpose::Server, Purpose::Client].into_iter().try_for_each(|purpose| {
+        match verifier.verify(leaf, intermediates, purpose, UnixTime::since_unix_epoch(at)) {
+            Err(Expired | ExpiredContext { .. } | NotValidYetContext { .. }) => Ok(()),
+            result => result,
+        }
+    })
 }
 
 /// Certificates and the key of the first.
@@ -147,7 +123,7 @@ type Shown = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 /// The one provider of cryptography. It is named here each time, so that nobody depends on a
 /// default of the process, which belongs to the program that embeds us.
 #[expect(deprecated, reason = "it lacks post-quantum key exchange, and the others need cmake")]
-fn provider() -> Arc<CryptoProvider> {
+pub(super) fn provider() -> Arc<CryptoProvider> {
     // The quickest first: whoever dials begins with it.
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
     let ring = ring::default_provider();
@@ -174,7 +150,7 @@ fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndK
 fn server(
     options: &TlsOptions,
     policy: &Policy,
-    verifier: Arc<dyn ClientCertVerifier>,
+    verifier: Arc<Verifier>,
     shown: &Shown,
 ) -> Result<ServerConfig, TlsError> {
     let mut provider = Arc::unwrap_or_clone(provider());
@@ -187,11 +163,16 @@ fn server(
             .retain(|it| it.tls13().is_some() || it.suite().as_str().is_some_and(is_allowed));
     }
     let has_12 = provider.cipher_suites.iter().any(|it| it.tls13().is_none());
+    let versions = [(!policy.refuses_tls13).then_some(&TLS13), has_12.then_some(&TLS12)];
     // Of TLS 1.2 rustls has only ciphers with forward secrecy and authenticated encryption. Nodes
     // dial with TLS 1.3 alone, so no link between them can be downgraded.
     let mut config = ServerConfig::builder_with_provider(provider.into())
-        .with_protocol_versions(&[&TLS13, &TLS12][..1 + usize::from(has_12)])
-        .map_err(|error| malformed("key", &options.key, error.to_string()))?
+        .with_protocol_versions(&Vec::from_iter(versions.into_iter().flatten()))
+        .map_err(|_| {
+            let why =
+                "--tls-max-version needs an ECDHE suite with GCM or ChaCha20 in --cipher-suites";
+            malformed("key", &options.key, why)
+        })?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(certified(shown, &options.key)?);
     config.alpn_protocols = HTTP.map(<[u8]>::to_vec).to_vec();
@@ -203,14 +184,16 @@ fn server(
 
 /// What a dialled connection shows, and accepts.
 pub(super) fn client(
-    authorities: RootCertStore,
+    verifier: Arc<Verifier>,
+    versions: &[&'static SupportedProtocolVersion],
     shown: Option<Shown>,
     key_file: &Path,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
+        .with_protocol_versions(versions)
         .map_err(|error| malformed("key", key_file, error.to_string()))?
-        .with_root_certificates(authorities);
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
     let mut config = match shown {
         None => builder.with_no_client_auth(),
         Some(shown) => builder.with_client_cert_resolver(certified(&shown, key_file)?),

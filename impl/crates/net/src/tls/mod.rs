@@ -22,6 +22,8 @@ mod certificate;
 #[cfg(feature = "tls")]
 mod client;
 #[cfg(feature = "tls")]
+mod constraints;
+#[cfg(feature = "tls")]
 mod credentials;
 #[cfg(feature = "tls")]
 mod ecdsa;
@@ -32,7 +34,11 @@ mod node;
 #[cfg(feature = "tls")]
 mod reload;
 #[cfg(feature = "tls")]
+mod replacement;
+#[cfg(feature = "tls")]
 mod session;
+#[cfg(all(test, feature = "authority"))]
+mod tests;
 #[cfg(feature = "tls")]
 mod verifier;
 

@@ -1,7 +1,7 @@
 //! A node's TLS: its current credentials, and the handshakes of accepted and dialled connections.
 
 use super::{
-    certificate::{is_valid_for, proof_of},
+    certificate::{check_allowed, is_valid_for, proof_of},
     credentials::Credentials,
     error::TlsError,
     expiry::Expiry,
@@ -114,14 +114,8 @@ impl NodeTls {
         let Some(shown) = session.peer_certificates().and_then(<[_]>::first) else {
             return Ok((session, proof));
         };
-        let Policy { role, common_names, hosts, .. } = &shared.policy;
-        let name = proof.client.as_ref().map_or("", |it| &it.0);
-        let has_name = common_names.is_empty() || common_names.iter().any(|it| it == name);
-        if !has_name || !(hosts.is_empty() || hosts.iter().any(|it| is_valid_for(shown, it))) {
-            let expected = [&common_names[..], hosts].concat().join(" or ");
-            return Err(CloseReason::OtherCertificate { expected, found: format!("{name:?}") });
-        }
-        match role {
+        check_allowed(shown, &shared.policy)?;
+        match shared.policy.role {
             Role::Node => {}
             Role::Peer => {
                 let named = peers()
@@ -152,6 +146,9 @@ impl NodeTls {
         let session = ClientConnection::new(Arc::clone(&shared.current.get().client), name)
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
+        if let Some([leaf, ..]) = session.peer_certificates() {
+            check_allowed(leaf, &shared.policy)?;
+        }
         // The handshake accepts a wildcard, too, which would be the certificate of all nodes.
         if !is_by_host {
             proof_of(session.peer_certificates(), &shared.domain)?

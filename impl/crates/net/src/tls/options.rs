@@ -101,6 +101,10 @@ pub struct Policy {
     pub hosts: Vec<String>,
     /// The only cipher suites of TLS 1.2 that are used, by IANA's names.
     pub suites: Option<Vec<String>>,
+    /// Accept only TLS 1.2.
+    pub refuses_tls13: bool,
+    /// The hosts that others dial. A reloaded certificate must keep naming them.
+    pub advertised_hosts: Vec<String>,
 }
 
 /// The domain of node names unless another one is configured. `internal` is reserved for private

@@ -4,8 +4,10 @@ use super::{
     credentials::Credentials,
     node::Current,
     options::{Policy, TlsOptions},
+    replacement,
 };
 use roadstead_spec::NodeId;
+use rustls::pki_types::UnixTime;
 use std::{
     fs,
     hash::{DefaultHasher, Hash, Hasher},
@@ -63,14 +65,14 @@ impl Age {
             Self::EndsSoon => {
                 tracing::warn!(
                     %until,
-                    "this node's certificate ends soon; replace the files of [tls]"
+                    "this node's certificate ends soon, or its CA does; replace the files of [tls]"
                 );
             }
             Self::Expired => {
                 tracing::error!(
                     %until,
-                    "this node's certificate has expired, and others refuse it; replace the files \
-                     of [tls]"
+                    "this node's certificate has expired, or its CA has, and others refuse it; \
+                     replace the files of [tls]"
                 );
             }
         }
@@ -99,6 +101,8 @@ struct Watcher {
     /// What was taken or refused last: what is the same is not tried again.
     settled: Seen,
     last: Seen,
+    /// The content of the files, if it was rejected. It may only be too early for it.
+    pending: Option<Credentials>,
     age: Option<Age>,
 }
 
@@ -112,8 +116,16 @@ pub(super) fn watch(
 ) -> io::Result<mpsc::Sender<()>> {
     let (keep, end) = mpsc::channel::<()>();
     let look_every = options.look_every;
-    let mut watcher =
-        Watcher { options, policy, node, current, settled: seen, last: seen, age: None };
+    let mut watcher = Watcher {
+        options,
+        policy,
+        node,
+        current,
+        settled: seen,
+        last: seen,
+        pending: None,
+        age: None,
+    };
     thread::Builder::new().name("certificates".to_owned()).spawn(move || {
         watcher.tell_age();
         while end.recv_timeout(look_every) == Err(RecvTimeoutError::Timeout) {
@@ -126,22 +138,24 @@ pub(super) fn watch(
 
 impl Watcher {
     fn look(&mut self) -> Found {
+        self.look_at(UnixTime::now())
+    }
+
+    fn look_at(&mut self, now: UnixTime) -> Found {
         let seen = Seen::of(&self.options);
         // Certificate and key are written one after the other: both count once they rest.
         let rests = std::mem::replace(&mut self.last, seen) == seen;
         if seen == self.settled {
-            return Found::Same;
+            let is_due = self.pending.take().is_some_and(|it| self.replace(it, now).is_ok());
+            return if is_due { Found::New } else { Found::Same };
         } else if !rests {
             return Found::Changing;
         }
         self.settled = seen;
-        match Credentials::load(&self.options, self.node, &self.policy) {
-            Ok(credentials) => {
-                tracing::info!("the files of [tls] have changed; new connections use them");
-                self.current.set(credentials);
-                self.age = None;
-                Found::New
-            }
+        self.pending = None;
+        let loaded = Credentials::load(&self.options, self.node, &self.policy);
+        match loaded.map_err(|error| error.to_string()).and_then(|it| self.replace(it, now)) {
+            Ok(()) => Found::New,
             Err(error) => {
                 tracing::error!(
                     %error,
@@ -151,6 +165,17 @@ impl Watcher {
                 Found::Unfit
             }
         }
+    }
+
+    fn replace(&mut self, new: Credentials, now: UnixTime) -> Result<(), String> {
+        if let Err(why) = replacement::check(&self.current.get(), &new, &self.policy, now) {
+            self.pending = Some(new);
+            return Err(format!("{}: {why}", self.options.cert.display()));
+        }
+        tracing::info!("the files of [tls] have changed; new connections use them");
+        self.current.set(new);
+        self.age = None;
+        Ok(())
     }
 
     /// Once for each age.
@@ -166,7 +191,13 @@ impl Watcher {
 #[cfg(all(test, feature = "authority"))]
 mod tests {
     use super::*;
-    use crate::tls::authority::{Authority, Signed, files};
+    use crate::tls::{
+        authority::{Authority, Signed, files},
+        tests::{
+            Chain,
+            Variant::{Expired, NotYetValid, Plain},
+        },
+    };
 
     const NODE: NodeId = NodeId(1);
 
@@ -196,6 +227,7 @@ mod tests {
             current: Arc::clone(&current),
             settled: seen,
             last: seen,
+            pending: None,
             age: None,
         };
         assert_eq!(watcher.look(), Found::Same);
@@ -213,6 +245,7 @@ mod tests {
             Signed { cert: "garbage".to_owned(), ..signed(300) },
             Signed { cert: signed(300).cert, ..signed(300) },
             of_another,
+            signed(-1),
         ] {
             write(&unfit);
             assert_eq!((watcher.look(), watcher.look()), (Found::Changing, Found::Unfit));
@@ -240,5 +273,37 @@ mod tests {
                     .unwrap();
             assert_eq!(Age::of(&credentials), age, "{days} days");
         }
+    }
+
+    #[test]
+    fn a_certificate_that_is_not_valid_yet_is_used_once_it_is() {
+        let (dir, policy) = (tempfile::tempdir().unwrap(), Policy::default());
+        let [old, new] = [Plain, NotYetValid].map(|leaf| Chain::new(&[Plain, leaf]));
+        let options = old.write(&dir, &old.root);
+        let current = Arc::new(Current::new(Credentials::load(&options, NODE, &policy).unwrap()));
+        let (seen, first) = (Seen::of(&options), current.get());
+        let mut watcher = Watcher {
+            options,
+            policy,
+            node: NODE,
+            current,
+            settled: seen,
+            last: seen,
+            pending: None,
+            age: None,
+        };
+        new.write(&dir, &new.root);
+        assert_eq!([(); 3].map(|()| watcher.look()), [Found::Changing, Found::Unfit, Found::Same]);
+        assert_eq!(watcher.current.get().leaf, first.leaf);
+        let in_3070 = UnixTime::since_unix_epoch(Duration::from_hours(1100 * 8766));
+        assert_eq!(watcher.look_at(in_3070), Found::New);
+        assert_ne!(watcher.current.get().leaf, first.leaf);
+    }
+
+    #[test]
+    fn an_expired_root_is_reported_and_does_not_stop_a_start() {
+        let (dir, chain) = (tempfile::tempdir().unwrap(), Chain::new(&[Expired, Plain]));
+        let loaded = Credentials::load(&chain.write(&dir, &chain.root), NODE, &Policy::default());
+        assert_eq!(Age::of(&loaded.unwrap()), Age::Expired);
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn reason_of(error: &Error) -> CloseReason {
     match error {
         Error::InvalidCertificate(
             why @ (CertificateError::Expired | CertificateError::ExpiredContext { .. }),
-        ) => CloseReason::ExpiredCertificate(why.to_string()),
+        ) => CloseReason::ExpiredCertificate(cause(why)),
         Error::InvalidCertificate(CertificateError::NotValidForNameContext {
             expected,
             presented,
@@ -92,6 +92,9 @@ pub(super) fn cause(error: &CertificateError) -> String {
         ),
         Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
             format!("it or an authority has a kind of key that is not supported; use {KEYS}")
+        }
+        Why::Expired | Why::ExpiredContext { .. } => {
+            format!("{error}; check the dates of its CAs too")
         }
         Why::NotValidYet | Why::NotValidYetContext { .. } => {
             format!("{error}; compare the clocks of the machines")

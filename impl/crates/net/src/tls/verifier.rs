@@ -1,22 +1,37 @@
-//! Verifies the certificates of clients. Beyond what rustls takes, those of X.509 version 1 and
-//! those marked `CA:true` are accepted, as by Go and so by etcd. `openssl` makes them by default.
+//! Verifies certificate chains, for accepted and dialled connections alike. webpki builds the path,
+//! and [`constraints`] adds the checks on its CAs that webpki omits.
+//!
+//! A client's certificate may be of X.509 version 1 or marked `CA:true`, as with Go and so with
+//! etcd. `openssl` makes such certificates by default.
 //!
 //! webpki refuses both for their form alone. So it is shown a [`StandIn`] of the usual form, and
 //! still checks chain, validity, purpose, name constraints and critical extensions itself.
 
+use super::{
+    certificate::{malformed, read_chain},
+    constraints::{self, Purpose, check_issuer, check_validity},
+    credentials::provider,
+    error::TlsError,
+};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
     SignatureScheme,
-    client::danger::HandshakeSignatureValid,
-    crypto::WebPkiSupportedAlgorithms,
-    pki_types::{
-        AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
-        UnixTime,
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
     },
-    server::danger::{ClientCertVerified, ClientCertVerifier},
+    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
+    pki_types::{
+        AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName,
+        SignatureVerificationAlgorithm, UnixTime,
+    },
+    server::{
+        ParsedCertificate,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
 };
-use std::{io, sync::Arc};
-use webpki::{EndEntityCert, KeyUsage};
+use std::{cell::Cell, io, path::Path, ptr, sync::Arc};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 use x509_cert::{
     Certificate, Version,
     der::{
@@ -34,48 +49,132 @@ const RSA_BYTES_MIN: usize = 2048 / 8;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct ClientVerifier {
-    /// rustls' own, for the same authorities and algorithms.
-    pub(super) usual: Arc<dyn ClientCertVerifier>,
-    pub(super) authorities: Arc<RootCertStore>,
-    pub(super) algorithms: WebPkiSupportedAlgorithms,
+pub(super) struct Verifier {
+    /// The certificates of the CA file, in the order of `anchors`.
+    roots: Vec<CertificateDer<'static>>,
+    anchors: RootCertStore,
+    subjects: Vec<DistinguishedName>,
+    algorithms: WebPkiSupportedAlgorithms,
+    /// Whether a client without a certificate fails the handshake.
+    pub(super) requires_certificate: bool,
 }
 
-impl ClientCertVerifier for ClientVerifier {
+impl Verifier {
+    /// Trusts no CA, and requests no certificate from clients.
+    pub(super) fn empty() -> Self {
+        Self {
+            roots: Vec::new(),
+            anchors: RootCertStore::empty(),
+            subjects: Vec::new(),
+            algorithms: provider().signature_verification_algorithms,
+            requires_certificate: false,
+        }
+    }
+
+    /// An invalid root is not an error here: bundles keep expired ones. Its chains fail.
+    pub(super) fn load(file: &Path) -> Result<Self, TlsError> {
+        let (roots, mut anchors) = (read_chain("ca", file)?, RootCertStore::empty());
+        for root in &roots {
+            anchors.add(root.clone()).map_err(|error| malformed("ca", file, error.to_string()))?;
+        }
+        Ok(Self { roots, subjects: anchors.subjects(), anchors, ..Self::empty() })
+    }
+
+    pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
+        &self.roots
+    }
+
+    pub(super) fn has_valid_root(&self, now: UnixTime) -> bool {
+        let mut roots = self.roots.iter().filter_map(|it| constraints::parse(it).ok());
+        roots.any(|it| check_validity(&it, now).is_ok())
+    }
+
+    /// Checks everything but a server's name.
+    pub(super) fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        // ring would only say that the signature of the handshake is wrong.
+        if has_short_key(leaf) {
+            return Err(other(io::Error::other("its RSA key has fewer than 2,048 bits")));
+        }
+        let (usage, stand_in) = match purpose {
+            Purpose::Client => (KeyUsage::client_auth(), StandIn::of(leaf)),
+            Purpose::Server => (KeyUsage::server_auth(), None),
+        };
+        let algorithms = self.algorithms.all.iter().map(|it| AsSigned(*it, stand_in.as_ref()));
+        let algorithms = Vec::from_iter(algorithms);
+        let algorithms =
+            Vec::from_iter(algorithms.iter().map(|it| it as &dyn SignatureVerificationAlgorithm));
+        // After a rejected path webpki tries the others, such as one to a renewed root. Its error
+        // type cannot carry our reason.
+        let rejection = Cell::new(None);
+        let check_path = |path: &VerifiedPath<'_>| {
+            self.check_path(leaf, path, purpose, now).map_err(|error| {
+                rejection.set(rejection.take().or(Some(error)));
+                webpki::Error::UnknownIssuer
+            })
+        };
+        let anchors = &self.anchors.roots;
+        EndEntityCert::try_from(stand_in.as_ref().map_or(leaf, |it| &it.certificate))
+            .map_err(refusal)?
+            .verify_for_usage(
+                &algorithms,
+                anchors,
+                intermediates,
+                now,
+                usage,
+                None,
+                Some(&check_path),
+            )
+            .map_err(|error| rejection.take().unwrap_or_else(|| refusal(error)))?;
+        Ok(())
+    }
+
+    fn check_path(
+        &self,
+        leaf: &CertificateDer<'_>,
+        path: &VerifiedPath<'_>,
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        // By address, since a root and its renewal are equal as anchors.
+        let index = self.anchors.roots.iter().position(|it| ptr::eq(it, path.anchor()));
+        let root = &self.roots[index.ok_or(CertificateError::UnknownIssuer)?];
+        // A self-signed certificate in the CA file stands for itself, and need not be a CA.
+        if root == leaf {
+            return Ok(());
+        }
+        for (depth, intermediate) in path.intermediate_certificates().enumerate() {
+            check_issuer(&intermediate.der(), depth, purpose, now)?;
+        }
+        check_issuer(root, path.intermediate_certificates().count(), purpose, now)
+    }
+}
+
+impl ClientCertVerifier for Verifier {
+    fn offer_client_auth(&self) -> bool {
+        !self.roots.is_empty()
+    }
+
     fn client_auth_mandatory(&self) -> bool {
-        self.usual.client_auth_mandatory()
+        self.requires_certificate
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.usual.root_hint_subjects()
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+        &self.subjects
     }
 
     fn verify_client_cert(
         &self,
-        certificate: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        // ring would only say that the signature of the handshake is wrong.
-        if has_short_key(certificate) {
-            return Err(other(io::Error::other("its RSA key has fewer than 2,048 bits")).into());
-        }
-        let Some(stand_in) = StandIn::of(certificate) else {
-            return self.usual.verify_client_cert(certificate, intermediates, now);
-        };
-        let algorithms = self.algorithms.all.iter().map(|usual| AsSigned(*usual, &stand_in));
-        let algorithms = Vec::from_iter(algorithms);
-        let algorithms =
-            Vec::from_iter(algorithms.iter().map(|it| it as &dyn SignatureVerificationAlgorithm));
-        let (roots, usage) = (&self.authorities.roots, KeyUsage::client_auth());
-        EndEntityCert::try_from(&stand_in.certificate)
-            .map_err(refusal)?
-            .verify_for_usage(&algorithms, roots, intermediates, now, usage, None, None)
-            .map_err(refusal)?;
+        self.verify(leaf, intermediates, Purpose::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -85,7 +184,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls12_signature(message, &readable(certificate), signature)
+        verify_tls12_signature(message, &readable(certificate), signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -94,7 +193,48 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls13_signature(message, &readable(certificate), signature)
+        verify_tls13_signature(message, &readable(certificate), signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.verify(leaf, intermediates, Purpose::Server, now)?;
+        verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
     }
 }
 
@@ -144,7 +284,7 @@ impl<'a> StandIn<'a> {
 /// An algorithm that checks the signature of a stand-in against its original. The stand-in is no
 /// authority, so it can be nowhere else in a chain than at its end.
 #[derive(Debug)]
-struct AsSigned<'a>(&'static dyn SignatureVerificationAlgorithm, &'a StandIn<'a>);
+struct AsSigned<'a>(&'static dyn SignatureVerificationAlgorithm, Option<&'a StandIn<'a>>);
 
 impl SignatureVerificationAlgorithm for AsSigned<'_> {
     fn verify_signature(
@@ -153,8 +293,8 @@ impl SignatureVerificationAlgorithm for AsSigned<'_> {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let Self(algorithm, StandIn { shown, signed, .. }) = self;
-        let message = if message == shown { *signed } else { message };
+        let Self(algorithm, stand_in) = self;
+        let message = stand_in.filter(|it| it.shown == message).map_or(message, |it| it.signed);
         algorithm.verify_signature(public_key, message, signature)
     }
 
@@ -177,6 +317,8 @@ fn refusal(error: webpki::Error) -> CertificateError {
         Why::CertNotValidYet { time, not_before } => {
             CertificateError::NotValidYetContext { time, not_before }
         }
+        Why::InvalidCertValidity => CertificateError::Expired,
+        Why::BadDer | Why::BadDerTime | Why::TrailingData(_) => CertificateError::BadEncoding,
         Why::UnknownIssuer => CertificateError::UnknownIssuer,
         Why::InvalidSignatureForPublicKey => CertificateError::BadSignature,
         Why::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
