@@ -39,6 +39,8 @@ pub struct EtcdExtras {
     pub member: Option<roadstead_kv::Published>,
     /// Bytes of keys and values, history included, above which the alarm `NOSPACE` is raised.
     pub quota_bytes: Option<u64>,
+    /// The cost of new password hashes.
+    pub bcrypt_cost: Option<u32>,
     /// So many of the newest revisions stay readable, and older ones are compacted.
     pub history_revisions: Option<i64>,
     /// A snapshot of etcd that is loaded before clients are let in, and its plan. Both are

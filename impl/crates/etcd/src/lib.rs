@@ -140,7 +140,7 @@ impl Etcd {
         let etcd = Self(Arc::new(Shared {
             handle,
             calls: AtomicQuota::new(ETCD_CALLS_BYTES_MAX),
-            passwords: passwords::Passwords::default(),
+            passwords: passwords::Passwords::new(extras.bcrypt_cost),
             feeds: watch::Feeds::default(),
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,

@@ -25,15 +25,15 @@ const WAITING_MAX: usize = 64;
 pub(super) struct Passwords {
     waiting: AtomicQuota,
     turn: Arc<Semaphore>,
-}
-
-impl Default for Passwords {
-    fn default() -> Self {
-        Self { waiting: AtomicQuota::new(WAITING_MAX), turn: Arc::new(Semaphore::new(1)) }
-    }
+    cost: u32,
 }
 
 impl Passwords {
+    pub(super) fn new(cost: Option<u32>) -> Self {
+        let cost = cost.unwrap_or(COST);
+        Self { waiting: AtomicQuota::new(WAITING_MAX), turn: Arc::new(Semaphore::new(1)), cost }
+    }
+
     /// The account of a new connection.
     pub(super) fn account(&self) -> Account {
         self.waiting.account()
@@ -60,7 +60,8 @@ impl Passwords {
     }
 
     async fn hash(&self, by: &Account, password: String) -> Result<String, Status> {
-        let hash = self.work(by, move || bcrypt::hash_with_result(password, COST)).await?;
+        let cost = self.cost;
+        let hash = self.work(by, move || bcrypt::hash_with_result(password, cost)).await?;
         Ok(hash.format_for_version(Version::TwoA))
     }
 
@@ -121,7 +122,7 @@ mod tests {
 
     #[test]
     fn one_connection_keeps_nobody_from_logging_in() {
-        let passwords = Passwords::default();
+        let passwords = Passwords::new(None);
         let _nobody_gets_a_turn = passwords.turn.try_acquire().unwrap();
         let (greedy, other) = (passwords.account(), passwords.account());
         let mut waiting = Vec::new();

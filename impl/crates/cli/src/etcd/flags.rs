@@ -1,15 +1,18 @@
 //! Reads etcd's settings from flags, `ETCD_*` variables and its configuration file.
 
-use super::known::{Fate, fate};
+use super::{
+    file,
+    known::{Fate, boolean_default, fate, is_for_security, is_integer},
+    yaml,
+};
 use roadstead_base::input;
 use std::{collections::BTreeMap, path::Path};
-use yaml_rust2::{Yaml, YamlLoader};
 
 /// The settings that have a meaning here. An empty one is not set.
 #[derive(Debug, Default)]
 pub(super) struct Flags {
-    /// By the flag's name: the value, and how the user has named the setting.
-    values: BTreeMap<String, (String, String)>,
+    /// By the flag's name.
+    values: BTreeMap<String, Setting>,
     /// The other settings, as the user has named them.
     pub(super) unused: Vec<String>,
     /// Variables and keys that etcd does not know either.
@@ -18,53 +21,121 @@ pub(super) struct Flags {
     file: Option<String>,
 }
 
-/// A flag's name, its value, and how the user has named it.
-type Setting = (String, String, String);
+/// A flag, a variable, or a key of the file.
+#[derive(Debug)]
+pub(super) struct Setting {
+    pub(super) flag: String,
+    pub(super) value: String,
+    /// The value as a list. An item of a YAML list may contain commas.
+    pub(super) items: Vec<String>,
+    /// How the user has named it.
+    pub(super) named: String,
+}
+
+impl Setting {
+    pub(super) fn new(flag: String, value: &str, named: String) -> Self {
+        let value = value.trim();
+        let canonical = if is_integer(&flag) {
+            yaml::integer(value).map(|it| it.to_string())
+        } else {
+            boolean_default(&flag).and(boolean(value)).map(|it| it.to_string())
+        };
+        let value = canonical.unwrap_or_else(|| value.to_owned());
+        let items =
+            value.split(',').filter(|_| !value.is_empty()).map(|it| it.trim().to_owned()).collect();
+        Self { flag, value, items, named }
+    }
+
+    /// An empty `auth-token` has a meaning in etcd.
+    fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.flag != "auth-token"
+    }
+
+    /// Whether access could be wider without it.
+    fn restricts(&self) -> bool {
+        let is_default = match &*self.flag {
+            "cors" | "host-whitelist" => self.value == "*",
+            "auth-token" => self.value == "simple",
+            "tls-min-version" => self.value == "TLS1.2",
+            flag => boolean_default(flag).is_some_and(|it| Some(it) == boolean(&self.value)),
+        };
+        is_for_security(&self.flag) && !self.is_empty() && !is_default
+    }
+}
 
 impl Flags {
-    /// A flag goes before its variable. As in etcd, a file takes the place of both.
+    /// A flag goes before its variable. As in etcd, a file takes the place of both. Neither rule
+    /// may drop a security setting.
     pub(super) fn read(
         arguments: &[String],
         variables: impl Iterator<Item = (String, String)>,
     ) -> Result<Self, String> {
         let of_variable = |(name, value): (String, String)| {
-            Some((name.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-"), value, name))
+            let flag = name.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-");
+            (!value.is_empty()).then(|| Setting::new(flag, &value, name))
         };
         let mut settings = Vec::from_iter(variables.filter_map(of_variable));
         settings.extend(of_arguments(arguments)?);
-        let file = settings.iter().rfind(|(flag, ..)| flag == "config-file").map(|it| it.1.clone());
-        let mut flags = Self::default();
+        let file = settings.iter().rfind(|it| it.flag == "config-file").map(|it| it.value.clone());
+        let (mut flags, mut overridden) = (Self::default(), Vec::new());
         if let Some(file) = file.filter(|file| !file.is_empty()) {
-            let (own, replaced): (Vec<_>, Vec<_>) =
-                settings.into_iter().partition(|it| ["config-file", "replaces"].contains(&&*it.0));
+            let own: Vec<_>;
+            (own, overridden) = settings
+                .into_iter()
+                .partition(|it| ["config-file", "replaces"].contains(&&*it.flag));
             flags
                 .unused
-                .extend(replaced.iter().map(|(.., named)| format!("{named} (the file counts)")));
-            settings = of_file(Path::new(&file)).map_err(|why| format!("{file}: {why}"))?;
+                .extend(overridden.iter().map(|it| format!("{} (the file counts)", it.named)));
+            settings = file::read(Path::new(&file)).map_err(|why| format!("{file}: {why}"))?;
             settings.extend(own);
             flags.file = Some(file);
         }
-        let last = BTreeMap::from_iter(
-            settings
-                .into_iter()
-                .map(|(flag, value, named)| (flag, (value.trim().to_owned(), named))),
-        );
-        for (flag, (value, named)) in last.into_iter().filter(|(_, (value, _))| !value.is_empty()) {
+        let mut last = BTreeMap::new();
+        for setting in settings {
+            // Repeating a flag is the usual way to override it.
+            let named = setting.named.clone();
+            overridden
+                .extend(last.insert(setting.flag.clone(), setting).filter(|it| it.named != named));
+        }
+        for lost in overridden.iter().filter(|it| it.restricts()) {
+            let why = match last.get(&lost.flag) {
+                Some(kept) if kept.value == lost.value => continue,
+                Some(kept) => format!("{} has another value; remove one of them", kept.named),
+                None => "it has no effect beside --config-file; move it into the file".to_owned(),
+            };
+            return Err(format!("{}: {why}", lost.named));
+        }
+        for (flag, setting) in last.into_iter().filter(|(_, it)| !it.is_empty()) {
+            let is_off = boolean(&setting.value) == Some(false) && !setting.restricts();
             match fate(&flag) {
-                Some(Fate::Used) => drop(flags.values.insert(flag, (value, named))),
-                Some(Fate::Refused { default, .. })
-                    if value == default || boolean(&value) == Some(false) => {}
-                Some(Fate::Refused { why, .. }) => return Err(format!("{named}: {why}")),
-                Some(Fate::Unused) => flags.unused.push(named),
+                Some(Fate::Used) => drop(flags.values.insert(flag, setting)),
+                Some(Fate::Refused { default, .. }) if setting.value == default || is_off => {}
+                Some(Fate::Refused { why, .. }) => return Err(format!("{}: {why}", setting.named)),
+                Some(Fate::Unused) => flags.unused.push(setting.named),
                 // etcd, too, starts with them.
-                None => flags.unknown.push(named),
+                None => flags.unknown.push(setting.named),
             }
         }
         Ok(flags)
     }
 
     pub(super) fn text(&self, flag: &str) -> Option<&str> {
-        self.values.get(flag).map(|(value, _)| value.as_str())
+        self.values.get(flag).map(|it| it.value.as_str())
+    }
+
+    pub(super) fn restricts(&self, flag: &str) -> bool {
+        self.values.get(flag).is_some_and(Setting::restricts)
+    }
+
+    /// Names that may contain spaces. Empty only if the flag is not set, since that allows all.
+    pub(super) fn allow_list(&self, flag: &str) -> Result<Vec<String>, String> {
+        let Some(setting) = self.values.get(flag) else { return Ok(Vec::new()) };
+        let names =
+            Vec::from_iter(setting.items.iter().filter(|it| !it.trim().is_empty()).cloned());
+        if names.is_empty() {
+            return Err(self.refuse(flag, "the list has no name; add one, or remove the setting"));
+        }
+        Ok(names)
     }
 
     pub(super) fn list(&self, flag: &str) -> Vec<String> {
@@ -85,13 +156,17 @@ impl Flags {
     }
 
     pub(super) fn is_set(&self, flag: &str) -> Result<bool, String> {
-        Ok(self.parsed(flag, "true or false", boolean)?.unwrap_or(false))
+        Ok(self.boolean(flag)?.unwrap_or(false))
+    }
+
+    pub(super) fn boolean(&self, flag: &str) -> Result<Option<bool>, String> {
+        self.parsed(flag, "true or false", boolean)
     }
 
     /// An error that names the setting as the user has.
     pub(super) fn refuse(&self, flag: &str, why: &str) -> String {
         match (self.values.get(flag), &self.file) {
-            (Some((_, named)), _) => format!("{named}: {why}"),
+            (Some(Setting { named, .. }), _) => format!("{named}: {why}"),
             (None, Some(file)) => format!("what stands for --{flag} in {file}: {why}"),
             (None, None) => format!("--{flag}: {why}"),
         }
@@ -101,8 +176,8 @@ impl Flags {
 /// Source: Go's `strconv.ParseBool`, and YAML 1.1, which etcd's file is read as.
 fn boolean(text: &str) -> Option<bool> {
     match &*text.to_lowercase() {
-        "1" | "t" | "true" | "yes" | "on" => Some(true),
-        "0" | "f" | "false" | "no" | "off" => Some(false),
+        "1" | "t" | "true" | "y" | "yes" | "on" => Some(true),
+        "0" | "f" | "false" | "n" | "no" | "off" => Some(false),
         _ => None,
     }
 }
@@ -121,12 +196,12 @@ fn of_arguments(arguments: &[String]) -> Result<Vec<Setting>, String> {
         if fate(flag).is_none() {
             return Err(format!("--{flag}: etcd 3.4 to 3.6 have no such flag; check its spelling"));
         }
-        if value == SWITCH && fate(flag) == Some(Fate::Used) && !flag.ends_with("cert-auth") {
+        if value == SWITCH && fate(flag) == Some(Fate::Used) && boolean_default(flag).is_none() {
             return Err(format!("--{flag} needs a value"));
         }
-        settings.push((
+        settings.push(Setting::new(
             flag.to_owned(),
-            if value == SWITCH { "true" } else { value }.to_owned(),
+            if value == SWITCH { "true" } else { value },
             format!("--{flag}"),
         ));
     }
@@ -135,69 +210,6 @@ fn of_arguments(arguments: &[String]) -> Result<Vec<Setting>, String> {
 
 /// Stands for the value of a flag that has none. No argument can be this.
 const SWITCH: &str = "\0";
-
-fn of_file(file: &Path) -> Result<Vec<Setting>, String> {
-    let text = input::read_text(file).map_err(|error| error.to_string())?;
-    let documents =
-        YamlLoader::load_from_str(&text).map_err(|error| format!("it is no YAML: {error}"))?;
-    let mut settings = Vec::new();
-    for document in documents.iter().filter(|it| !it.is_null()) {
-        for (key, value) in entries(document)? {
-            let prefix = match &*key {
-                "client-transport-security" => "",
-                "peer-transport-security" => "peer-",
-                _ => {
-                    settings.push((
-                        key.clone(),
-                        scalar(value),
-                        format!("{key} in {}", file.display()),
-                    ));
-                    continue;
-                }
-            };
-            for (inner, value) in if value.is_null() { Vec::new() } else { entries(value)? } {
-                let flag = match (prefix, &*inner) {
-                    ("", "allowed-hostname") => "client-cert-allowed-hostname".to_owned(),
-                    (_, "allowed-cn" | "allowed-hostname") => format!("{prefix}cert-{inner}"),
-                    _ => format!("{prefix}{inner}"),
-                };
-                settings.push((
-                    flag,
-                    scalar(value),
-                    format!("{key}.{inner} in {}", file.display()),
-                ));
-            }
-        }
-    }
-    // The file has nanoseconds where a flag has a unit.
-    for (_, value, _) in settings
-        .iter_mut()
-        .filter(|it| it.0.ends_with("notify-interval") && it.1.parse::<u64>().is_ok())
-    {
-        value.push_str("ns");
-    }
-    Ok(settings)
-}
-
-fn entries(mapping: &Yaml) -> Result<Vec<(String, &Yaml)>, String> {
-    let mapping = mapping.as_hash().ok_or(
-        "it must have lines such as `name: a`; a file with `ETCD_NAME=a` is one for \
-                systemd's EnvironmentFile=",
-    )?;
-    Ok(mapping.iter().map(|(key, value)| (scalar(key), value)).collect())
-}
-
-/// As a flag would have it.
-fn scalar(value: &Yaml) -> String {
-    match value {
-        Yaml::String(text) | Yaml::Real(text) => text.clone(),
-        Yaml::Integer(number) => number.to_string(),
-        Yaml::Boolean(is) => is.to_string(),
-        Yaml::Array(items) => Vec::from_iter(items.iter().map(scalar)).join(","),
-        Yaml::Hash(_) => "{…}".to_owned(),
-        Yaml::Alias(_) | Yaml::Null | Yaml::BadValue => String::new(),
-    }
-}
 
 #[cfg(test)]
 pub(super) mod tests {
@@ -264,5 +276,51 @@ pub(super) mod tests {
             .map(|it| flags.text(it).unwrap());
         assert_eq!(texts, ["7", "A,B", "c", "n"]);
         assert_eq!(flags.unused, ["--name (the file counts)"]);
+    }
+
+    fn read_file(text: &str, arguments: &str) -> Result<Flags, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        read(&format!("--config-file {} {arguments}", file.path().display()), &[])
+    }
+
+    #[test]
+    fn a_file_means_what_it_means_to_etcd() {
+        let text = "x: &x {Client-Cert-Auth: Y, allowed-cn: ['Shop, Inc.', a b], name: a}\n\
+                CLIENT-TRANSPORT-SECURITY: {<<: *x}\n\
+                quota-backend-bytes: 8.589934592e+09\n\
+                watch-progress-notify-interval: 5e9\n\
+                data-dir: 1e3";
+        let flags = read_file(text, "--client-cert-auth").unwrap();
+        assert_eq!(flags.is_set("client-cert-auth"), Ok(true));
+        assert_eq!(flags.allow_list("client-cert-allowed-cn").unwrap(), ["Shop, Inc.", "a b"]);
+        assert_eq!(
+            ["quota-backend-bytes", "watch-progress-notify-interval", "data-dir", "name"]
+                .map(|it| flags.text(it)),
+            [Some("8589934592"), Some("5000000000ns"), Some("1e3"), None]
+        );
+    }
+
+    #[test]
+    fn a_security_setting_is_never_dropped() {
+        let section = "client-transport-security";
+        for (text, arguments, error) in [
+            ("name: a", "--client-cert-auth", "move it into the file"),
+            ("name: a", "--enable-grpc-gateway=false", "move it into the file"),
+            ("ClientTLSInfo: {CRLFile: a}", "", "internal fields"),
+            ("discovery-config: {endpoints: [a]}", "", "no discovery"),
+            (&format!("{section}: {{crl-file: n}}"), "", "revoked"),
+            (
+                &format!("{section}: {{trusted-ca-file: a}}\ntrusted-ca-file: ''"),
+                "",
+                "another value",
+            ),
+        ] {
+            assert!(read_file(text, arguments).unwrap_err().contains(error), "{text} {arguments}");
+        }
+        let variable = [("ETCD_CLIENT_CERT_AUTH", "1")];
+        assert!(read("--client-cert-auth=false", &variable).unwrap_err().contains("another value"));
+        assert!(read("--client-cert-auth", &variable).is_ok());
+        assert!(read_file("name: a", "--client-cert-auth=false --cors *").is_ok());
     }
 }

@@ -17,13 +17,23 @@ const USED: &str = "replaces \
     name data-dir config-file listen-peer-urls listen-client-urls \
                     listen-client-http-urls listen-metrics-urls initial-advertise-peer-urls \
                     advertise-client-urls initial-cluster initial-cluster-state \
-                    initial-cluster-token cert-file key-file trusted-ca-file client-cert-auth \
-                    client-cert-allowed-hostname peer-cert-file peer-key-file peer-trusted-ca-file \
-                    peer-client-cert-auth peer-cert-allowed-cn peer-cert-allowed-hostname \
-                    cipher-suites tls-min-version auto-compaction-mode auto-compaction-retention \
+                    initial-cluster-token auto-compaction-mode auto-compaction-retention \
                     quota-backend-bytes max-request-bytes max-txn-ops heartbeat-interval \
-                    election-timeout auth-token cors host-whitelist log-level log-format \
+                    election-timeout log-level log-format \
                     watch-progress-notify-interval experimental-watch-progress-notify-interval";
+
+/// Also used. A contradiction about one of these stops the start. etcd has `client-cert-allowed-cn`
+/// only in its file.
+const SECURITY: &str = "cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
+                        client-cert-allowed-hostname peer-cert-file peer-key-file \
+                        peer-trusted-ca-file peer-client-cert-auth peer-cert-allowed-cn \
+                        peer-cert-allowed-hostname cipher-suites tls-min-version tls-max-version \
+                        auth-token auth-token-ttl bcrypt-cost cors host-whitelist \
+                        enable-grpc-gateway";
+
+/// The used flags that are integers in etcd.
+const INTEGERS: &str = "quota-backend-bytes max-request-bytes max-txn-ops heartbeat-interval \
+                        election-timeout bcrypt-cost auth-token-ttl";
 
 const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapshots max-wals \
                       initial-election-tick-advance pre-vote strict-reconfig-check \
@@ -31,9 +41,9 @@ const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapsh
                       max-concurrent-streams max-learners grpc-keepalive-min-time \
                       grpc-keepalive-interval grpc-keepalive-timeout raft-read-timeout \
                       raft-write-timeout socket-reuse-port socket-reuse-address \
-                      enable-grpc-gateway enable-pprof metrics logger log-outputs log-output \
+                      enable-pprof metrics logger log-outputs log-output \
                       log-package-levels debug enable-log-rotation log-rotation-config-json \
-                      bcrypt-cost auth-token-ttl self-signed-cert-validity tls-max-version \
+                      self-signed-cert-validity socket-options next-cluster-version-compatible \
                       client-cert-file client-key-file discovery-fallback discovery-proxy \
                       discovery-srv-name proxy-failure-wait proxy-refresh-interval \
                       proxy-dial-timeout proxy-write-timeout proxy-read-timeout v2-deprecation \
@@ -41,12 +51,24 @@ const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapsh
                       compaction-sleep-interval corrupt-check-time compact-hash-check-time \
                       downgrade-check-time warning-apply-duration warning-unary-request-duration \
                       bootstrap-defrag-threshold-megabytes peer-skip-client-san-verification \
-                      enable-distributed-tracing";
+                      enable-distributed-tracing discovery-cacert discovery-cert discovery-key \
+                      discovery-user discovery-password discovery-dial-timeout \
+                      discovery-request-timeout discovery-keepalive-time \
+                      discovery-keepalive-timeout discovery-insecure-transport \
+                      discovery-insecure-skip-tls-verify";
 
 const UNUSED_PREFIXES: [&str; 2] = ["experimental-", "distributed-tracing-"];
 
 /// Names, their default, and the reason.
-const REFUSED: [(&str, &str, &str); 7] = [
+const REFUSED: [(&str, &str, &str); 8] = [
+    // Fields of `embed.Config` without a JSON name. Go fills them from the file all the same.
+    (
+        "clienttlsinfo peertlsinfo hostwhitelist listenpeerurls listenclienturls \
+         listenclienthttpurls listenmetricsurls lpurls lcurls",
+        "",
+        "etcd's internal fields are not read; use the documented keys, such as \
+         client-transport-security",
+    ),
     (
         "auto-tls peer-auto-tls",
         "false",
@@ -84,13 +106,34 @@ const REFUSED: [(&str, &str, &str); 7] = [
 
 /// `None` if etcd has no such flag.
 pub(super) fn fate(flag: &str) -> Option<Fate> {
-    let has = |names: &str| names.split_whitespace().any(|name| name == flag);
+    let has = |names: &str| contains(names, flag);
     if let Some(&(_, default, why)) = REFUSED.iter().find(|(names, ..)| has(names)) {
         Some(Fate::Refused { default, why })
-    } else if has(USED) {
+    } else if has(USED) || has(SECURITY) {
         Some(Fate::Used)
     } else {
         (has(UNUSED) || UNUSED_PREFIXES.iter().any(|it| flag.starts_with(it)))
             .then_some(Fate::Unused)
     }
+}
+
+pub(super) fn is_for_security(flag: &str) -> bool {
+    contains(SECURITY, flag) || flag.ends_with("-crl-file")
+}
+
+pub(super) fn is_integer(flag: &str) -> bool {
+    contains(INTEGERS, flag)
+}
+
+/// The default of a used flag that needs no value.
+pub(super) fn boolean_default(flag: &str) -> Option<bool> {
+    match flag {
+        "client-cert-auth" | "peer-client-cert-auth" => Some(false),
+        "enable-grpc-gateway" => Some(true),
+        _ => None,
+    }
+}
+
+fn contains(names: &str, flag: &str) -> bool {
+    names.split_whitespace().any(|name| name == flag)
 }

@@ -3,11 +3,14 @@
 //! [`flags`] reads what the user has written, [`known`] says what becomes of each flag, [`member`]
 //! finds out which node this is, and [`node`] makes its configuration.
 
+mod file;
 mod flags;
 mod folder;
 mod known;
 mod member;
 mod node;
+mod security;
+mod yaml;
 
 use self::{flags::Flags, folder::Folder};
 use crate::{

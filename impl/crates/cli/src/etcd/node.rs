@@ -1,6 +1,9 @@
 //! Makes a node's configuration of etcd's flags, but for what [`super::member`] finds out.
 
-use super::flags::Flags;
+use super::{
+    flags::Flags,
+    security::{self, jwt, tls},
+};
 use roadstead_base::{
     input,
     settings::{ClusterId, HostPort, Limits, Timers},
@@ -8,10 +11,10 @@ use roadstead_base::{
 use roadstead_config::{
     EtcdConfig, EtcdExtras, Extras, LogConfig, LogFormat, LogLevel, NodeConfig, socket_address,
 };
-use roadstead_kv::{Published, TXN_OPS_MAX, jwt::Jwt};
+use roadstead_kv::{Published, TXN_OPS_MAX};
 use roadstead_net::{
     port::{Listener, Listeners, Terms},
-    tls::{Demands, Policy, Protection, Role, TlsOptions},
+    tls::{Demands, Protection},
 };
 use roadstead_spec::NodeId;
 use std::{
@@ -25,9 +28,6 @@ use std::{
 const PEER_URL: &str = "http://localhost:2380";
 const CLIENT_URL: &str = "http://localhost:2379";
 const REQUEST_BYTES: u64 = 3 << 19;
-const TOKEN_TTL: Duration = Duration::from_secs(300);
-
-type Tls = (TlsOptions, Policy);
 
 pub(super) fn name(flags: &Flags) -> &str {
     flags.text("name").unwrap_or("default")
@@ -123,10 +123,12 @@ pub(super) fn check_files(
     )?;
     open(extras.listeners.clone(), None, "clients")?;
     let is_plain = |it: &&Listener| it.tls.is_none() && !it.terms.is_for_status;
-    let clients =
-        extras.listeners.further.iter().filter(is_plain).map(|it| ("cert-file", it.address));
-    let peers = config.tls.is_none().then_some(("peer-cert-file", config.listen));
-    for (flag, address) in clients.chain(peers).filter(|(flag, _)| flags.text(flag).is_some()) {
+    let clients = extras.listeners.further.iter().filter(is_plain).map(|it| ("", it.address));
+    let peers = config.tls.is_none().then_some(("peer-", config.listen));
+    for (prefix, address) in clients.chain(peers) {
+        let of_tls =
+            ["cert-file", "trusted-ca-file", "client-cert-auth"].map(|it| format!("{prefix}{it}"));
+        let Some(flag) = of_tls.iter().find(|it| flags.restricts(it)) else { continue };
         tracing::warn!(
             "{}",
             flags
@@ -182,6 +184,7 @@ fn timers(flags: &Flags) -> Result<Timers, String> {
 /// How keys are kept and served.
 fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
     let mut config = EtcdConfig { jwt: jwt(flags)?, ..EtcdConfig::default() };
+    extras.bcrypt_cost = security::bcrypt_cost(flags)?;
     let client_urls = Some(flags.list("advertise-client-urls")).filter(|urls| !urls.is_empty());
     extras.member = Some(Published {
         name: name(flags).to_owned(),
@@ -213,33 +216,6 @@ fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
     Ok(config)
 }
 
-/// `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
-fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
-    let (parts, refuse) = (flags.list("auth-token"), |why: &str| flags.refuse("auth-token", why));
-    match parts.first().map(String::as_str) {
-        None | Some("simple") => return Ok(None),
-        Some("jwt") => {}
-        Some(_) => return Err(refuse("write simple, or jwt and its options")),
-    }
-    let option = |name: &str| parts.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
-    let pem = |name| {
-        option(name)
-            .map(|file| {
-                input::read_text(file.as_ref()).map_err(|error| refuse(&format!("{file}: {error}")))
-            })
-            .transpose()
-    };
-    let (public, private) =
-        (pem("pub-key")?.ok_or_else(|| refuse("add pub-key=FILE"))?, pem("priv-key")?);
-    let ttl =
-        option("ttl").map_or(Some(TOKEN_TTL), |it| input::duration(it, Duration::from_secs(1)));
-    let (method, ttl) =
-        (option("sign-method").unwrap_or_default(), ttl.ok_or_else(|| refuse("ttl is no time"))?);
-    Jwt::new(method, public.as_bytes(), private.as_deref().map(str::as_bytes), ttl)
-        .map(Some)
-        .map_err(|why| refuse(&why.to_string()))
-}
-
 /// The addresses of a flag, each once, and whether each speaks TLS.
 fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(SocketAddr, bool)>, String> {
     let mut all = Vec::new();
@@ -254,44 +230,6 @@ fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(SocketAddr, boo
         }
     }
     Ok(all)
-}
-
-/// The certificates for clients, or with the prefix `peer-` those for peers. As in etcd, an authority
-/// alone makes the other end's certificate a must.
-fn tls(flags: &Flags, prefix: &str) -> Result<Tls, String> {
-    let (is_peer, flag) = (!prefix.is_empty(), |name: &str| format!("{prefix}{name}"));
-    let file = |name| {
-        flags.text(&flag(name)).ok_or_else(|| flags.refuse(&flag(name), "an https:// URL needs it"))
-    };
-    let names_users = flags.is_set(&flag("client-cert-auth"))?;
-    let ca = match flags.text(&flag("trusted-ca-file")) {
-        None if is_peer || names_users => {
-            return Err(flags.refuse(
-                &flag("trusted-ca-file"),
-                "name the authority; those of the system are not trusted",
-            ));
-        }
-        ca => ca.unwrap_or_default(),
-    };
-    let is_13 = flags.parsed("tls-min-version", "TLS1.2 or TLS1.3", |it| {
-        ["TLS1.2", "TLS1.3"].iter().position(|known| *known == it)
-    })? == Some(1);
-    let policy = Policy {
-        role: if is_peer { Role::Peer } else { Role::Server { names_users } },
-        common_names: if is_peer { flags.list("peer-cert-allowed-cn") } else { Vec::new() },
-        hosts: flags.list(if is_peer {
-            "peer-cert-allowed-hostname"
-        } else {
-            "client-cert-allowed-hostname"
-        }),
-        suites: if is_13 {
-            Some(Vec::new())
-        } else {
-            Some(flags.list("cipher-suites")).filter(|it| !it.is_empty())
-        },
-        ..Policy::default()
-    };
-    Ok((TlsOptions::new(file("cert-file")?, file("key-file")?, ca), policy))
 }
 
 /// Clients are not served there: the client URLs may be closed to those who reach these.
@@ -313,6 +251,7 @@ fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
     let terms = Terms {
         demands: Demands { clients: Protection::Certificate, peers: shown, admin: shown },
         is_for_status: true,
+        ..Terms::default()
     };
     Ok(addresses
         .into_iter()
@@ -322,6 +261,9 @@ fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
 
 /// No peer is taken there: no certificate for clients stands for one.
 fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
+    let has_gateway = flags.boolean("enable-grpc-gateway")?.unwrap_or(true);
+    let has_http_urls = flags.text("listen-client-http-urls").is_some();
+    let checks_host = security::checks_host(flags)?;
     let mut listeners = Vec::new();
     for (flag, default) in [
         ("listen-client-urls", CLIENT_URL),
@@ -335,11 +277,15 @@ fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
                 Some((files, _)) if files.ca.as_os_str().is_empty() => Protection::Tls,
                 Some(_) => Protection::Certificate,
             };
-            let is_for_status = flag == "listen-metrics-urls";
-            let clients = if is_for_status { Protection::Certificate } else { admin };
+            let is_for_metrics = flag == "listen-metrics-urls";
+            let is_http_only = flag == "listen-client-http-urls";
+            let clients = if is_for_metrics { Protection::Certificate } else { admin };
             let terms = Terms {
                 demands: Demands { clients, peers: Protection::Certificate, admin },
-                is_for_status,
+                is_for_status: is_for_metrics || (is_http_only && !has_gateway),
+                is_http_only,
+                refuses_gateway: !has_gateway || (has_http_urls && !is_http_only),
+                checks_host: checks_host && !is_for_metrics,
             };
             listeners.push(Listener { address, tls, terms, is_open: None });
         }
@@ -381,6 +327,13 @@ mod tests {
             ("--listen-client-urls https://127.0.0.1:1", "--cert-file: "),
             ("--initial-cluster default=https://a:1", "all https://"),
             ("--listen-client-urls unix://socket:0", "is not http://IP:PORT"),
+            (&*format!("{https} --client-cert-allowed-hostname a"), "--trusted-ca-file: "),
+            (&*format!("{https} --trusted-ca-file a --client-cert-allowed-hostname ,"), "no name"),
+            (&*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"), "below"),
+            ("--auth-token-ttl 60", "do not expire"),
+            ("--auth-token=", "disables password logins"),
+            ("--auth-token jwt,ttl=1h,ttl=1m", "at most once"),
+            ("--auth-token jwt,tll=1m", "at most once"),
             ("--max-request-bytes 10485760", "cannot be raised"),
         ] {
             assert!(configured(arguments).unwrap_err().contains(said), "{arguments}");

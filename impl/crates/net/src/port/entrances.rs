@@ -12,8 +12,14 @@ use tokio::sync::watch;
 pub struct Terms {
     /// How each kind of connection must be protected.
     pub demands: Demands,
-    /// Over HTTP, only probes, metrics and status are served.
+    /// Clients get only probes, metrics and status.
     pub is_for_status: bool,
+    /// Neither gRPC nor the native client protocol is served.
+    pub is_http_only: bool,
+    /// Keys are not served as JSON, by etcd's gateway or by GraphQL.
+    pub refuses_gateway: bool,
+    /// A plain-text request other than gRPC must name one of the allowed hosts.
+    pub checks_host: bool,
 }
 
 /// An address beside the port's own.

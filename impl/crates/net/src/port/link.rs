@@ -207,6 +207,9 @@ impl Task {
         };
         let demands = slot.terms.demands;
         match remote {
+            Remote::Client if slot.terms.is_for_status || slot.terms.is_http_only => {
+                Err(CloseReason::Io("native clients must use --listen-client-urls".to_owned()))
+            }
             Remote::Client => proof.suffices("clients", demands.clients),
             Remote::Node { peer, .. } => proof.may_be(*peer, demands.peers),
         }

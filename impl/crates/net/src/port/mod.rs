@@ -133,7 +133,7 @@ impl Port {
             .local_addr()
             .map_err(|source| BindError::Io { address: options.listen, source })?;
         let demands = options.tls.as_ref().map(NodeTls::demands).unwrap_or_default();
-        let terms = entrances.terms.unwrap_or(Terms { demands, is_for_status: false });
+        let terms = entrances.terms.unwrap_or(Terms { demands, ..Terms::default() });
         let mut listeners =
             vec![(listener, Entrance { tls: options.tls.clone(), terms, is_open: None })];
         for (address, entrance) in entrances.further {

@@ -44,6 +44,14 @@ pub(super) fn is_for_this_node<B>(
     protection > Protection::Plain || host(request).is_none_or(|it| it.parse().is_ok_and(is_own))
 }
 
+/// etcd's `--host-whitelist`, which makes no exception for IP addresses or `localhost`.
+pub(super) fn names_listed_host<B>(allowed: &Browsers, request: &Request<B>) -> bool {
+    let named = host(request).and_then(|it| it.parse::<Authority>().ok());
+    named.is_some_and(|named| {
+        allowed.hosts.iter().any(|it| it.is(named.host().trim_end_matches('.')))
+    })
+}
+
 fn host<B>(request: &Request<B>) -> Option<&str> {
     let header = || Some(request.headers().get(header::HOST)?.to_str().unwrap_or_default());
     request.uri().authority().map(Authority::as_str).or_else(header)

@@ -6,7 +6,7 @@ mod users;
 pub(super) use self::{browser::share_with, users::Users};
 
 use self::users::{Identity, Standing};
-use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Version, header};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use roadstead_base::{api_types::ErrorCode, settings::Token};
 use roadstead_config::Browsers;
@@ -85,8 +85,7 @@ impl Access {
         let path = request.uri().path();
         let (rule, group) =
             if is_grpc { (method(path)?, None) } else { route(request.method(), path)? };
-        if remote.terms.is_for_status && !matches!(rule, Rule::Probe | Rule::Status) {
-            let why = "this address is for peers or metrics; use a client URL of the node";
+        if let Some(why) = self.closed_by_flags(remote, request, rule, is_grpc) {
             return Err(Refusal::Malformed(ApiError::new(ErrorCode::Forbidden, why)));
         }
         let Demands { admin, clients, .. } = remote.terms.demands;
@@ -114,6 +113,36 @@ impl Access {
         // Also what a handler would decode to a number: both must mean the same group.
         let group = group.map(group_id).transpose().map_err(Refusal::Malformed)?;
         Ok(Some(Box::new(self.claim(rule, group, remote, request))))
+    }
+
+    /// Why etcd's flags close this address to the request.
+    fn closed_by_flags<B>(
+        &self,
+        remote: &Remote,
+        request: &Request<B>,
+        rule: Rule,
+        is_grpc: bool,
+    ) -> Option<&'static str> {
+        let terms = remote.terms;
+        let is_gateway =
+            !is_grpc && (rule == Rule::Keys || request.uri().path().starts_with("/v3/"));
+        // A web page can send gRPC's content type, but not plain-text HTTP/2.
+        let needs_host = terms.checks_host
+            && remote.proof.protection == Protection::Plain
+            && !(is_grpc && request.version() == Version::HTTP_2);
+        let is_status = matches!(rule, Rule::Probe | Rule::Status)
+            || (terms.is_http_only && request.uri().path() == "/version");
+        if terms.is_for_status && !is_status {
+            Some("this address is for peers or metrics; use a client URL of the node")
+        } else if terms.is_http_only && is_grpc {
+            Some("this address serves no gRPC; use one of --listen-client-urls")
+        } else if terms.refuses_gateway && is_gateway {
+            Some("--enable-grpc-gateway or --listen-client-http-urls disables JSON here; use gRPC")
+        } else if needs_host && !browser::names_listed_host(&self.browsers, request) {
+            Some("the request's host is not in --host-whitelist")
+        } else {
+            None
+        }
     }
 
     /// A web page is not the operator, though it may use his machine and his certificate: for it
