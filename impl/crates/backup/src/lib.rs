@@ -13,6 +13,8 @@ mod plan;
 mod source;
 
 pub use destination::Destination;
+#[cfg(feature = "etcd")]
+pub use etcd::{EtcdMember, EtcdMembership};
 pub use load::{Fault, Target, persist};
 pub use plan::Plan;
 pub use source::{Format, Part, Routes, Source};

@@ -153,16 +153,16 @@ impl Source {
         }
     }
 
-    /// Of a snapshot of etcd: the peer URL of each voter, and the hash of the file.
+    /// Of a snapshot of etcd: its members, and the hash of the file.
     #[cfg(feature = "etcd")]
-    pub fn etcd_cluster(&self) -> Result<(Vec<String>, [u8; 32]), Error> {
+    pub fn etcd_cluster(&self) -> Result<(crate::EtcdMembership, [u8; 32]), Error> {
         let other = || {
             Error::Unfit(
                 "this is no snapshot of etcd; `roadstead backup restore` reads it".to_owned(),
             )
         };
         let etcd = self.etcd.as_ref().ok_or_else(other)?;
-        Ok((etcd.peer_urls()?, etcd.sha256))
+        Ok((etcd.membership()?, etcd.sha256))
     }
 
     /// Goes through the file once. It yields the same each time.

@@ -2,7 +2,10 @@
 //! `server/storage/schema`, and `restore` in `server/storage/mvcc/kvstore.go`.
 
 mod bolt;
+mod membership;
 mod stored_plan;
+
+pub use self::membership::{EtcdMember, EtcdMembership};
 
 use self::bolt::Database;
 use super::{
@@ -47,14 +50,6 @@ struct Lease {
     id: i64,
     #[prost(int64, tag = "2")]
     ttl: i64,
-}
-
-#[derive(serde::Deserialize)]
-struct Member {
-    #[serde(rename = "peerURLs")]
-    peer_urls: Vec<String>,
-    #[serde(default, rename = "isLearner")]
-    is_learner: bool,
 }
 
 fn decode<T: Message + Default>(what: &str, bytes: Bytes) -> Result<T, Error> {
@@ -107,15 +102,10 @@ impl Snapshot {
         Ok(all)
     }
 
-    /// The first peer URL of each voter.
-    pub(super) fn peer_urls(&self) -> Result<Vec<String>, Error> {
-        let mut urls = Vec::new();
-        for json in self.small_bucket("members")?.values() {
-            let member: Member =
-                serde_json::from_slice(json).map_err(|_| damaged("a member cannot be read"))?;
-            urls.extend(member.peer_urls.into_iter().next().filter(|_| !member.is_learner));
-        }
-        Ok(urls)
+    pub(super) fn membership(&self) -> Result<EtcdMembership, Error> {
+        let [listed, removed, meta] =
+            ["members", "members_removed", "meta"].map(|it| self.small_bucket(it));
+        EtcdMembership::read(&listed?, &removed?, &meta?)
     }
 
     /// Every group gets the revision of the snapshot, its compaction and its users. So no client

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! member.json   which node this is; written at the first start
+//! member        a dangling link, which keeps etcd from starting here
 //! roadstead/    the node's data folder
 //! import.json   what `roadstead etcd import` has found
 //! import.db     its snapshot, until the group has loaded it
@@ -14,11 +15,15 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fs::{self, File},
     io::{self, Write},
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, symlink},
     path::{Path, PathBuf},
 };
 
 const MEMBER: &str = "member.json";
+/// The directory in which etcd keeps everything.
+const ETCD_DIR: &str = "member";
+/// What the link in its place points to. `ls -l` shows it to whoever looks into etcd's error.
+const MARKER: &str = "this-directory-belongs-to-roadstead-not-etcd";
 const IMPORTED: &str = "import.json";
 const SNAPSHOT: &str = "import.db";
 const PLAN: &str = "import.plan";
@@ -29,6 +34,9 @@ pub(super) struct Imported {
     pub(super) sha256: String,
     /// Where the founders of the new cluster reach each other.
     pub(super) peers: Vec<String>,
+    /// Whether `peers` was checked, or given by the operator. 0.3 does not write this.
+    #[serde(default)]
+    pub(super) is_checked: bool,
 }
 
 #[derive(Debug)]
@@ -38,7 +46,14 @@ impl Folder {
     /// Writes nothing, and refuses a folder of another kind.
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
         let shown = dir.display();
-        if dir.join("member").exists() {
+        let has_etcd = dir.join(ETCD_DIR).symlink_metadata().is_ok() && !is_marked(dir);
+        if has_etcd && dir.join(MEMBER).exists() {
+            return Err(format!(
+                "{shown} has data of both Roadstead and etcd. To go on with Roadstead's, move \
+                 {shown}/{ETCD_DIR} elsewhere; it has whatever clients wrote to etcd"
+            ));
+        }
+        if has_etcd {
             return Err(format!(
                 "{shown} is a data folder of etcd, and is not touched. Save a \
                                 snapshot, move the folder aside, and run `roadstead etcd import \
@@ -52,6 +67,21 @@ impl Folder {
             ));
         }
         Ok(Self(dir.to_owned()))
+    }
+
+    /// etcd ignores files that it does not know, and would serve an empty store from here. It stops
+    /// if it cannot create its own directory. 0.3 would take anything of that name for etcd's data,
+    /// except a dangling link.
+    pub(super) fn lock_out_etcd(&self) -> Result<(), String> {
+        if is_marked(&self.0) {
+            return Ok(());
+        }
+        let marker = self.0.join(ETCD_DIR);
+        symlink(MARKER, &marker)
+            // Some file systems have no links.
+            .or_else(|_| File::create_new(&marker).map(drop))
+            .and_then(|()| File::open(&self.0)?.sync_all())
+            .map_err(|error| format!("{}: {error}", marker.display()))
     }
 
     pub(super) fn data(&self) -> PathBuf {
@@ -130,12 +160,20 @@ impl Folder {
         fill: impl FnOnce(&mut Destination) -> io::Result<()>,
     ) -> Result<(), String> {
         let file = self.0.join(name);
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0);
+        created.map_err(|error| format!("{}: {error}", self.0.display()))?;
+        self.lock_out_etcd()?;
         let write = || {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
             let mut destination = Destination::create(&file)?;
             fill(&mut destination)?;
             destination.keep()
         };
         write().map_err(|error| format!("{}: {error}", file.display()))
     }
+}
+
+fn is_marked(dir: &Path) -> bool {
+    let marker = dir.join(ETCD_DIR);
+    marker.is_file()
+        || (!marker.exists() && marker.read_link().is_ok_and(|it| it.ends_with(MARKER)))
 }

@@ -1,7 +1,7 @@
 //! Which node of which cluster this is. etcd's flags have names and URLs, and a node needs ids. As in
 //! etcd, the flags `--initial-*` count at the first start alone.
 
-use super::{flags::Flags, folder::Folder, node};
+use super::{flags::Flags, folder::Folder, imported, node};
 use crate::{
     admin::{Admin, AdminError},
     block_on,
@@ -12,7 +12,7 @@ use roadstead_base::{
     settings::{ClusterId, HostPort},
 };
 use roadstead_config::{Extras, GroupConfig, NodeConfig, Protocol};
-use roadstead_net::tls::{ClientTls, TlsOptions};
+use roadstead_net::tls::{ClientTls, Role, TlsOptions};
 use roadstead_spec::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -46,7 +46,7 @@ pub(super) fn find(
     tls: Option<&TlsOptions>,
 ) -> Result<Member, String> {
     if let Some(member) = folder.member()?.filter(|_| folder.data().exists()) {
-        return Ok(member);
+        return folder.lock_out_etcd().map(|()| member);
     }
     let (own, cluster) = of_flags(flags)?;
     let token = flags.text("initial-cluster-token").unwrap_or("etcd-cluster");
@@ -54,11 +54,10 @@ pub(super) fn find(
         ["new", "existing"].into_iter().find(|known| *known == it)
     })?;
     let member = match folder.imported()? {
-        // Members that were added later have flags that name only some of the others.
-        Some(imported) if imported.peers.contains(&own) => {
-            Member::founder(&own, imported.peers.into_iter().collect(), &imported.sha256)
+        Some(import) => {
+            let (own, founders) = imported::cluster(flags, folder, &import)?;
+            Member::founder(&own, founders, &import.sha256)
         }
-        Some(imported) => Member::founder(&own, cluster, &imported.sha256),
         None if state == Some("existing") => join(&own, &cluster, tls)?,
         None => {
             let answers = ask(&own, &cluster, tls)?;
@@ -71,7 +70,7 @@ pub(super) fn find(
 
 /// The address of each name. Of several, all members take the same one.
 pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, String> {
-    let mut members = BTreeMap::new();
+    let mut members = BTreeMap::<_, HostPort>::new();
     let mut sorted = Vec::from_iter(input::list(text));
     sorted.sort_unstable();
     for member in sorted {
@@ -82,15 +81,24 @@ pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, 
             parsed.ok_or_else(|| format!("{member:?} is not NAME=http://HOST:PORT"))?;
         members.entry(name.to_owned()).or_insert(address);
     }
+    if members.is_empty() {
+        return Err("it names no member".to_owned());
+    }
+    if BTreeSet::from_iter(members.values().map(ToString::to_string)).len() < members.len() {
+        return Err("two members have the same URL".to_owned());
+    }
     Ok(members)
 }
 
+/// `--initial-cluster`, unless it has etcd's default.
+pub(super) fn named_cluster(flags: &Flags) -> Option<&str> {
+    flags.text("initial-cluster").filter(|it| *it != "default=http://localhost:2380")
+}
+
 /// This member's address, and those of all.
-fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), String> {
+pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), String> {
     let (name, advertised) = (node::name(flags), node::advertised(flags)?.to_string());
-    let Some(text) =
-        flags.text("initial-cluster").filter(|it| *it != "default=http://localhost:2380")
-    else {
+    let Some(text) = named_cluster(flags) else {
         return Ok((advertised.clone(), [advertised].into()));
     };
     let refuse = |why: &str| flags.refuse("initial-cluster", why);
@@ -99,9 +107,6 @@ fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), String> {
         .get(name)
         .ok_or_else(|| refuse(&format!("it has no member {name:?}; add it, or correct --name")))?;
     let all = BTreeSet::from_iter(members.values().map(ToString::to_string));
-    if all.len() < members.len() {
-        return Err(refuse("two members have the same URL"));
-    }
     let named = flags.list("initial-advertise-peer-urls");
     if !named.is_empty() && !named.iter().any(|url| input::url(url).0.parse().as_ref() == Ok(own)) {
         return Err(refuse(&format!(
@@ -150,6 +155,12 @@ impl Member {
         });
         config.groups.extend(group);
         extras.advertised = config.peers.remove(&config.node);
+        // The flags name the host only if they still have the settings of the first start.
+        let further = extras.listeners.further.iter_mut().filter_map(|it| it.tls.as_mut());
+        let policies = further.map(|(_, policy)| policy).chain([&mut extras.listeners.policy]);
+        for policy in policies.filter(|it| it.role == Role::Peer) {
+            policy.advertised_hosts.extend(extras.advertised.iter().map(|it| it.host.clone()));
+        }
         extras.etcd.import = folder.snapshot();
         Ok(())
     }

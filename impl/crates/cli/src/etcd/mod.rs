@@ -6,6 +6,7 @@
 mod file;
 mod flags;
 mod folder;
+mod imported;
 mod known;
 mod member;
 mod node;
@@ -65,7 +66,7 @@ struct Import {
     /// The new data folder
     #[arg(long, value_name = "DIR", env = "ETCD_DATA_DIR")]
     data_dir: PathBuf,
-    /// The members, if they are others than in the snapshot
+    /// All voters of the new cluster (default: those in the snapshot)
     #[arg(long, value_name = "NAME=URL,…")]
     initial_cluster: Option<String>,
     #[command(flatten)]
@@ -107,22 +108,15 @@ fn import(
 ) -> Result<(), Failure> {
     let folder = Folder::open(data_dir).map_err(Failure::Usage)?;
     let source = reading.open(snapshot)?;
-    let (urls, sha256) =
+    let (membership, sha256) =
         source.etcd_cluster().map_err(|error| Failure::of_file(snapshot, &error))?;
-    let peers = match initial_cluster {
-        Some(cluster) => {
-            member::initial_cluster(cluster).map_err(Failure::Usage)?.into_values().collect()
-        }
-        None => urls
-            .iter()
-            .filter_map(|url| roadstead_base::input::url(url).0.parse().ok())
-            .collect::<Vec<_>>(),
-    };
+    let peers =
+        imported::founders(&membership, initial_cluster.as_deref()).map_err(Failure::Usage)?;
     let plan = reading.plan(snapshot, source)?;
     let (items, stored) = (plan.items(0), plan.stored());
     let stored = stored.map_err(|error| Failure::of_file(snapshot, &error))?;
-    let peers = Vec::from_iter(peers.iter().map(ToString::to_string));
-    let imported = folder::Imported { sha256: roadstead_base::hex::encode(&sha256), peers };
+    let imported =
+        folder::Imported { sha256: roadstead_base::hex::encode(&sha256), peers, is_checked: true };
     folder.stage(snapshot, &stored, &imported).map_err(Failure::failed)?;
     output.answer(
         || serde_json::json!({ "items": items, "peers": imported.peers, "sha256": imported.sha256 }),

@@ -1,0 +1,139 @@
+//! Decides which members found the cluster after an import.
+//!
+//! `import` takes them from its `--initial-cluster`, or else from the snapshot. The flags of the
+//! first start only select one of them. Members that each fell back on their own flags could form
+//! separate clusters with the same data.
+
+use super::{
+    flags::Flags,
+    folder::{Folder, Imported},
+    member, node,
+};
+use roadstead_backup::{EtcdMembership, Source};
+use roadstead_base::{input, settings::HostPort};
+use std::collections::BTreeSet;
+
+const REPEAT: &str = "run `roadstead etcd import` on every member with the same --initial-cluster \
+                      NAME=URL,… that lists all voters";
+
+/// The peer addresses of the founders, for `import`.
+pub(super) fn founders(
+    stored: &EtcdMembership,
+    initial_cluster: Option<&str>,
+) -> Result<Vec<String>, String> {
+    if let Some(text) = initial_cluster {
+        let members =
+            member::initial_cluster(text).map_err(|why| format!("--initial-cluster: {why}"))?;
+        return Ok(members.values().map(ToString::to_string).collect());
+    }
+    let voters = voters(stored);
+    let has_urls = BTreeSet::from_iter(voters.iter().flatten()).len() == voters.len();
+    let doubt = stored.doubt.or((!has_urls).then_some("has a duplicate or unsupported peer URL"));
+    let Some(doubt) = doubt else { return Ok(voters.into_iter().flatten().collect()) };
+    // Stored names can be empty or equal, and --initial-cluster would merge such members.
+    let urls = stored.members.iter().filter_map(|it| it.peer_urls.first());
+    let listed = Vec::from_iter((1..).zip(urls).map(|(n, url)| format!("m{n}={url}"))).join(",");
+    Err(format!(
+        "the snapshot's member list {doubt}. It has {listed:?}. Compare the URLs with \
+         `etcdctl member list`, and {REPEAT}"
+    ))
+}
+
+fn voters(stored: &EtcdMembership) -> Vec<Option<String>> {
+    let voters = stored.members.iter().filter(|it| !it.is_learner);
+    voters.map(|it| address(it.peer_urls.first()?)).collect()
+}
+
+fn address(url: &str) -> Option<String> {
+    input::url(url).0.parse::<HostPort>().ok().map(|it| it.to_string())
+}
+
+/// This member's address and those of all founders, for the first start.
+pub(super) fn cluster(
+    flags: &Flags,
+    folder: &Folder,
+    imported: &Imported,
+) -> Result<(String, BTreeSet<String>), String> {
+    if !imported.is_checked {
+        check_staged_snapshot(folder, imported)?;
+        // 0.3 let a cluster of one move to another address without --initial-cluster.
+        let (own, all) = member::of_flags(flags)?;
+        if imported.peers.len() == 1 && all.len() == 1 {
+            return Ok((own, all));
+        }
+    }
+    let founders = BTreeSet::from_iter(imported.peers.iter().cloned());
+    Ok((own_address(flags, &founders)?, founders))
+}
+
+/// 0.3 took the snapshot's voters unchecked.
+fn check_staged_snapshot(folder: &Folder, imported: &Imported) -> Result<(), String> {
+    let Some([file, _]) = folder.snapshot() else { return Ok(()) };
+    let (stored, _) = Source::open(&file, false)
+        .and_then(|source| source.etcd_cluster())
+        .map_err(|error| format!("{}: {error}; repeat `roadstead etcd import`", file.display()))?;
+    if voters(&stored).iter().flatten().eq(&imported.peers) {
+        founders(&stored, None)?;
+    }
+    Ok(())
+}
+
+fn own_address(flags: &Flags, founders: &BTreeSet<String>) -> Result<String, String> {
+    let listed = Vec::from_iter(founders.iter().map(String::as_str)).join(", ");
+    let refuse = |flag, why: &str| {
+        let why = format!(
+            "the import is for the members at {listed}; {why}. If those are wrong, {REPEAT}"
+        );
+        flags.refuse(flag, &why)
+    };
+    if member::named_cluster(flags).is_some() {
+        let (own, named) = member::of_flags(flags)?;
+        // A subset is no contradiction: a member's flags lack those that joined after it.
+        return named.difference(founders).next().map_or(Ok(own), |other| {
+            Err(refuse("initial-cluster", &format!("remove or correct {other} in this setting")))
+        });
+    }
+    let flag = "initial-advertise-peer-urls";
+    let mut own = BTreeSet::from_iter(flags.list(flag).iter().filter_map(|url| address(url)));
+    // All members have the same default, so it identifies none of several.
+    if founders.len() == 1 {
+        own.insert(node::advertised(flags)?.to_string());
+    }
+    match Vec::from_iter(own.intersection(founders))[..] {
+        [own] => Ok(own.clone()),
+        _ => Err(refuse(flag, "set this to the URL of one of them")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::flags::tests::read, *};
+
+    #[test]
+    fn flags_select_an_imported_member_and_never_change_the_cluster() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = Folder::open(dir.path()).unwrap();
+        let start = |peers: &str, arguments| {
+            let peers = Vec::from_iter(peers.split(' ').map(String::from));
+            let imported = Imported { sha256: String::new(), peers, is_checked: true };
+            let (own, all) = cluster(&read(arguments, &[])?, &folder, &imported)?;
+            assert_eq!(Vec::from_iter(all), imported.peers);
+            Ok::<_, String>(own)
+        };
+        let b_of_two = "--name b --initial-cluster a=http://a:1,b=http://b:1";
+        let b_alone = "--initial-advertise-peer-urls http://z:1,http://b:1";
+        for arguments in [b_of_two, b_alone] {
+            assert_eq!(start("a:1 b:1 c:1", arguments).unwrap(), "b:1");
+        }
+        assert_eq!(start("localhost:2380", "").unwrap(), "localhost:2380");
+        for (peers, arguments, flag) in [
+            ("a:1 b:1 c:1", "", "--initial-advertise-peer-urls: "),
+            ("localhost:2380 localhost:2381", "", "--initial-advertise-peer-urls: "),
+            ("a:1", b_alone, "--initial-advertise-peer-urls: "),
+            ("a:1", b_of_two, "--initial-cluster: "),
+            ("b:1", b_of_two, "--initial-cluster: "),
+        ] {
+            assert!(start(peers, arguments).unwrap_err().starts_with(flag), "{peers} {arguments}");
+        }
+    }
+}
