@@ -1,6 +1,8 @@
 //! `roadstead etcd`, and snapshots of a real etcd.
 #![cfg(feature = "etcd")]
 
+mod security;
+
 use roadstead_harness::{
     admin,
     cluster::{Cluster, free_endpoint, roadstead, until},
@@ -246,4 +248,52 @@ fn members_join_and_keep_their_addresses_apart_as_in_etcd() {
     until("the quota", || {
         etcdctl(&b.client, "put key other").err().filter(|why| why.contains("space exceeded"))
     });
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn etcd_refuses_our_data_directory() {
+    require(Tool::Etcd);
+    let dir = TempDir::new().unwrap();
+    let member = Member::new(dir.path(), "a");
+    let marker = member.data.join("member");
+    for (line, response) in [("put key value", "OK\n"), ("get key", "key\nvalue\n")] {
+        let running = member.start(ours(), &[&member], "");
+        assert_eq!(does(&member.client, line), response);
+        drop(running);
+        let mut etcd = member.start(roadstead_tools::etcd(), &[&member], "");
+        assert!(!until("etcd to exit", || etcd.0.try_wait().unwrap()).success());
+        let log = fs::read_to_string(member.data.with_extension("log")).unwrap();
+        assert!(log.contains(marker.to_str().unwrap()), "{log}");
+        assert!(!marker.exists(), "0.3 would refuse the directory");
+        // The second round starts on a directory as 0.3 left it.
+        fs::remove_file(&marker).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn an_import_asks_for_the_members_if_the_snapshot_is_in_doubt() {
+    require(Tool::Etcd);
+    let dir = TempDir::new().unwrap();
+    let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
+    let file = dir.path().join("snapshot.db").display().to_string();
+    let etcd = a.start(roadstead_tools::etcd(), &[&a], "");
+    does(&a.client, "put key value");
+    does(&a.client, &format!("member add b --peer-urls http://{}", b.peer));
+    does(&a.client, &format!("snapshot save {file}"));
+    drop(etcd);
+    let import = |options: &[&str]| {
+        ours().args(["import", &file, "--data-dir"]).arg(&b.data).args(options).output().unwrap()
+    };
+    let error = String::from_utf8(import(&[]).stderr).unwrap();
+    assert!(error.contains("--initial-cluster") && !b.data.exists(), "{error}");
+    let suggested = error.split('"').nth(1).unwrap();
+    let imported = String::from_utf8(import(&["--initial-cluster", suggested]).stdout).unwrap();
+    assert!(imported.contains(&a.peer) && imported.contains(&b.peer), "{imported}");
+    assert!(import(&["--initial-cluster", &format!("b=http://{}", b.peer)]).status.success());
+    let mut contradicting = b.start(ours(), &[&a, &b], "");
+    assert_eq!(until("the refusal", || contradicting.0.try_wait().unwrap()).code(), Some(2));
+    let _running = b.start(ours(), &[&b], "");
+    assert_eq!(does(&b.client, "get key"), "key\nvalue\n");
 }
