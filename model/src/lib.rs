@@ -29,6 +29,7 @@ pub mod sessions;
 mod step;
 pub mod storage;
 pub mod watch;
+pub mod watermarks;
 
 pub use model::{Invariant, Model, Moved, Seen, Sometimes};
 pub use step::Step;

@@ -21,6 +21,10 @@ use serde::{Deserialize, Serialize};
 /// the newest. So many fit into a frame beside the largest entry.
 pub const OPENINGS_MAX: usize = 24;
 
+/// Election timeouts within which a leader without a quorum steps down and its followers notice:
+/// two checks of the quorum, up to two timeouts apart, and one timeout of silence.
+pub const LEADER_LASTS_TIMEOUTS: u64 = 5;
+
 /// The first entry of a leader's term. It is also that entry's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Opening {
@@ -245,6 +249,14 @@ impl Rank {
             voters,
             is_led: has_leader && voters > 1,
         }
+    }
+
+    /// Whether a member that has lost nothing is outranked only because the other has a leader.
+    /// That leader's quorum may include a node that this member's node is about to fence. The
+    /// fenced node needs this member to recover, so the member yields only if the leader lasts for
+    /// [`LEADER_LASTS_TIMEOUTS`].
+    pub fn lacks_only_leader(self, theirs: Self) -> bool {
+        self.is_whole && !self.is_led && theirs == Self { is_led: true, ..self }
     }
 
     /// What a member of this rank does about one with another history. Two that have both lost

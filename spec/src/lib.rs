@@ -41,9 +41,11 @@ pub mod pbft;
 pub mod priority;
 pub mod quiet;
 pub mod raft;
+pub mod roll_call;
 pub mod sessions;
 pub mod trace;
 pub mod watch;
+pub mod watermark;
 pub mod wire;
 
 pub use id::{EntryId, GroupId, Incarnation, Index, NodeId, Term};

@@ -4,8 +4,8 @@
 //! ```text
 //! offset size field
 //!  0     8    magic "ROADHELO"
-//!  8     2    length of the whole hello, u16: 80 from a client, 120 from a node; what a later
-//!            release adds behind is skipped
+//!  8     2    length of the whole hello, u16: 80 from a client, 120 or 152 from a node; what a
+//!            later release adds behind is skipped
 //! 10     1    kind: 0 offer, 1 agreement, 2 refusal
 //! 11     1    refusal code, 0 otherwise
 //! 12     4    CRC-32 over bytes 0..12 and 16..length
@@ -21,9 +21,12 @@
 //!            0 unknown
 //! 112    8    of a node that refuses an older copy: the count of starts (`boot`) in which it
 //!            met the other end last; 0 otherwise
+//! 120   16    of a node: its watermark for the other end, boot and batch, u64 each
+//! 136   16    the highest watermark that it has received from the other end
 //! ```
 
 use super::bytes::{Reader, Short, crc32, patch};
+use crate::watermark::{Pair, Watermark};
 use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -40,6 +43,7 @@ pub const STARTS_MAX: usize = 8;
 /// Most bytes of a hello, with the unknown tail of a later release.
 pub const HELLO_BYTES_MAX: usize = 1024;
 
+const HELLO_BYTES_WATERMARKS: usize = HELLO_BYTES_NODE + 32;
 const CRC_OFFSET: usize = 12;
 
 /// Names a cluster: nodes of different clusters never talk.
@@ -127,7 +131,7 @@ pub enum HelloKind {
     Refusal(u8),
 }
 
-/// One end's introduction. Shape: fixed, [`HELLO_BYTES`] or [`HELLO_BYTES_NODE`] on the wire.
+/// One end's introduction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Hello {
     /// What it is for.
@@ -193,13 +197,19 @@ impl Hello {
     /// Appends [`HELLO_BYTES`] for a client, [`HELLO_BYTES_NODE`] for a node that reports its
     /// starts.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_with(None, out);
+    }
+
+    pub(super) fn encode_with(&self, watermarks: Option<Pair>, out: &mut Vec<u8>) {
         let (kind, code) = match self.kind {
             HelloKind::Offer => (0, 0),
             HelloKind::Agreement => (1, 0),
             HelloKind::Refusal(code) => (2, code),
         };
-        let mut bytes = [0; HELLO_BYTES_NODE];
-        let length = if self.starts == Starts::default() && self.met == 0 {
+        let mut bytes = [0; HELLO_BYTES_WATERMARKS];
+        let length = if watermarks.is_some() {
+            HELLO_BYTES_WATERMARKS
+        } else if self.starts == Starts::default() && self.met == 0 {
             HELLO_BYTES
         } else {
             HELLO_BYTES_NODE
@@ -219,6 +229,9 @@ impl Hello {
             patch(&mut bytes, HELLO_BYTES + 4 * number, &start.to_le_bytes());
         }
         patch(&mut bytes, HELLO_BYTES_NODE - 8, &self.met.to_le_bytes());
+        let Pair { own, received } = watermarks.unwrap_or_default();
+        let words = [own.boot, own.batch, received.boot, received.batch].map(u64::to_le_bytes);
+        patch(&mut bytes, HELLO_BYTES_NODE, words.as_flattened());
         let bytes = bytes.get_mut(..length).unwrap_or_default();
         let crc = hello_crc(bytes);
         patch(bytes, CRC_OFFSET, &crc.to_le_bytes());
@@ -276,6 +289,13 @@ impl Hello {
             hello.met = reader.u64().map_err(cut)?;
         }
         hello.check()
+    }
+
+    /// The watermarks in bytes that [`Self::decode`] accepts. Nodes send them since release 0.4.
+    pub(super) fn watermarks(bytes: &[u8]) -> Option<Pair> {
+        let mut reader = Reader::new(bytes.get(HELLO_BYTES_NODE..)?);
+        let mut read = || Some(Watermark { boot: reader.u64().ok()?, batch: reader.u64().ok()? });
+        Some(Pair { own: read()?, received: read()? })
     }
 
     fn check(self) -> Result<Self, HelloError> {

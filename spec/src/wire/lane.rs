@@ -4,7 +4,7 @@
 use super::error::WireError;
 use super::header::ExtendedHeader;
 use super::message_type::MessageType;
-use crate::{GroupId, NodeId};
+use crate::{GroupId, NodeId, watermark::Watermark};
 use alloc::vec::Vec;
 
 /// Feature bit of a hello: this end takes a second connection for bulk data, and gives and expects
@@ -56,12 +56,22 @@ impl Lane {
 
 /// Appends a frame that says nothing but that its sender lives.
 pub fn encode_alive(from: NodeId, to: NodeId, out: &mut Vec<u8>) -> Result<(), WireError> {
+    encode_watermark(from, to, Watermark::default(), out)
+}
+
+/// Appends a keepalive that reports the sender's watermark.
+pub fn encode_watermark(
+    from: NodeId,
+    to: NodeId,
+    watermark: Watermark,
+    out: &mut Vec<u8>,
+) -> Result<(), WireError> {
     let header = ExtendedHeader {
         message_type: MessageType::Alive,
         src: Some(from),
         dst: Some(to),
-        term: 0,
-        index: 0,
+        term: watermark.boot,
+        index: watermark.batch,
         accepted: false,
         group: GroupId::DEFAULT,
     };

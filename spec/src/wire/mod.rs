@@ -46,7 +46,9 @@ pub use hello::{
     ClusterId, HELLO_BYTES, HELLO_BYTES_MAX, HELLO_BYTES_NODE, HELLO_MAGIC, Hello, HelloError,
     HelloKind, STARTS_MAX, Start, Starts, StoreId,
 };
-pub use lane::{FEATURE_LANES, FEATURE_TRANSFER, Lane, SMALL_BYTES_MAX, encode_alive};
+pub use lane::{
+    FEATURE_LANES, FEATURE_TRANSFER, Lane, SMALL_BYTES_MAX, encode_alive, encode_watermark,
+};
 pub use message_type::{LEGACY_TYPE_MAX, MessageType};
 pub use piece::{FEATURE_PIECES, PIECE_BYTES_MAX, encode_piece};
 pub use sniff::{MARKER_PORT_SHARING_DRAFT, TLS_HANDSHAKE, Traffic, sniff};

@@ -2,14 +2,15 @@
 //! policies and with the bytes coming one by one.
 
 use roadstead_spec::NodeId;
+use roadstead_spec::watermark::{Pair, Watermark};
 use roadstead_spec::wire::legacy::{Entry, ValueType, flags};
 use roadstead_spec::wire::negotiation::{
-    Acceptor, Caller, Dialer, FEATURES, Identity, Known, Link, Local, Policy, Refusal, RefusalCode,
-    Target,
+    Acceptor, Caller, Dialer, FEATURES, Greeting, Identity, Known, Link, Local, Policy, Refusal,
+    RefusalCode, Target,
 };
 use roadstead_spec::wire::{
-    ClusterId, HELLO_BYTES, Header, HelloError, LegacyRequest, LegacyResponse, Limits, MessageType,
-    RPC_RESP_HEADER_SIZE, Start, Starts, StoreId, Version, WireError, next_frame,
+    ClusterId, HELLO_BYTES, Header, HelloError, Lane, LegacyRequest, LegacyResponse, Limits,
+    MessageType, RPC_RESP_HEADER_SIZE, Start, Starts, StoreId, Version, WireError, next_frame,
 };
 
 const CLUSTER: ClusterId = ClusterId(0xc1);
@@ -269,6 +270,36 @@ fn an_older_copy_of_a_folder_is_refused() {
             let learnt = Some(Ok(Link::Node(Identity { start, ..identity(1, false) })));
             assert_eq!((ends.acceptor, dialled.dialer), (learnt.clone(), learnt), "{numbers:?}");
         }
+    }
+}
+
+fn refusal_between(from: Greeting, to: Greeting) -> Option<Refusal> {
+    let (mut offer, mut answer, target) = (Vec::new(), Vec::new(), target(to.local.node.0));
+    let (own, caller) = (from.watermarks, from.local.into());
+    let mut dialer = Dialer::start_with_watermarks(own, None, caller, target, NONCE, &mut offer);
+    Acceptor::new(to.local).receive_with_watermarks(to.watermarks, &offer, |_| NEW, &mut answer);
+    dialer.receive_with_watermarks(own, &answer);
+    dialer_outcome(dialer).unwrap().err()
+}
+
+#[test]
+fn a_node_below_its_reported_watermark_is_refused() {
+    let at = |batch| Watermark { boot: 5, batch };
+    let knows = Pair { received: at(7), ..Pair::default() };
+    let peer = Greeting::new(local(2, Policy::Auto), Some(knows), None);
+    let shown = Some((6, Starts::default().begin(1)));
+    for (batch, shown, is_refused) in [
+        (Some(6), None, true),
+        (Some(7), None, false),
+        (None, None, false),
+        (Some(6), shown, false),
+    ] {
+        let pair = batch.map(|batch| Pair { own: at(batch), ..Pair::default() });
+        let node = Greeting::new(Local { boot: 99, ..local(1, Policy::Auto) }, pair, shown);
+        let older = Refusal::OlderCopy { node: NodeId(1), met: 5, boot: 99 };
+        assert_eq!(refusal_between(node, peer), is_refused.then_some(Refusal::Outdated { met: 5 }));
+        assert_eq!(refusal_between(peer, node), is_refused.then_some(older));
+        assert_eq!(refusal_between(node.on(Lane::Bulk), peer), None, "reports may overtake it");
     }
 }
 

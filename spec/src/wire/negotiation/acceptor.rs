@@ -1,10 +1,11 @@
 //! The end that listens.
 
 use super::{
-    Known, Link, Local, NEGOTIATION_BODY_BYTES_MAX, Policy, Refusal, RefusalCode, VERSION,
-    negotiation_limits, recognise,
+    Compared, Known, Link, Local, NEGOTIATION_BODY_BYTES_MAX, Policy, Refusal, RefusalCode,
+    VERSION, negotiation_limits, recognise,
 };
 use crate::NodeId;
+use crate::watermark::Pair;
 use crate::wire::error::WireError;
 use crate::wire::frame::next_frame;
 use crate::wire::header::{
@@ -12,6 +13,7 @@ use crate::wire::header::{
     RPC_REQ_HEADER_SIZE, Version,
 };
 use crate::wire::hello::{ClusterId, Hello, HelloError, HelloKind, Starts};
+use crate::wire::lane::Lane;
 use crate::wire::legacy::{RequestBody, ValueType, flags};
 use crate::wire::message_type::MessageType;
 use alloc::vec::Vec;
@@ -33,7 +35,12 @@ enum Opening {
     /// An ordinary version 0 request: the session's, from its first byte.
     Ordinary,
     /// An offer, whole or damaged, in a frame of `size` bytes.
-    Offer { header: LegacyRequest, hello: Result<Hello, Refusal>, size: usize },
+    Offer {
+        header: LegacyRequest,
+        hello: Result<Hello, Refusal>,
+        theirs: Option<Pair>,
+        size: usize,
+    },
 }
 
 impl Acceptor {
@@ -55,16 +62,30 @@ impl Acceptor {
         known: impl FnOnce(NodeId) -> K,
         out: &mut Vec<u8>,
     ) -> usize {
+        self.receive_with_watermarks(None, buffer, known, out)
+    }
+
+    /// The same with this node's current watermarks for the dialer.
+    pub fn receive_with_watermarks<K: Into<Known>>(
+        &mut self,
+        watermarks: Option<Pair>,
+        buffer: &[u8],
+        known: impl FnOnce(NodeId) -> K,
+        out: &mut Vec<u8>,
+    ) -> usize {
         let Self::Listening { local } = self else {
             return 0;
         };
         let (outcome, consumed) = match open(buffer) {
             Ok(None) => return 0,
             Ok(Some(Opening::Ordinary)) => (on_ordinary(local.policy), 0),
-            Ok(Some(Opening::Offer { header, hello, size })) => {
+            Ok(Some(Opening::Offer { header, hello, theirs, size })) => {
                 let early = buffer.len() - size;
-                let answer = on_offer(local, &header, hello, early, |node| known(node).into());
-                (answer.send(local, &header, out), size)
+                let answer =
+                    on_offer(local, &header, hello, watermarks.zip(theirs), early, |node| {
+                        known(node).into()
+                    });
+                (answer.send(local, watermarks, &header, out), size)
             }
             Err(refusal) => (Err(refusal), 0),
         };
@@ -95,13 +116,14 @@ fn open(buffer: &[u8]) -> Result<Option<Opening>, Refusal> {
         return Ok(None);
     };
     let hello = hello_bytes(header.flags, buffer.get(span.body.clone()).unwrap_or_default());
+    let theirs = hello.and_then(Hello::watermarks);
     let hello = match (offers, hello) {
         (false, None) => return Ok(Some(Opening::Ordinary)),
         (true, Some(bytes)) => Hello::decode(bytes).map_err(Refusal::Hello),
         (true, None) => Err(Refusal::Hello(HelloError::Magic)),
         (false, Some(_)) => Err(Refusal::Contradiction("a hello came without the OFFER flag")),
     };
-    Ok(Some(Opening::Offer { header, hello, size: span.len() }))
+    Ok(Some(Opening::Offer { header, hello, theirs, size: span.len() }))
 }
 
 /// The first custom entry that begins with a hello's magic.
@@ -135,6 +157,7 @@ fn on_offer(
     local: &Local,
     header: &LegacyRequest,
     hello: Result<Hello, Refusal>,
+    watermarks: Compared,
     early: usize,
     known: impl FnOnce(NodeId) -> Known,
 ) -> Answer {
@@ -166,7 +189,7 @@ fn on_offer(
     if !speaks_extended {
         return refuse(RefusalCode::NoCommonVersion, unlike);
     }
-    match identify(local, header, &hello, known) {
+    match identify(local, header, &hello, watermarks, known) {
         Ok(link) => Answer::Agree { link, nonce: hello.nonce },
         Err((code, why)) => refuse(code, why),
     }
@@ -178,6 +201,7 @@ fn identify(
     local: &Local,
     header: &LegacyRequest,
     hello: &Hello,
+    watermarks: Compared,
     known: impl FnOnce(NodeId) -> Known,
 ) -> Result<Link, (RefusalCode, Refusal)> {
     let is_client = hello.node == 0;
@@ -202,7 +226,9 @@ fn identify(
     let Known::Peer { store, start } = known(node) else {
         return Err((RefusalCode::UnknownNode, Refusal::UnknownNode(node)));
     };
-    recognise(hello, store, start).map(Link::Node).map_err(|why| match why {
+    // Reports on the control connection may overtake an offer for the bulk lane.
+    let watermarks = watermarks.filter(|_| Lane::of_features(hello.features) == Lane::Control);
+    recognise(hello, store, start, watermarks).map(Link::Node).map_err(|why| match why {
         Refusal::OlderCopy { .. } => (RefusalCode::OlderCopy, why),
         why => (RefusalCode::WrongStore, why),
     })
@@ -214,6 +240,7 @@ impl Answer {
     fn send(
         self,
         local: &Local,
+        watermarks: Option<Pair>,
         header: &LegacyRequest,
         out: &mut Vec<u8>,
     ) -> Result<Link, Refusal> {
@@ -232,6 +259,7 @@ impl Answer {
                 (Some(Hello { met, starts: Starts::default(), ..hello }), Err(why))
             }
         };
+        let watermarks = watermarks.filter(|_| matches!(outcome, Ok(Link::Node(_))));
         let response = LegacyResponse {
             message_type: MessageType::PingResponse,
             src: local.node.0 as i32,
@@ -243,7 +271,7 @@ impl Answer {
         };
         response.encode(out, |body| {
             if let Some(hello) = hello {
-                hello.encode(body);
+                hello.encode_with(watermarks, body);
             }
             Ok::<(), Refusal>(())
         })?;

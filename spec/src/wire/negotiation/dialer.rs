@@ -5,6 +5,7 @@ use super::{
     recognise,
 };
 use crate::NodeId;
+use crate::watermark::Pair;
 use crate::wire::error::WireError;
 use crate::wire::frame::next_frame;
 use crate::wire::header::{FLAG_EXTENDED_HEADER, Header, LegacyRequest, LegacyResponse, Version};
@@ -55,6 +56,18 @@ impl Dialer {
         nonce: u64,
         out: &mut Vec<u8>,
     ) -> Self {
+        Self::start_with_watermarks(None, recollection, caller, target, nonce, out)
+    }
+
+    /// The same with this node's watermarks.
+    pub fn start_with_watermarks(
+        watermarks: Option<Pair>,
+        recollection: Option<&Recollection>,
+        caller: Caller,
+        target: Target,
+        nonce: u64,
+        out: &mut Vec<u8>,
+    ) -> Self {
         if matches!(caller, Caller::Node(local) if local.policy == Policy::Legacy) {
             return Self::Done(Ok(Link::Legacy));
         }
@@ -71,7 +84,7 @@ impl Dialer {
         let mut hello = Vec::with_capacity(HELLO_BYTES_NODE);
         caller
             .hello(HelloKind::Offer, (lowest_offered(&caller), VERSION), nonce)
-            .encode(&mut hello);
+            .encode_with(watermarks, &mut hello);
         let mut values = [hello].into_iter().chain(recollection.map(Recollection::encode));
         let entries = |body: &mut Vec<u8>| {
             values.try_for_each(|it| {
@@ -99,6 +112,12 @@ impl Dialer {
     /// Call again with more bytes while the machine is [`Self::Offered`]. Once it is
     /// [`Self::Done`], the bytes behind what is consumed are frames of the link's version.
     pub fn receive(&mut self, buffer: &[u8]) -> usize {
+        self.receive_with_watermarks(None, buffer)
+    }
+
+    /// The same, and the answer is checked against the watermarks of the offer. Later ones would
+    /// not do: a report may overtake the answer on another connection.
+    pub fn receive_with_watermarks(&mut self, watermarks: Option<Pair>, buffer: &[u8]) -> usize {
         let Self::Offered { caller, target, nonce } = self else {
             return 0;
         };
@@ -106,7 +125,7 @@ impl Dialer {
             Ok(None) => return 0,
             Ok(Some(span)) => {
                 let body = buffer.get(span.body.clone()).unwrap_or_default();
-                (on_frame(caller, target, *nonce, span.header, body), span.len())
+                (on_frame(caller, target, *nonce, span.header, body, watermarks), span.len())
             }
             Err(error) => (Err(error.into()), 0),
         };
@@ -131,6 +150,7 @@ fn on_frame(
     nonce: u64,
     header: Header,
     body: &[u8],
+    watermarks: Option<Pair>,
 ) -> Result<Link, Refusal> {
     let Header::LegacyResponse(header) = header else {
         return Err(WireError::Marker { found: 0, version: Version::Legacy as u8 }.into());
@@ -143,7 +163,7 @@ fn on_frame(
     let says_extended = header.flags & FLAG_EXTENDED_HEADER != 0;
     match (says_extended, response.context.is_empty()) {
         (false, true) => on_legacy_answer(caller, target, &header),
-        (true, false) => on_hello(caller, target, nonce, &header, response.context),
+        (true, false) => on_hello(caller, target, nonce, &header, response.context, watermarks),
         (true, true) => Err(Refusal::Contradiction("the answer has flag 0x80 and no hello")),
         (false, false) => Err(Refusal::Contradiction("the answer has a body and not flag 0x80")),
     }
@@ -167,6 +187,7 @@ fn on_hello(
     nonce: u64,
     header: &LegacyResponse,
     context: &[u8],
+    watermarks: Option<Pair>,
 ) -> Result<Link, Refusal> {
     let hello = Hello::decode(context).map_err(Refusal::Hello)?;
     match hello.kind {
@@ -203,7 +224,8 @@ fn on_hello(
     if caller.node() == Some(node) {
         return Err(Refusal::SameNode(node));
     }
-    recognise(&hello, target.store, target.start).map(Link::Node)
+    recognise(&hello, target.store, target.start, watermarks.zip(Hello::watermarks(context)))
+        .map(Link::Node)
 }
 
 fn check_node(target: &Target, found: i64) -> Result<(), Refusal> {

@@ -31,7 +31,9 @@ pub use refusal::{Refusal, RefusalCode};
 
 use super::header::{Limits, Version};
 use super::hello::{ClusterId, HELLO_BYTES_MAX, Hello, HelloKind, Start, Starts, StoreId};
+use super::lane::Lane;
 use crate::NodeId;
+use crate::watermark::{FEATURE_WATERMARKS, Pair, Watermark};
 
 /// `header = "auto" | "legacy" | "extended"`: a policy between nodes; clients always need version
 /// 1.
@@ -67,6 +69,44 @@ pub struct Local {
     /// What it agrees to.
     pub policy: Policy,
 }
+
+/// How this node introduces itself to one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Greeting {
+    /// Who it is.
+    pub local: Local,
+    /// Its watermarks for that peer.
+    pub watermarks: Option<Pair>,
+}
+
+impl Greeting {
+    /// `shown` is the later start that the peer is shown after it has
+    /// [fenced](crate::fence::Fence::Raft) this node.
+    pub fn new(local: Local, watermarks: Option<Pair>, shown: Option<(u64, Starts)>) -> Self {
+        let (boot, starts) = shown.unwrap_or((local.boot, local.starts));
+        let floor = shown.map(|_| Watermark::start_of(boot)).unwrap_or_default();
+        let watermarks = watermarks.map(|pair| Pair { own: pair.own.max(floor), ..pair });
+        let features = local.features | watermarks.map_or(0, |_| FEATURE_WATERMARKS);
+        Self { local: Local { boot, starts, features, ..local }, watermarks }
+    }
+
+    /// As an offer for this lane.
+    #[must_use]
+    pub const fn on(mut self, lane: Lane) -> Self {
+        self.local.features = lane.offered_by(self.local.features);
+        self
+    }
+}
+
+impl From<Local> for Greeting {
+    fn from(local: Local) -> Self {
+        Self { local, watermarks: None }
+    }
+}
+
+/// The watermarks of the end that checks a hello, and those in the hello, if both have any.
+type Compared = Option<(Pair, Pair)>;
 
 /// Who dials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -221,13 +261,14 @@ fn recognise(
     hello: &Hello,
     store: Option<StoreId>,
     start: Option<Start>,
+    watermarks: Compared,
 ) -> Result<Identity, Refusal> {
     let node = NodeId(hello.node);
     if let Some(remembered) = store.filter(|store| *store != hello.store) {
         return Err(Refusal::WrongStore { node, remembered, found: hello.store });
     }
-    if let Some(met) = start.filter(|met| is_older_copy(hello, *met)) {
-        return Err(Refusal::OlderCopy { node, met: met.boot, boot: hello.boot });
+    if let Some(met) = forgotten_boot(hello, start.unwrap_or_default(), watermarks) {
+        return Err(Refusal::OlderCopy { node, met, boot: hello.boot });
     }
     let start = Start { boot: hello.boot, number: hello.starts.back(0) };
     Ok(Identity {
@@ -237,6 +278,14 @@ fn recognise(
         start,
         features: hello.features,
     })
+}
+
+/// If a peer's memory shows that the sender of `hello` runs on an older copy: the latest start of
+/// it that the peer knows.
+fn forgotten_boot(hello: &Hello, met: Start, watermarks: Compared) -> Option<u64> {
+    let (peer, sender) = watermarks.unwrap_or_default();
+    (peer.shows_rollback_of(sender) || is_older_copy(hello, met))
+        .then_some(met.boot.max(peer.received.boot))
 }
 
 /// Whether a folder has forgotten the start in which it was met: it was started less often since,

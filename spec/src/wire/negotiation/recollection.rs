@@ -5,8 +5,9 @@
 //! `ROADSEEN`, postcard of [`Recollection`], and a CRC-32 of both. Earlier releases and NuRaft
 //! ignore that entry.
 
-use super::{Local, VERSION, is_older_copy, negotiation_limits};
+use super::{Greeting, Local, VERSION, forgotten_boot, negotiation_limits};
 use crate::NodeId;
+use crate::watermark::Pair;
 use crate::wire::body::Address;
 use crate::wire::bytes::crc32;
 use crate::wire::frame::next_frame;
@@ -47,11 +48,18 @@ pub enum Loss {
 impl Recollection {
     /// What node `local` has lost, if this is true.
     pub fn loss(&self, local: &Local) -> Option<Loss> {
+        self.loss_with_watermarks(&Greeting::from(*local), None)
+    }
+
+    /// The same, also by the watermarks in the dialer's hello.
+    pub fn loss_with_watermarks(&self, own: &Greeting, theirs: Option<Pair>) -> Option<Loss> {
+        let local = &own.local;
         if self.store != local.store {
             return Some(Loss::OtherFolder { remembered: Some(self.store) });
         }
         let hello = local.caller().hello(HelloKind::Offer, (VERSION, VERSION), 0);
-        is_older_copy(&hello, self.start).then_some(Loss::OlderCopy { met: self.start.boot })
+        forgotten_boot(&hello, self.start, theirs.zip(own.watermarks))
+            .map(|met| Loss::OlderCopy { met })
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -81,17 +89,24 @@ impl Offer {
     /// Looks at the first bytes of an accepted connection; `None` unless they are such an offer,
     /// whole.
     pub fn peek(buffer: &[u8], local: &Local) -> Option<Self> {
+        Self::peek_with_watermarks(buffer, local).map(|(offer, _)| offer)
+    }
+
+    /// The same, with the watermarks in its hello.
+    pub fn peek_with_watermarks(buffer: &[u8], local: &Local) -> Option<(Self, Option<Pair>)> {
         let span = next_frame(Version::Legacy, buffer, &negotiation_limits()).ok()??;
         let Header::LegacyRequest(header) = span.header else { return None };
         let body = RequestBody::decode(header.flags, buffer.get(span.body)?).ok()?;
         let values = || body.entries.iter().map(|entry| entry.value);
-        let hello = values().find_map(|value| Hello::decode(value).ok())?;
+        let (hello, bytes) =
+            values().find_map(|value| Some((Hello::decode(value).ok()?, value)))?;
         let node = NodeId(hello.node);
         let is_for_us = header.flags & flags::OFFER != 0
             && i64::from(header.dst) == i64::from(local.node.0)
             && hello.cluster == local.cluster
             && node.is_valid()
             && node != local.node;
-        is_for_us.then(|| Self { node, recollection: values().find_map(Recollection::decode) })
+        let recollection = values().find_map(Recollection::decode);
+        is_for_us.then_some((Self { node, recollection }, Hello::watermarks(bytes)))
     }
 }

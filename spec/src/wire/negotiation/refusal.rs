@@ -131,10 +131,10 @@ pub enum Refusal {
         /// The one that it has now.
         found: StoreId,
     },
-    /// A data folder that does not know the start in which it was met last.
+    /// A data folder that lacks all or part of the start in which it was met last.
     #[error(
         "node {node} was met in start {met} of its data folder, and the one that it has now, in \
-         start {boot}, does not know that start: it is an older copy, or one of two copies that \
+         start {boot}, lacks data from then: it is an older copy, or one of two copies that \
          run; the node comes back by itself once it has asked every other member of its groups"
     )]
     OlderCopy {
@@ -147,8 +147,8 @@ pub enum Refusal {
     },
     /// The other end knows a later life of this end's data folder.
     #[error(
-        "the peer has met this node in start {met} of its data folder, which this folder does not \
-         know: it is an older copy"
+        "the peer has met this node in start {met} of its data folder, and this folder lacks data \
+         from then: it is an older copy"
     )]
     Outdated {
         /// The count of starts in which the peer met this node last.

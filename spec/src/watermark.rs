@@ -1,0 +1,156 @@
+//! Detects a node whose disk was rolled back, as by a restored snapshot of its running machine.
+//!
+//! Such a node knows every start that its peers have met, and still lacks votes and entries. So a
+//! node reports to each peer how far its disk is, and shows that [`Watermark`] again in its hello.
+//! A peer that has received a higher one refuses it (I-Y4), which [fences](crate::fence) it.
+//!
+//! - A node keeps one watermark *per peer*, which advances only while that peer has accepted it. A
+//!   single counter would catch up as a restored node restarts and syncs, and hide the loss.
+//! - A watermark is reported only once it is durable, so no crash lowers it (I-Y5).
+//! - The [`Record`] is written with batches that are synced anyway. Writing it alone advances no
+//!   watermark, so an idle cluster stops syncing.
+
+use crate::NodeId;
+use alloc::collections::{BTreeMap, BTreeSet};
+use serde::{Deserialize, Serialize};
+
+/// Feature bit of a hello: this end checks watermarks, and reports its own.
+pub const FEATURE_WATERMARKS: u64 = 1 << 21;
+
+/// A position in the sequence of a data directory's syncs.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct Watermark {
+    /// The directory's count of starts.
+    pub boot: u64,
+    /// Its count of synced batches.
+    pub batch: u64,
+}
+
+impl Watermark {
+    /// Above all watermarks of earlier starts.
+    pub const fn start_of(boot: u64) -> Self {
+        Self { boot, batch: 0 }
+    }
+}
+
+/// One end's watermarks of a pair of nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Pair {
+    /// The highest that it may have reported to the other end.
+    pub own: Watermark,
+    /// The highest that it has received from there.
+    pub received: Watermark,
+}
+
+impl Pair {
+    /// Whether the other end has lost what it reported. It must not have reported anything between
+    /// the moment of `other` and a later moment of `self`.
+    pub fn shows_rollback_of(self, other: Self) -> bool {
+        self.received > other.own
+    }
+}
+
+/// What a node stores.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Record {
+    /// All groups were fenced here, which covers whatever was lost before.
+    floor: Watermark,
+    peers: BTreeMap<NodeId, Pair>,
+}
+
+impl Record {
+    fn pair(&self, peer: NodeId) -> Pair {
+        self.peers.get(&peer).copied().unwrap_or_default()
+    }
+}
+
+/// The watermarks of a running node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Watermarks {
+    durable: Record,
+    latest: Record,
+    /// The last batch that held more than the record.
+    position: Watermark,
+    /// Peers that have accepted this node on a connection that is still open.
+    accepted_by: BTreeSet<NodeId>,
+}
+
+impl Watermarks {
+    /// For a node that starts at `position` with this record.
+    pub fn new(durable: Record, position: Watermark) -> Self {
+        Self { latest: durable.clone(), durable, position, accepted_by: BTreeSet::new() }
+    }
+
+    /// What to show and report to a peer, and what to check its hello against.
+    pub fn pair(&self, peer: NodeId) -> Pair {
+        let own = self.durable.pair(peer).own.max(self.durable.floor);
+        Pair { own, received: self.latest.pair(peer).received }
+    }
+
+    /// A peer with these feature bits has accepted this node's offer.
+    pub fn connect(&mut self, peer: NodeId, features: u64) {
+        if features & FEATURE_WATERMARKS != 0 {
+            self.accepted_by.insert(peer);
+            self.advance(self.position);
+        } else if let Some(pair) = self.latest.peers.get_mut(&peer) {
+            // It was downgraded. That release recovers from a lost disk without raising its floor.
+            pair.received = Watermark::default();
+        }
+    }
+
+    /// That connection has closed.
+    pub fn disconnect(&mut self, peer: NodeId) {
+        self.accepted_by.remove(&peer);
+    }
+
+    /// What to report to a peer, if it takes reports.
+    pub fn report(&self, peer: NodeId) -> Option<Watermark> {
+        self.accepted_by.contains(&peer).then(|| self.pair(peer).own)
+    }
+
+    /// A peer has reported its watermark.
+    pub fn receive(&mut self, peer: NodeId, watermark: Watermark) {
+        let pair = self.latest.peers.entry(peer).or_default();
+        pair.received = pair.received.max(watermark);
+    }
+
+    /// The batch at `position` is about to be written, and holds more than the record.
+    pub fn advance(&mut self, position: Watermark) {
+        self.position = position;
+        for peer in &self.accepted_by {
+            self.latest.peers.entry(*peer).or_default().own = position;
+        }
+    }
+
+    /// The next batch fences all groups, and the node continues in start `boot`.
+    pub const fn fence(&mut self, boot: u64) {
+        self.latest.floor = Watermark::start_of(boot);
+    }
+
+    /// The record for the next batch, if it has changed.
+    pub fn unsaved(&self) -> Option<&Record> {
+        (self.latest != self.durable).then_some(&self.latest)
+    }
+
+    /// The batch with this record is synced.
+    pub fn saved(&mut self, record: Record) {
+        self.durable = record;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_downgraded_peer_gets_no_reports_and_its_watermark_is_forgotten() {
+        let (mut watermarks, peer) = (Watermarks::default(), NodeId(2));
+        watermarks.receive(peer, Watermark::start_of(5));
+        watermarks.receive(peer, Watermark::start_of(4));
+        assert_eq!(watermarks.pair(peer).received.boot, 5);
+        watermarks.connect(peer, !FEATURE_WATERMARKS);
+        assert_eq!((watermarks.pair(peer), watermarks.report(peer)), (Pair::default(), None));
+    }
+}
