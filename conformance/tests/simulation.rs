@@ -9,8 +9,9 @@ use roadstead_conformance::sim::{
     injected::{CONTROLS, Injected, MUTANTS},
     losses::Forgetting,
     mix::Mix,
-    plan::{KINDS_MIN, Plan},
+    plan::{Fault, FaultKind, KINDS_MIN, Plan},
 };
+use roadstead_spec::NodeId;
 use std::{collections::BTreeSet, mem::discriminant, process::Command};
 
 #[test]
@@ -98,12 +99,35 @@ fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
     assert!(report.violation.is_none() && report.excused, "{report:#?}");
 }
 
+/// Nodes 1 and 2 write while node 3 is down. Then node 1 starts on a live copy from before.
+fn rollback(is_node_2_reachable: bool) -> Plan {
+    let fault = |node, kind, from_ms: u64, until_ms: u64| Fault {
+        at: from_ms * 1000,
+        lasts: (until_ms - from_ms) * 1000,
+        node: NodeId(node),
+        kind,
+    };
+    let mut faults = vec![
+        fault(3, FaultKind::Kill, 1500, 4100),
+        fault(1, FaultKind::Loses(Forgetting::LiveCopy), 1600, 4000),
+    ];
+    faults.extend((!is_node_2_reachable).then(|| fault(2, FaultKind::Isolated, 3990, 7900)));
+    Plan { nodes: 3, faults, faults_until: 8_000_000, ..Plan::new(1) }
+}
+
+#[test]
+#[ignore = "step sim-tests"]
+fn a_live_copy_needs_no_excuse_while_a_peer_that_knows_is_reachable() {
+    let report = sim::run(&rollback(true), None);
+    assert!(report.violation.is_none() && !report.excused, "{report:#?}");
+    assert_eq!((report.lost, report.set_aside, report.waiting), (1, 0, 0), "{report:#?}");
+}
+
 /// Node 1 starts on a copy and elects node 3, which lacks what node 2 has acknowledged.
 #[test]
 #[ignore = "step sim-tests"]
 fn stale_reads_may_lack_writes_whose_loss_is_excused() {
-    let plan = Mix { vary: true, ..Mix::default() }.plan(188_086_617_135_484);
-    let report = sim::run(&plan, None);
+    let report = sim::run(&rollback(false), None);
     assert!(report.violation.is_none() && report.excused && report.set_aside > 0, "{report:#?}");
 }
 

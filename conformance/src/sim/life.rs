@@ -28,10 +28,11 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     fence::Witnesses,
     raft::HardState,
+    roll_call::RollCall,
     wire::{
         self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
         FEATURE_NUMBERS, FEATURE_TRANSFER, Lane, Starts, StoreId,
-        negotiation::{Known, Local, Policy},
+        negotiation::{Greeting, Known, Local, Policy},
     },
 };
 use std::{
@@ -98,8 +99,12 @@ pub(super) struct Life {
     pub(super) takes_bulk: BTreeSet<NodeId>,
     /// Peers whose store id is not durable yet, with the ticket.
     pub(super) unsettled: BTreeMap<NodeId, u64>,
-    /// Those of them that can be sent to.
+    /// Peers that can be sent to, once that is durable and the roll call is complete.
     pub(super) held_up: BTreeSet<NodeId>,
+    pub(super) roll_call: RollCall,
+    pub(super) roll_call_ends: Micros,
+    /// Since when watermarks wait for a round of the disk.
+    pub(super) idle_since: Micros,
     /// What follows when a change of the registry is durable, by its ticket.
     pub(super) awaited: BTreeMap<u64, Awaited>,
     /// Who has refused this node's folder, and the starts that single peers are shown since.
@@ -176,6 +181,9 @@ impl Life {
             takes_bulk: BTreeSet::new(),
             unsettled: BTreeMap::new(),
             held_up: BTreeSet::new(),
+            roll_call: RollCall::default(),
+            roll_call_ends: birth.now,
+            idle_since: birth.now,
             awaited: BTreeMap::new(),
             witnesses: Witnesses::default(),
             shown: BTreeMap::new(),
@@ -274,9 +282,9 @@ impl Life {
     }
 
     /// Who this node tells a peer that it is.
-    pub(super) fn local_for(&self, peer: NodeId) -> Local {
-        let shown = self.shown.get(&peer);
-        shown.map_or(self.local, |&(boot, starts)| Local { boot, starts, ..self.local })
+    pub(super) fn local_for(&self, peer: NodeId) -> Greeting {
+        let watermarks = self.storage.watermarks().lock().pair(peer);
+        Greeting::new(self.local, Some(watermarks), self.shown.get(&peer).copied())
     }
 
     /// What it knows of a node that introduces itself.
@@ -303,7 +311,7 @@ fn pace(plan: &Plan) -> u64 {
 }
 
 /// How long a peer may be silent. Longer than the usual ways and the slow ones.
-const SILENCE: Duration = Duration::from_secs(1);
+pub(super) const SILENCE: Duration = Duration::from_secs(1);
 
 /// Bounds of a connection.
 pub(super) fn session_limits() -> SessionLimits {

@@ -21,7 +21,7 @@ use roadstead::{
 use roadstead_spec::{
     NodeId,
     trace::Linked,
-    wire::{FEATURE_LANES, Lane, Version, negotiation::Local},
+    wire::{FEATURE_LANES, Lane, Version},
 };
 
 /// Longest wait before a peer is dialled again.
@@ -45,10 +45,13 @@ impl Cluster {
         {
             return;
         }
+        if lane == Lane::Control {
+            current.roll_call.dial(peer);
+        }
         let local = current.local_for(peer);
         let (session, turn) = Session::dial(
             current.since_start(now),
-            Local { features: lane.offered_by(local.features), ..local },
+            local.on(lane),
             session_limits(),
             peer,
             current.met(peer),
@@ -127,6 +130,7 @@ impl Cluster {
             return;
         }
         end.buffer.extend_from_slice(bytes);
+        end.bytes_read += bytes.len();
         let Some(current) = self.nodes[end.node.0 as usize - 1]
             .life
             .as_ref()
@@ -138,12 +142,16 @@ impl Cluster {
         session.answer_as(current.local_for(peer));
         let turn = session
             .on_bytes(current.since_start(now), &mut end.buffer, |node| current.known(node, nodes));
+        if let Some((peer, watermark)) = turn.watermark {
+            current.storage.watermarks().lock().receive(peer, watermark);
+        }
         self.carry_out_session(conn, side, turn);
+        self.note_read(conn);
         self.watch(conn, side);
     }
 
     fn carry_out_session(&mut self, conn: ConnNumber, side: Side, turn: Turn) {
-        let Turn { write, opened, frames, close } = turn;
+        let Turn { write, opened, frames, close, .. } = turn;
         self.send_bytes(conn, side, write);
         if let Some(remote) = opened {
             self.settled(conn, side, remote);
@@ -184,6 +192,9 @@ impl Cluster {
         let Remote::Node { peer, identity, version, lane } = remote else { return };
         if let Some(identity) = identity {
             let met = Met { store: identity.store.0, start: identity.start };
+            if (side, lane) == (Side::Acceptor, Lane::Control) {
+                self.accepts_offer((id, life), (peer, other_life));
+            }
             self.meets(id, (peer, other_life), met);
             if !self.remember(id, life, peer, met) {
                 return self.close(conn, side);
@@ -191,6 +202,9 @@ impl Cluster {
             if let Some(current) = self.life(id, life) {
                 current.inbox.push(Input::Introduced { peer, features: identity.features });
             }
+        }
+        if (side, lane) == (Side::Dialer, Lane::Control) {
+            self.accepted_by(id, life, peer, identity.map_or(0, |it| it.features));
         }
         let untold = self.plan.bug == Some(Bug::UpUntold);
         let Some(current) = self.life(id, life) else { return };
@@ -225,10 +239,10 @@ impl Cluster {
             Side::Dialer if version == Version::Legacy => {
                 current.inbox.push(Input::LegacyUp { peer, conn: conn_id(conn) })
             }
-            Side::Dialer if current.unsettled.contains_key(&peer) => {
+            Side::Dialer => {
                 current.held_up.insert(peer);
+                current.release_peers();
             }
-            Side::Dialer => current.inbox.push(Input::PeerUp(peer)),
         }
         if lane == Lane::Control && side == Side::Dialer {
             self.at(self.now, Event::Dial { node: id, life, peer, lane: Lane::Bulk });
@@ -267,9 +281,7 @@ impl Cluster {
             return;
         };
         current.unsettled.remove(&peer);
-        if current.held_up.remove(&peer) {
-            current.inbox.push(Input::PeerUp(peer));
-        }
+        current.release_peers();
     }
 
     fn frames(&mut self, conn: ConnNumber, side: Side, mut frames: Vec<Frame>) {
@@ -394,6 +406,8 @@ impl Cluster {
                 current.dialled.remove(&(peer, lane));
                 if lane == Lane::Control {
                     current.held_up.remove(&peer);
+                    current.roll_call.disconnect(peer);
+                    current.storage.watermarks().lock().disconnect(peer);
                 }
                 match remote {
                     Some(_) if untold => {}

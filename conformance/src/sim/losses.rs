@@ -8,7 +8,8 @@
 //!   entries that it sends, as long as no other node's log takes them;
 //! - the rest of a run in which a node has heard votes, entries or a recovering member's question
 //!   from a peer, and is still unaware. The two may be a quorum, or the peer may recover on its
-//!   word. Members that serve must still be equal in the end;
+//!   word. Members that serve must still be equal in the end, and a peer that knows better must
+//!   still refuse the node ([`super::rollbacks`]);
 //! - the rest of a run in which the only voter of a group loses data, after the group has shrunk
 //!   or while its learners lag. The others may go on without what it has acknowledged alone;
 //! - that a learner which lagged behind such a voter gives up its part of the history.
@@ -20,6 +21,7 @@ use super::{
     cluster::{Cluster, Event},
     disk::{Disk, Loss},
     plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
+    rollbacks::Knowledge,
 };
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -72,6 +74,8 @@ pub(super) struct Past {
     /// It has forgotten a life that spoke, and its disk does not say so.
     is_unaware: bool,
     told: Option<Told>,
+    /// The lives of peers that know better than the live copy on which it runs.
+    known_by: BTreeSet<u64>,
     /// When it ran last, it was the only voter of a group that others may go on with.
     is_sole_voter: bool,
     /// The learners that lagged then, in groups of which it was the only voter.
@@ -103,6 +107,8 @@ struct Told {
 pub(super) struct Losses {
     /// By the number of their fault.
     copies: BTreeMap<usize, (Disk, Origin)>,
+    /// Of live copies, by the life that was copied and the number of their fault.
+    pub(super) knowledge: BTreeMap<(u64, usize), Knowledge>,
     /// The life that introduced itself with a start.
     lives: HashMap<(NodeId, Start), u64>,
     /// Members that have lost data, and have not served since.
@@ -174,6 +180,9 @@ impl Cluster {
                 let torn = node.life.as_ref().map(|life| life.number).or(node.past.origin.torn);
                 let origin = Origin { torn, ..node.past.origin.clone() };
                 let disk = node.disk.after(Loss::Process, &mut self.rng);
+                if let Some(life) = &node.life {
+                    self.losses.knowledge.insert((life.number, number), Knowledge::default());
+                }
                 self.losses.copies.insert(number, (disk, origin));
                 self.start_soon(id);
             }
@@ -193,7 +202,9 @@ impl Cluster {
     pub(super) fn end_loss(&mut self, number: usize, id: NodeId) {
         let Some((disk, origin)) = self.losses.copies.remove(&number) else { return self.back(id) };
         self.crash(id, Loss::Process);
+        let knowledge = origin.torn.and_then(|life| self.losses.knowledge.remove(&(life, number)));
         self.exchange(id, disk, origin);
+        self.node(id).past.known_by = knowledge.unwrap_or_default().lives;
         self.start_soon(id);
     }
 
@@ -249,6 +260,7 @@ impl Cluster {
         self.lacks_data(id);
         let node = self.node(id);
         node.disk = disk;
+        node.past.known_by.clear();
         let has = |life: &u64| origin.lives.contains(life) && origin.torn != Some(*life);
         node.past.is_unaware = !node.past.spoke.iter().all(has);
         (node.past.origin, node.past.told) = (origin, None);
@@ -350,6 +362,21 @@ impl Cluster {
             self.violated(Some(id), why);
         }
         self.losses.is_disputed |= is_other;
+    }
+
+    /// A node's life has accepted the control connection of a peer's life.
+    pub(super) fn accepts_offer(
+        &mut self,
+        (id, life): (NodeId, u64),
+        (peer, theirs): (NodeId, u64),
+    ) {
+        let is_current =
+            self.life(peer, theirs).is_some_and(|it| !it.registry.boots().has_lost_data());
+        if is_current && self.node(peer).past.known_by.contains(&life) {
+            let why =
+                format!("node {id} has heard of writes that node {peer} has lost, and accepts it");
+            self.violated(Some(id), why);
+        }
     }
 
     /// Frames reach a node, from a peer that has accepted it.

@@ -35,6 +35,7 @@ mod network;
 mod owed;
 mod places;
 pub mod plan;
+mod rollbacks;
 mod signatures;
 mod spoil;
 mod survey;

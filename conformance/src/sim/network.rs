@@ -54,6 +54,8 @@ pub(super) struct End {
     pub(super) remote: Option<Remote>,
     /// Closed by this end, or known to be closed by the other.
     pub(super) closed: bool,
+    pub(super) bytes_sent: usize,
+    pub(super) bytes_read: usize,
     /// What is on its way to this end, in order.
     incoming: VecDeque<(Micros, Packet)>,
 }
@@ -117,6 +119,8 @@ impl Network {
             buffer: BytesMut::new(),
             remote: None,
             closed: false,
+            bytes_sent: 0,
+            bytes_read: 0,
             incoming: VecDeque::new(),
         };
         let conn = Conn {

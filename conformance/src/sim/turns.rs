@@ -47,6 +47,7 @@ impl Cluster {
         }
         let Some(current) = self.nodes[id.0 as usize - 1].life.as_mut() else { return };
         current.wake = None;
+        current.poll_rollback_timers(now);
         let (clock, backlog) =
             (current.clock(now), if no_room { Backlog::Full } else { current.backlog() });
         self.owed.before_turn(id, current);
@@ -183,21 +184,15 @@ impl Cluster {
         }
     }
 
-    fn send_to_peer(&mut self, id: NodeId, life: u64, way: (NodeId, Lane), frames: Vec<u8>) {
-        if let Some(conn) =
-            self.life(id, life).and_then(|current| current.dialled.get(&way).copied())
-        {
-            self.send_bytes(conn, Side::Dialer, frames);
-        }
-    }
-
     /// Sends from one end of a connection to the other.
     pub(super) fn send_bytes(&mut self, conn: u64, from: Side, bytes: Vec<u8>) {
-        if bytes.is_empty()
-            || self.network.conns.get_mut(&conn).is_none_or(|conn| conn.end(from).closed)
-        {
+        let Some(end) = self.network.conns.get_mut(&conn).map(|conn| conn.end(from)) else {
+            return;
+        };
+        if bytes.is_empty() || end.closed {
             return;
         }
+        end.bytes_sent += bytes.len();
         self.send(conn, from.other(), Packet::Bytes(bytes));
     }
 
@@ -250,6 +245,9 @@ impl Cluster {
                 if has_vote && self.node(id).disk.witness_syncs() == witnessed {
                     self.evidence
                         .owes(id, "a term or a vote is reported before the witness has it");
+                }
+                if !written.is_empty() {
+                    self.outdate_copies(id, life);
                 }
                 let mut completions = [omitted, written].concat();
                 self.spoiler.completions(&mut completions);

@@ -8,7 +8,9 @@ use crate::{
 use roadstead::{
     client::Consistency,
     service::kv::{PutRequest, RangeRequest},
+    store::{Expected, Store, Submission, format::read_identity},
 };
+use roadstead_spec::{NodeId, watermark::FEATURE_WATERMARKS};
 use rustix::process::Signal;
 use std::{fs, path::Path, time::Duration};
 
@@ -141,13 +143,13 @@ fn a_founder_that_never_met_a_member_refuses_its_empty_disk() {
     until("the fence", || (cluster.nodes[2].group(1)?["state"] == "recovering").then_some(()));
 }
 
-/// Its peers know all starts of such a copy, so only its leader can tell.
+/// If the handshake misses such a copy, its leader can still tell.
 #[test]
 fn a_copy_of_a_running_node_is_noticed_by_its_leader() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
     cluster.wait_until_level();
     let follower = cluster.follower(1);
-    let backup = copy_while_running(cluster.node(follower));
+    let backup = undetectable_copy(cluster.node(follower));
     cluster.does("kv put precious data");
     let leader = &cluster.nodes[cluster.leader(1) as usize - 1];
     until("all members to acknowledge it", || {
@@ -169,6 +171,19 @@ pub(crate) fn copy_while_running(node: &mut Node) -> std::path::PathBuf {
     node.process().signal(Signal::STOP);
     copy(&node.data(), &backup);
     node.process().signal(Signal::CONT);
+    backup
+}
+
+/// The same with watermarks that pass every handshake, as any copy does with peers of release 0.3.
+pub(crate) fn undetectable_copy(node: &mut Node) -> std::path::PathBuf {
+    let backup = copy_while_running(node);
+    let identity = read_identity(&backup).unwrap().unwrap();
+    let expected = Expected { cluster: identity.cluster, node: identity.node };
+    let mut store = Store::open(&backup, expected).unwrap();
+    for peer in [1, 2, 3].map(NodeId) {
+        store.storage.watermarks().lock().connect(peer, FEATURE_WATERMARKS);
+    }
+    store.storage.turn(&mut vec![Submission::of_nobody()]).unwrap();
     backup
 }
 

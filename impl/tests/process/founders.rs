@@ -4,7 +4,7 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
-    copies::{copy_while_running, replace_disk, restore},
+    copies::{replace_disk, restore, undetectable_copy},
 };
 use serde_json::json;
 use std::fs;
@@ -126,7 +126,7 @@ fn diverged(others: &[u32]) -> Cluster {
         cluster.at(1, &format!("node address {id} {}", cluster.endpoint(*id))).unwrap();
     }
     cluster.put_at(1, "key", "early");
-    let backup = copy_while_running(cluster.node(1));
+    let backup = undetectable_copy(cluster.node(1));
     cluster.grow_to(others);
     // The group's log no longer has the entries at which the two part.
     for id in others {
@@ -184,7 +184,7 @@ fn followers_ask_no_leader_that_has_restarted_on_a_copy() {
         cluster.at(1, &format!("node address {id} {}", cluster.endpoint(id))).unwrap();
     }
     cluster.wait_until_connected();
-    let backup = copy_while_running(cluster.node(1));
+    let backup = undetectable_copy(cluster.node(1));
     cluster.grow_to(&[2, 3]);
     cluster.wait_until_level();
     cluster.node(1).kill();
@@ -209,7 +209,7 @@ fn a_founder_yields_to_the_one_voter_that_it_has_forgotten() {
 fn members_that_cannot_tell_who_is_right_both_refuse() {
     let mut cluster = Cluster::start(&[9], "");
     cluster.wait_until_level();
-    let early = copy_while_running(cluster.node(3));
+    let early = undetectable_copy(cluster.node(3));
     cluster.node(2).kill();
     cluster.put_at(1, "key", "first");
     until("the value", || cluster.stale().filter(|value| value == "first"));

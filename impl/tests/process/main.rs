@@ -35,6 +35,7 @@ mod pause;
 mod pbft;
 mod placement;
 mod priorities;
+mod rollbacks;
 mod rolling;
 mod slow;
 mod small_disk;

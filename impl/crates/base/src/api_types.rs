@@ -13,7 +13,7 @@ mod approvals;
 mod members;
 mod nuraft;
 
-pub use alarms::NamedAlarm;
+pub use alarms::{AlarmsCleared, NamedAlarm};
 pub use approvals::{Approval, Approvals, PendingChange};
 pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
 pub use nuraft::{NuRaftStatus, TakeOver};

@@ -23,3 +23,4 @@ pub mod settings;
 pub mod signing;
 pub mod state_machine;
 pub mod sync;
+pub mod watermarks;

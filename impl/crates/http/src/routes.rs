@@ -14,8 +14,8 @@ use axum::{
     routing::{get, post},
 };
 use roadstead_base::api_types::{
-    ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
-    NextLeader, SnapshotTaken, StateDigest, StatusAnswer,
+    AlarmsCleared, ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX,
+    Led, LogPage, NextLeader, SnapshotTaken, StateDigest, StatusAnswer,
 };
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
@@ -70,6 +70,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/recover", post(members::recover))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))
+        .route("/v1/alarms/clear", post(clear_alarms))
         .route("/v1/nuraft", get(nuraft::status))
         .route("/v1/nuraft/take-over", post(nuraft::take_over))
         .route("/metrics", get(metrics::exposition))
@@ -115,6 +116,14 @@ async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
     answer.group_priorities = priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect();
     answer.zone = admin.zone;
     Ok(Json(answer))
+}
+
+async fn clear_alarms(State(admin): State<Admin>) -> Answer<AlarmsCleared> {
+    let groups = admin.handle.clear_alarms().await.map_err(|error| {
+        ApiError::new(ErrorCode::Unavailable, format!("the alarm is not cleared: {error}"))
+            .with_hint("check set-aside/ in the node's data directory, and try again")
+    })?;
+    Ok(Json(AlarmsCleared::new(groups.iter().map(|group| group.get()).collect())))
 }
 
 async fn groups(State(admin): State<Admin>) -> Answer<GroupList> {

@@ -32,8 +32,14 @@ impl Handle {
 impl EventLoop {
     pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
         let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
+        let set_aside = self.parts.set_aside.list(self.parts.options.node);
         let not_applying = self.not_applying.alarm(self.parts.options.node);
-        flushes.into_iter().chain(not_applying).chain(self.parts.shard.corruptions()).collect()
+        flushes
+            .into_iter()
+            .chain(set_aside)
+            .chain(not_applying)
+            .chain(self.parts.shard.corruptions())
+            .collect()
     }
 }
 

@@ -101,6 +101,7 @@ impl EventLoop {
                 drop(reply.send(self.parts.shard.led_groups(service)))
             }
             Command::Status { reply } => drop(reply.send(self.status())),
+            Command::ClearAlarms { reply } => self.clear_alarms(reply),
             Command::NamedAlarms { reply } => drop(reply.send(self.named_alarms())),
             Command::Log { group, from, to, reply } => self.log(group, from, to, reply),
             Command::Export { group, reply } => self.export(group, reply),

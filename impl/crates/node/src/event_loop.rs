@@ -70,6 +70,8 @@ pub(crate) struct Parts {
     pub(crate) shard: Shard,
     pub(crate) registry: Registry,
     pub(crate) durability: Durability,
+    pub(crate) watermarks: super::watermarks::Saver,
+    pub(crate) set_aside: super::set_aside::Alarms,
     pub(crate) applying: Applying,
     pub(crate) log_reads: LogReads,
     pub(crate) signatures: Signatures,
@@ -350,7 +352,7 @@ impl EventLoop {
 
     fn next_deadline(&self) -> Millis {
         let ending = self.ending.as_ref().map_or(Millis::NEVER, |ending| ending.deadline);
-        self.parts.shard.next_deadline().min(ending)
+        self.parts.shard.next_deadline().min(ending).min(self.parts.watermarks.due)
     }
 
     fn is_over(&self) -> bool {
@@ -375,6 +377,7 @@ impl EventLoop {
                 .iter()
                 .for_each(|(group, index)| self.listeners.applied(*group, *index));
             self.carry_out(outputs);
+            self.save_watermarks_if_idle(now);
             let has_answered = self.serve_surveys(now);
             if (self.at_once.is_empty() && !has_answered) || self.fatal.is_some() {
                 return;
@@ -393,6 +396,7 @@ impl EventLoop {
             self.parts.port.shutdown(left.max(MIN_CLOSING)).await;
         }
         if self.fatal.is_none() {
+            self.save_watermarks();
             let last = self.parts.shard.end_trace();
             self.write_trace(&last);
         }

@@ -63,6 +63,9 @@ pub(crate) enum Command {
     Status {
         reply: oneshot::Sender<NodeStatus>,
     },
+    ClearAlarms {
+        reply: oneshot::Sender<std::io::Result<Vec<GroupId>>>,
+    },
     NamedAlarms {
         reply: oneshot::Sender<Vec<NamedAlarm>>,
     },

@@ -79,6 +79,7 @@ impl EventLoop {
                     self.inbox.push(Input::Introduced { peer, features: identity.features });
                 }
                 if via == Via::Dialled && version == Version::Extended {
+                    self.save_watermarks();
                     self.note_peer(format!("connected to node {peer}"));
                     if self.introductions.linked(peer) {
                         self.inbox.push(Input::PeerUp(peer));
@@ -108,7 +109,10 @@ impl EventLoop {
             // Answers to forwarded writes come on both lanes, by their size.
             PortEvent::PeerDown {
                 peer, via: Via::Accepted(_), version: Version::Extended, ..
-            } => self.inbox.push(Input::AnswersLost(peer)),
+            } => {
+                self.save_watermarks();
+                self.inbox.push(Input::AnswersLost(peer))
+            }
             PortEvent::PeerDown { via: Via::Accepted(conn), .. }
             | PortEvent::ClientGone { conn } => self.inbox.push(Input::Gone(conn)),
             PortEvent::Outdated { peer, loss, boot, is_refusal } => {

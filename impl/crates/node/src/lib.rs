@@ -38,6 +38,7 @@ mod tests;
 mod threads;
 mod typed;
 mod watch;
+mod watermarks;
 mod workers;
 
 #[doc(hidden)]

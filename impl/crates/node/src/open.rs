@@ -9,9 +9,10 @@ use super::{
     handle::{COMMANDS_MAX, Handle},
     nuraft::{Link, NuRaft},
     options::{Data, GroupError, NodeOptions, StartError, founding},
-    plan,
+    plan, set_aside,
     survey::Surveyed,
     threads::{Background, LogReads, Signatures},
+    watermarks::Saver,
     workers::{Applying, Durability},
 };
 use rand::{TryRng, rngs::SysRng};
@@ -84,6 +85,10 @@ pub async fn open(
     surveyed.events.note(Millis(0), Kind::Start, "started".to_owned());
     let room = measure(&options)?;
     let mut store = open_store(&options)?;
+    let watermarks = store.storage.watermarks().clone();
+    let set_aside = set_aside::Alarms::load(&options.data).map_err(|source| {
+        StartError::System { what: "to list set-aside/ in the data directory", source }
+    })?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
@@ -150,6 +155,7 @@ pub async fn open(
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
     let (http, logins) = serve(&handle, &mut options).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
+    port.detect_rollbacks(watermarks.clone());
     if let Some(logins) = logins {
         port.serve_logins(logins);
     }
@@ -170,6 +176,8 @@ pub async fn open(
         shard,
         registry: store.registry,
         durability,
+        watermarks: Saver::new(watermarks),
+        set_aside,
         applying,
         log_reads,
         signatures,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use roadstead_applier::Job;
 use roadstead_base::frame::ConnId;
 use roadstead_shard::{ClientAnswers, LegacyFrames, Lifecycle, Outputs};
-use roadstead_spec::Incarnation;
+use roadstead_spec::{Incarnation, wire::Lane};
 use roadstead_store::{Change, Local, Submission, Write};
 use std::sync::Arc;
 
@@ -26,7 +26,10 @@ impl EventLoop {
         if !outputs.submissions.is_empty() {
             self.make_durable(&mut outputs.submissions);
         }
-        for ((peer, lane), frames) in outputs.peers {
+        for ((peer, lane), mut frames) in outputs.peers {
+            if lane == Lane::Control {
+                self.parts.port.prepend_watermark(peer, &mut frames);
+            }
             // A frame that is not sent is a frame that the network lost.
             let _ = self.parts.port.send_peer(peer, lane, Bytes::from(frames));
         }
@@ -156,7 +159,7 @@ impl EventLoop {
         ticket
     }
 
-    fn make_durable(&mut self, submissions: &mut Vec<Submission>) {
+    pub(super) fn make_durable(&mut self, submissions: &mut Vec<Submission>) {
         match self.parts.durability.submit(submissions) {
             Ok(completions) if completions.is_empty() => {}
             Ok(completions) => self.at_once.push(Internal::Durable(Ok(completions))),

@@ -4,6 +4,10 @@
 //! service is `roadstead state 1\n`, and then each stored key and each value behind its length, a
 //! little-endian u32.
 
+mod alarms;
+
+pub(crate) use alarms::Alarms;
+
 use super::{
     control::Change,
     event_loop::{EventLoop, Internal},
@@ -40,7 +44,7 @@ impl EventLoop {
         };
         let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
         let reserve = self.parts.space.as_ref().map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
-        let path = folder.join("set-aside").join(file_name(&record));
+        let path = folder.join(DIRECTORY).join(file_name(&record));
         let write = move || -> Result<PathBuf, Box<dyn Error>> {
             let (epoch, view) = (StateEpoch(reader.state_epoch(&record)?), state.snapshot());
             applier::read_state(&*view, record.local, epoch, |state| {
@@ -85,13 +89,7 @@ impl EventLoop {
                 );
             }
         };
-        let file =
-            file.map_or("no file: this node has no folder".into(), |it| it.display().to_string());
-        tracing::error!(
-            %group,
-            "this member had another history than its group, and may hold writes that the group \
-             lacks; its data is set aside in {file}, and it recovers from the other members"
-        );
+        self.parts.set_aside.raise(group, file);
         let Some(record) = self.parts.registry.group(group).cloned() else { return };
         self.parts.shard.close(self.now(), group);
         self.waiting.opening.insert(group);
@@ -101,6 +99,7 @@ impl EventLoop {
     }
 }
 
+const DIRECTORY: &str = "set-aside";
 const KV: &str = "kv";
 
 /// The local number is never used again, so no file is replaced by another history.

@@ -69,6 +69,13 @@ impl Durability {
         }
     }
 
+    pub(crate) fn is_idle(&self) -> bool {
+        match self {
+            Self::Disk { handle, .. } => handle.queued_bytes() == 0,
+            Self::Memory { .. } => true,
+        }
+    }
+
     pub(crate) fn stats(&self) -> &Arc<StorageStats> {
         match self {
             Self::Disk { handle, .. } => handle.stats(),

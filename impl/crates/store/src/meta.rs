@@ -16,6 +16,7 @@ use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId,
     history::History,
     raft::{Configs, HardState},
+    watermark,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::ops::ControlFlow;
@@ -78,6 +79,10 @@ fn addresses_key() -> Bytes {
     prefix::NODE.key(b"addresses")
 }
 
+fn watermarks_key() -> Bytes {
+    prefix::NODE.key(b"watermarks")
+}
+
 fn last_local_key() -> Bytes {
     prefix::NODE.key(b"last-local")
 }
@@ -121,6 +126,21 @@ pub(crate) fn put_boots(batch: &mut Batch, boots: &Boots) -> Result<(), RecordEr
 
 pub(crate) fn put_mark(batch: &mut Batch, mark: Mark) -> Result<(), RecordError> {
     put(batch, mark_key(), &mark)
+}
+
+pub(crate) fn put_watermarks(
+    batch: &mut Batch,
+    record: &watermark::Record,
+) -> Result<(), RecordError> {
+    put(batch, watermarks_key(), record)
+}
+
+/// Releases before 0.4 neither write nor read this record.
+fn get_watermarks(read: &dyn Read) -> Result<watermark::Record, MetaError> {
+    match get(read, &watermarks_key(), || "the record of watermarks".to_owned()) {
+        Err(MetaError::Missing { .. }) => Ok(watermark::Record::default()),
+        found => found,
+    }
 }
 
 pub(crate) fn put_hard(
@@ -292,6 +312,7 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
             Err(MetaError::Missing { .. }) => Default::default(),
             found => found?,
         },
+        watermarks: get_watermarks(read)?,
         ..Stored::default()
     };
     let mut records: Vec<GroupRecord> = Vec::new();
@@ -381,6 +402,7 @@ mod tests {
             node,
             ["\x01identity", "\x01mark", "\x01lives", "\x01addresses", "\x01last-local"]
         );
+        assert_eq!(watermarks_key(), "\x01watermarks");
         assert_eq!(members_key(Local(2)), "\x07\0\0\0\x02members");
     }
 }

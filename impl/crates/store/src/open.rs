@@ -29,6 +29,7 @@ use roadstead_base::{
     engine::{Batch, Durability, Engine, EngineError},
     memory::Databases,
 };
+use roadstead_spec::watermark::{Watermark, Watermarks};
 use std::{
     fmt, fs, io,
     os::unix::fs::DirBuilderExt,
@@ -353,6 +354,7 @@ impl Store {
             .collect();
         let boots = stored.boots.next(start);
         stored.boots = boots;
+        let watermarks = std::mem::take(&mut stored.watermarks);
         let registry = Registry::recovered(stored)?;
         let digest = recovered.sum;
         let mark = Mark { boot: boots.boot, start, batch: mark.batch + 1, digest };
@@ -369,6 +371,8 @@ impl Store {
             mark,
             boots,
         );
+        let position = Watermark { boot: mark.boot, batch: mark.batch };
+        *rounds.watermarks.lock() = Watermarks::new(watermarks, position);
         let storage = Storage { rounds, witness };
         let failed = recovered.opened.iter().filter(|group| group.log.is_err()).count();
         tracing::info!(
@@ -419,7 +423,7 @@ pub(crate) fn question(
 
 /// Makes a new folder. The identity file is written last: a folder without one was never used,
 /// unless its witness says otherwise.
-fn create(
+pub(crate) fn create(
     folder: &Folder<'_>,
     expected: Expected,
     store: u128,

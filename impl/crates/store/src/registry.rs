@@ -512,6 +512,7 @@ pub(crate) struct Stored {
     pub(crate) peers: BTreeMap<NodeId, Met>,
     pub(crate) boots: Boots,
     pub(crate) last_local: u32,
+    pub(crate) watermarks: roadstead_spec::watermark::Record,
 }
 
 impl Change {

@@ -14,11 +14,15 @@ use super::{
     submission::{Append, Completion, Submission, Write},
     witness::Mark,
 };
-use roadstead_base::engine::{Batch, Durability, Engine};
+use roadstead_base::{
+    engine::{Batch, Durability, Engine},
+    watermarks::SharedWatermarks,
+};
 use roadstead_spec::{
     EntryId, Incarnation, Index,
     history::History,
     raft::{Config, Configs, HardState},
+    watermark::Watermark,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -75,6 +79,7 @@ pub(crate) struct Rounds {
     /// Which groups the folder may have forgotten, see [`Change::Forgot`].
     boots: Boots,
     stats: Arc<StorageStats>,
+    pub(crate) watermarks: SharedWatermarks,
 }
 
 impl Group {
@@ -115,6 +120,7 @@ impl Rounds {
             failed,
             boots,
             stats: Arc::default(),
+            watermarks: SharedWatermarks::default(),
         }
     }
 
@@ -144,10 +150,22 @@ impl Rounds {
         }
         self.gather(&mut batch)?;
         self.mark.batch += 1;
+        if !completions.is_empty() {
+            self.watermarks
+                .lock()
+                .advance(Watermark { boot: self.mark.boot, batch: self.mark.batch });
+        }
+        let watermarks = self.watermarks.lock().unsaved().cloned();
+        if let Some(record) = &watermarks {
+            meta::put_watermarks(&mut batch, record)?;
+        }
         meta::put_mark(&mut batch, self.mark)?;
         let begin = Instant::now();
         self.engine.commit(batch, Durability::Synced)?;
         self.stats.synced(begin.elapsed());
+        if let Some(record) = watermarks {
+            self.watermarks.lock().saved(record);
+        }
         StorageStats::add(&self.stats.submissions, completions.len() as u64);
         Ok(Committed { completions, mark: self.mark, urgent })
     }
@@ -240,6 +258,10 @@ impl Rounds {
             }
             Change::Remove { local, .. } => self.end(local),
             Change::Forgot { lives: boots, spared } => {
+                // A fence of Raft groups alone begins no start, and leaves the evidence for PBFT's.
+                if boots.boot > self.boots.boot {
+                    self.watermarks.lock().fence(boots.boot);
+                }
                 self.boots = boots;
                 (self.mark.boot, self.mark.start) = (boots.boot, boots.start);
                 for (local, group) in self.groups.iter_mut().filter(|it| !spared.contains(it.0)) {

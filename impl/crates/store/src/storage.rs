@@ -10,7 +10,7 @@ use super::{
     submission::{Completion, Submission},
     witness::{LAG_ROUNDS_MAX, Witness, WitnessError},
 };
-use roadstead_base::engine::EngineError;
+use roadstead_base::{engine::EngineError, watermarks::SharedWatermarks};
 use std::sync::Arc;
 
 /// What ends a store. Every one of them is final: nothing may be written, voted or acknowledged any
@@ -77,6 +77,11 @@ impl Storage {
             StorageStats::add(&self.rounds.stats().witness_syncs, 1);
         }
         Ok(committed.completions)
+    }
+
+    /// The node's watermarks. Each round stores them if they have changed.
+    pub fn watermarks(&self) -> &SharedWatermarks {
+        &self.rounds.watermarks
     }
 
     /// Counters, shared with whoever shows them.

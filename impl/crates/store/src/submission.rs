@@ -92,7 +92,7 @@ pub struct Completion {
 
 impl Submission {
     /// One that a round drops without a completion, since no group has the node's number.
-    pub(crate) fn of_nobody() -> Self {
+    pub fn of_nobody() -> Self {
         let write = Write::Compact { through: Index(0) };
         Self { local: Local::NODE, incarnation: Incarnation(0), ticket: 0, write }
     }

@@ -26,6 +26,9 @@ pub struct NamedAlarm {
 impl NamedAlarm {
     /// The members of a group hold different states after the same entry. etcd's CORRUPT.
     pub const CORRUPT: &'static str = "corrupt";
+    /// A member on the node gave up a history that may hold acknowledged writes. It lasts until an
+    /// operator clears it.
+    pub const SET_ASIDE: &'static str = "set_aside";
     /// A database of the node does not get its data from memory into its tables.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A member on the node does not apply what its group has committed.
@@ -35,5 +38,20 @@ impl NamedAlarm {
     pub fn new(kind: &str, node: u32) -> Self {
         let (kind, reason) = (kind.to_owned(), String::new());
         Self { kind, node, group: None, outvoted: false, seconds: 0.0, reason }
+    }
+}
+
+/// The response to `POST /v1/alarms/clear`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AlarmsCleared {
+    /// The groups that had the alarm [`NamedAlarm::SET_ASIDE`] on the node.
+    pub groups: Vec<i32>,
+}
+
+impl AlarmsCleared {
+    #[doc(hidden)]
+    pub const fn new(groups: Vec<i32>) -> Self {
+        Self { groups }
     }
 }

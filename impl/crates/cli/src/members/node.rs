@@ -1,5 +1,5 @@
-//! `roadstead node replace`, `remove`, `rekey`, `address`, `forget`, `drain` and `priority`:
-//! operations on one node across all its groups.
+//! `roadstead node replace`, `remove`, `rekey`, `address`, `forget`, `drain`, `priority` and
+//! `clear-alarm`: operations on one node across all its groups.
 
 use super::{
     COPIES_MAX, LOOK_AGAIN, Nodes, Seen, all_done,
@@ -17,7 +17,7 @@ use crate::{
 };
 use clap::Subcommand;
 use roadstead_base::{
-    api_types::{GroupList, NodeAddress, NodePriority, NodeStatus, PeerState},
+    api_types::{AlarmsCleared, GroupList, NodeAddress, NodePriority, NodeStatus, PeerState},
     settings::HostPort,
 };
 use roadstead_config::Protocol;
@@ -69,6 +69,13 @@ write `priority` into the node's configuration.
 Examples:
   roadstead node priority 2 5
   roadstead node priority 3 0 --group 7";
+
+const CLEAR_ALARM_HELP: &str = "\
+The files that the alarm names move to set-aside/cleared/ in the node's data directory. Nothing \
+is deleted. Other alarms end with their cause.
+
+Example:
+  roadstead node clear-alarm 2";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -149,6 +156,14 @@ pub(crate) enum Command {
         #[command(flatten)]
         writer: Writer,
     },
+    /// Clear a node's alarm about data that it has set aside
+    #[command(after_help = CLEAR_ALARM_HELP)]
+    ClearAlarm {
+        /// The node
+        node: u32,
+        #[command(flatten)]
+        writer: Writer,
+    },
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
@@ -170,6 +185,7 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             Command::Priority { node, priority, group, writer } => {
                 set_priority(writer, *node, NodePriority::new(*group, *priority), output).await
             }
+            Command::ClearAlarm { node, writer } => clear_alarm(writer, *node, output).await,
             Command::Replace { old, new, addr, writer } => {
                 if addr.is_some() {
                     set_address(Nodes::find(writer).await?, *new, addr.as_ref(), output).await?;
@@ -194,6 +210,21 @@ async fn set_priority(
     let scope = body.group.map_or(String::new(), |id| format!(" in group {id}"));
     output.value(&body, |body| {
         format!("node {node} has priority {}{scope}, until it restarts", body.priority)
+    })
+}
+
+async fn clear_alarm(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
+    let nodes = Nodes::find(writer).await?;
+    let Some(address) = nodes.addresses.get(&node) else {
+        return Err(Failure::refused(format!("node {node} does not answer")));
+    };
+    let cleared: AlarmsCleared = nodes.admin.post(address, "/v1/alarms/clear", &()).await?;
+    output.value(&cleared, |cleared| {
+        if cleared.groups.is_empty() {
+            return format!("node {node} has no alarm set_aside");
+        }
+        let line = |group| format!("group {group}: the alarm set_aside of node {node} is cleared");
+        Vec::from_iter(cleared.groups.iter().map(line)).join("\n")
     })
 }
 

@@ -51,6 +51,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/v1/groups/{id}/recover", Rule::Operator),
     ("POST", "/v1/nodes", Rule::Operator),
     ("POST", "/v1/priority", Rule::Operator),
+    ("POST", "/v1/alarms/clear", Rule::Operator),
     ("GET", "/v1/nuraft", Rule::Status),
     ("POST", "/v1/nuraft/take-over", Rule::Operator),
     ("GET", "/version", Rule::Client),

@@ -9,7 +9,7 @@ use super::{
 };
 use bytes::{Buf, Bytes};
 use roadstead_base::close::CloseReason;
-use roadstead_spec::{NodeId, wire::PIECE_BYTES_MAX};
+use roadstead_spec::{NodeId, watermark::Watermark, wire::PIECE_BYTES_MAX};
 use std::{
     cell::{Cell, OnceCell, RefCell},
     io::{self, IoSlice},
@@ -61,6 +61,8 @@ pub(crate) struct Connection {
     unanswered: Cell<usize>,
     answered: Notify,
     pub(crate) traffic: Cell<Traffic>,
+    /// The last watermark that was sent.
+    pub(crate) reported: Cell<Option<Watermark>>,
 }
 
 impl Connection {
@@ -78,6 +80,7 @@ impl Connection {
             unanswered: Cell::new(0),
             answered: Notify::new(),
             traffic: Cell::new(Traffic::default()),
+            reported: Cell::new(None),
         }
     }
 
@@ -108,6 +111,7 @@ impl Connection {
     }
 
     fn refuse(&self, buffer: &Bytes) -> Result<(), NotSent> {
+        self.reported.set(None); // the buffer may hold it
         self.count(|traffic| {
             traffic.buffers_dropped += 1;
             traffic.bytes_dropped += buffer.len() as u64;

@@ -13,7 +13,7 @@ use super::{
 use crate::tls::Protection;
 use rand::RngExt;
 use roadstead_base::close::CloseReason;
-use roadstead_spec::wire::{Lane, negotiation::Local};
+use roadstead_spec::wire::Lane;
 use std::rc::Rc;
 use tokio::{
     net::TcpStream,
@@ -35,7 +35,13 @@ pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
         }
         peer.on(lane).state.set(LinkState::Connecting);
         let began = Instant::now();
+        if let Some(detector) = inner.detector_of(&peer, lane) {
+            detector.dial(peer.node);
+        }
         let reason = attempt(&inner, &peer, lane, &mut address).await;
+        if let Some(detector) = inner.detector_of(&peer, lane) {
+            detector.disconnect(peer.node);
+        }
         // A link that is closed as soon as it is up is no success: do not knock at the fastest rate
         // forever.
         if began.elapsed() > inner.timers.reconnect_max {
@@ -84,8 +90,7 @@ async fn attempt(
         Ok(stream) => stream,
         Err(reason) => return count(inner, reason),
     };
-    let local = inner.local_for(peer.node);
-    let local = Local { features: lane.offered_by(local.features), ..local };
+    let local = inner.local_for(peer.node).on(lane);
     let nonce = inner.rng.borrow_mut().random();
     let own = (lane == Lane::Control).then(|| inner.address.borrow().clone());
     let (now, limits) = (inner.now(), inner.session_limits());

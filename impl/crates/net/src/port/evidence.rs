@@ -34,15 +34,17 @@ pub(super) fn of_offer(
     (proof, demanded): (&Proof, Protection),
     remote: IpAddr,
 ) -> Vec<PortEvent> {
-    let Some(Offer { node: peer, recollection }) = Offer::peek(buffer, &inner.local.get()) else {
+    let Some((Offer { node: peer, recollection }, watermarks)) =
+        Offer::peek_with_watermarks(buffer, &inner.local.get())
+    else {
         return Vec::new();
     };
-    let local = inner.local_for(peer);
-    session.answer_as(local);
+    let greeting = inner.local_for(peer);
+    session.answer_as(greeting);
     let may_be = proof.may_be(peer, demanded).is_ok();
     let Some(recollection) = recollection.filter(|_| may_be) else { return Vec::new() };
-    let boot = local.boot;
-    let loss = recollection.loss(&local);
+    let boot = greeting.local.boot;
+    let loss = recollection.loss_with_watermarks(&greeting, watermarks);
     let outdated = loss.map(|loss| PortEvent::Outdated { peer, loss, boot, is_refusal: false });
     let Address { version, host_port } = recollection.address;
     let address = Address { version, host_port: host_port.map(|it| reachable(it, remote)) };

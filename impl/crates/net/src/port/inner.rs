@@ -20,7 +20,7 @@ use roadstead_spec::{
     wire::{
         FEATURE_LANES, Lane, Starts,
         body::Address,
-        negotiation::{Known, Local},
+        negotiation::{Greeting, Known, Local},
     },
 };
 use std::{
@@ -44,6 +44,7 @@ pub(crate) struct Inner {
     pub(crate) local: Cell<Local>,
     /// Peers that are told other starts, see [`super::Port::begin_again_with`].
     pub(crate) told: RefCell<BTreeMap<NodeId, (u64, Starts)>>,
+    pub(crate) detector: OnceCell<super::rollback::Detector>,
     /// Where peers that have forgotten this node find it.
     pub(crate) address: RefCell<Address>,
     pub(crate) timers: PortTimers,
@@ -83,6 +84,7 @@ impl Inner {
             local_addr: parts.local_addr,
             local: Cell::new(options.local),
             told: RefCell::default(),
+            detector: OnceCell::new(),
             address: Address { version: 0, host_port: Some(parts.local_addr.to_string()) }.into(),
             timers: options.timers,
             limits: options.limits,
@@ -121,13 +123,9 @@ impl Inner {
     }
 
     /// Who this node is, as it tells that node.
-    pub(crate) fn local_for(&self, node: NodeId) -> Local {
-        let local = self.local.get();
-        self.told.borrow().get(&node).map_or(local, |&(boot, starts)| Local {
-            boot,
-            starts,
-            ..local
-        })
+    pub(crate) fn local_for(&self, node: NodeId) -> Greeting {
+        let watermarks = self.detector.get().map(|it| it.watermarks.lock().pair(node));
+        Greeting::new(self.local.get(), watermarks, self.told.borrow().get(&node).copied())
     }
 
     /// Whether a node is a peer, and the data folder it had before.

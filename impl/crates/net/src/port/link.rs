@@ -230,6 +230,11 @@ impl Task {
         {
             return Some(reason);
         }
+        if let (Some((peer, watermark)), Some(detector)) =
+            (turn.watermark, self.inner.detector.get())
+        {
+            detector.watermarks.lock().receive(peer, watermark);
+        }
         if !turn.frames.is_empty()
             && let Err(reason) = self.deliver(turn.frames).await
         {
@@ -257,6 +262,9 @@ impl Task {
                 Ok(())
             }
             (Remote::Node { peer, identity, version, lane }, origin) => {
+                if let Origin::Dialled(peer) = &origin {
+                    self.await_roll_call(peer, lane, identity.map_or(0, |it| it.features)).await?;
+                }
                 let (peer, via, slot) = self.attach(peer, lane, origin, version)?;
                 peer.on_up(lane, via, identity);
                 let event = PortEvent::PeerUp {
@@ -279,6 +287,19 @@ impl Task {
                 Err(CloseReason::UnknownPeer(peer.node.0.into()))
             }
         }
+    }
+
+    async fn await_roll_call(
+        &mut self,
+        peer: &Peer,
+        lane: Lane,
+        features: u64,
+    ) -> Result<(), CloseReason> {
+        let inner = Rc::clone(&self.inner);
+        if let Some(detector) = inner.detector_of(peer, lane) {
+            self.keep_alive_during(detector.connect(&inner, peer.node, features)).await;
+        }
+        if peer.removed.get() { Err(CloseReason::Removed) } else { Ok(()) }
     }
 
     /// Puts the link where the port finds it.
@@ -345,14 +366,20 @@ impl Task {
     /// peer goes on hearing that we live.
     async fn tell(&mut self, event: PortEvent) -> Result<(), CloseReason> {
         let inner = Rc::clone(&self.inner);
-        let mut taken = pin!(inner.events.of(&event).send(event));
+        let sent = self.keep_alive_during(inner.events.of(&event).send(event)).await;
+        sent.map_err(|_| CloseReason::Shutdown)
+    }
+
+    async fn keep_alive_during<T>(&mut self, wait: impl Future<Output = T>) -> T {
+        let inner = Rc::clone(&self.inner);
+        let mut wait = pin!(wait);
         loop {
             let outcome = match self.session.speak_at() {
-                None => Ok(taken.as_mut().await),
-                Some(moment) => timeout_at(inner.origin + moment, taken.as_mut()).await,
+                None => Ok(wait.as_mut().await),
+                Some(moment) => timeout_at(inner.origin + moment, wait.as_mut()).await,
             };
             match outcome {
-                Ok(taken) => return taken.map_err(|_| CloseReason::Shutdown),
+                Ok(output) => return output,
                 Err(_) => {
                     let write = self.session.on_wait(inner.now());
                     self.speak(write);

@@ -31,6 +31,7 @@ mod options;
 mod peer;
 mod pieces;
 mod queue;
+mod rollback;
 pub mod session;
 mod silence;
 mod slots;
@@ -269,7 +270,7 @@ impl Port {
     pub fn add_peer(&self, options: PeerOptions) {
         let peer = Rc::new(Peer::new(options));
         if let Some(older) = self.inner.peers.borrow_mut().insert(peer.node, Rc::clone(&peer)) {
-            older.remove();
+            self.inner.retire(&older);
         }
         if self.listeners.borrow().is_empty() {
             self.inner.dial(&peer);
@@ -279,7 +280,7 @@ impl Port {
     /// Closes the links of a peer and dials it no more.
     pub fn remove_peer(&self, peer: NodeId) {
         if let Some(peer) = self.inner.peers.borrow_mut().remove(&peer) {
-            peer.remove();
+            self.inner.retire(&peer);
         }
     }
 

@@ -15,11 +15,12 @@ use bytes::{Buf, BytesMut};
 use roadstead_base::close::CloseReason;
 use roadstead_spec::{
     GroupId, NodeId,
+    watermark::{Pair, Watermark},
     wire::{
         ExtendedHeader, FEATURE_LANES, FEATURE_PIECES, FrameSpan, Header, Lane, LegacyRequest,
         Limits, MessageType, Version, WireError, announced_frame, bytes_wanted, encode_alive,
         negotiation::{
-            Acceptor, Dialer, Identity, Known, Link, Local, Recollection, Refusal, Target,
+            Acceptor, Dialer, Greeting, Identity, Known, Link, Local, Recollection, Refusal, Target,
         },
         next_frame,
     },
@@ -69,6 +70,8 @@ pub struct Turn {
     pub write: Vec<u8>,
     /// The other end is settled now: before any frame of it.
     pub opened: Option<Remote>,
+    /// The last watermark that the peer reported among these frames.
+    pub watermark: Option<(NodeId, Watermark)>,
     /// Whole frames, in the order of the wire.
     pub frames: Vec<Frame>,
     /// The connection is to be closed, once `write` is written.
@@ -80,6 +83,8 @@ pub struct Turn {
 pub struct Session {
     phase: Phase,
     local: Local,
+    /// Those of this end's hello.
+    watermarks: Option<Pair>,
     limits: SessionLimits,
     /// End of the negotiation's time.
     introduce_by: Duration,
@@ -139,7 +144,7 @@ impl Session {
     /// `nonce` is drawn for this connection.
     pub fn dial(
         now: Duration,
-        local: Local,
+        local: impl Into<Greeting>,
         limits: SessionLimits,
         peer: NodeId,
         known: Known,
@@ -152,12 +157,13 @@ impl Session {
     pub fn dial_from(
         address: Option<roadstead_spec::wire::body::Address>,
         now: Duration,
-        local: Local,
+        local: impl Into<Greeting>,
         limits: SessionLimits,
         (peer, known): (NodeId, Known),
         nonce: u64,
     ) -> (Self, Turn) {
         let mut turn = Turn::default();
+        let Greeting { local, watermarks, .. } = local.into();
         let (store, start) =
             if let Known::Peer { store, start } = known { (store, start) } else { (None, None) };
         let recollection = store.zip(address).map(|(store, address)| Recollection {
@@ -166,9 +172,16 @@ impl Session {
             address,
         });
         let target = Target { node: Some(peer), store, start };
-        let dialer =
-            Dialer::start_with(recollection.as_ref(), local.into(), target, nonce, &mut turn.write);
+        let dialer = Dialer::start_with_watermarks(
+            watermarks,
+            recollection.as_ref(),
+            local.into(),
+            target,
+            nonce,
+            &mut turn.write,
+        );
         let mut session = Self::new(now, Phase::Dialing { dialer, peer }, local, limits);
+        session.watermarks = watermarks;
         session.settle_dialer(now, &mut turn);
         (session, turn)
     }
@@ -180,6 +193,7 @@ impl Session {
             local,
             limits,
             introduce_by,
+            watermarks: None,
             partial: None,
             unwanted: 0,
             silence: None,
@@ -217,9 +231,10 @@ impl Session {
     }
 
     /// An accepted connection whose offer is not answered yet is answered as `local`.
-    pub fn answer_as(&mut self, local: Local) {
+    pub fn answer_as(&mut self, local: impl Into<Greeting>) {
+        let Greeting { local, watermarks, .. } = local.into();
         if let Phase::Accepting(acceptor @ Acceptor::Listening { .. }) = &mut self.phase {
-            (*acceptor, self.local) = (Acceptor::new(local), local);
+            (*acceptor, self.local, self.watermarks) = (Acceptor::new(local), local, watermarks);
         }
     }
 
@@ -326,13 +341,18 @@ impl Session {
     ) {
         match &mut self.phase {
             Phase::Accepting(acceptor) => {
-                let consumed = acceptor.receive(buffer, known, &mut turn.write);
+                let consumed = acceptor.receive_with_watermarks(
+                    self.watermarks,
+                    buffer,
+                    known,
+                    &mut turn.write,
+                );
                 buffer.advance(consumed.min(buffer.len()));
                 self.settle_acceptor(now, turn);
             }
             Phase::Dialing { dialer, peer } => {
                 dialer.update(known(*peer));
-                let consumed = dialer.receive(buffer);
+                let consumed = dialer.receive_with_watermarks(self.watermarks, buffer);
                 buffer.advance(consumed.min(buffer.len()));
                 self.settle_dialer(now, turn);
             }
@@ -433,6 +453,12 @@ impl Session {
                     taken = span.body.end;
                     if !is_alive(&span.header) {
                         spans.push(span);
+                    } else if let (Rule::FromNode(peer), Header::Extended(header)) =
+                        (rule, span.header)
+                        && header.term != 0
+                    {
+                        let watermark = Watermark { boot: header.term, batch: header.index };
+                        turn.watermark = Some((peer, watermark));
                     }
                 }
                 Err(reason) => break Err(reason),

@@ -4,5 +4,6 @@
 mod frames;
 mod links;
 mod listener;
+mod roll_call;
 mod sessions;
 mod support;

@@ -8,7 +8,7 @@ use roadstead_net::port::{
 };
 use roadstead_spec::wire::body::{ClientRequest, Consistency, Operation};
 use roadstead_spec::wire::negotiation::{
-    Acceptor, Caller, Dialer, FEATURES, Known, Link, Local, Policy, Refusal, Target,
+    Acceptor, Caller, Dialer, FEATURES, Greeting, Known, Link, Local, Policy, Refusal, Target,
 };
 use roadstead_spec::wire::{
     ClusterId, ExtendedHeader, Header, Limits, MessageType, StoreId, Version, WireError, next_frame,
@@ -160,12 +160,14 @@ impl Hand {
     }
 
     /// Accepts one connection and negotiates as the node `local`.
-    pub(crate) async fn accept(listener: &TcpListener, local: Local) -> Self {
+    pub(crate) async fn accept(listener: &TcpListener, local: impl Into<Greeting>) -> Self {
+        let Greeting { local, watermarks, .. } = local.into();
         let mut hand = Self::of(listener.accept().await.expect("it dials").0);
         let (mut acceptor, mut out) = (Acceptor::new(local), Vec::new());
         while !matches!(acceptor, Acceptor::Done(_)) {
             hand.stream.read_buf(&mut hand.buffer).await.expect("an offer");
-            let consumed = acceptor.receive(
+            let consumed = acceptor.receive_with_watermarks(
+                watermarks,
                 &hand.buffer,
                 |_| Known::Peer { store: None, start: None },
                 &mut out,

@@ -1,5 +1,7 @@
 use super::*;
-use crate::tests::{DEADLINE, assert_says, id, member, on_disk, raft, run, start, try_open};
+use crate::tests::{
+    DEADLINE, assert_says, id, member, on_disk, raft, run, scripted, start, try_open,
+};
 use tokio::sync::mpsc;
 
 #[test]
@@ -27,6 +29,15 @@ fn the_file_holds_the_data_of_the_group() {
         let read = |name| fs::read(dir.path().join("set-aside").join(name)).unwrap();
         assert_eq!(read("group-5.1.state"), b"roadstead state 1\n\x04\0\0\0text\x02\0\0\0ab");
         assert_says(read("group-6.2.backup").escape_ascii(), "precious");
+
+        let raised = || Alarms::load(&options().data).unwrap();
+        node.parts.set_aside = raised();
+        assert_eq!(Vec::from_iter(node.named_alarms().iter().filter_map(|it| it.group)), [5, 6]);
+        fs::remove_file(dir.path().join("set-aside/group-5.1.state")).unwrap();
+        let node = scripted(move |command| node.command(command));
+        assert_eq!(node.clear_alarms().await.unwrap(), [id(5), id(6)]);
+        assert!(node.named_alarms().await.is_empty() && raised().list(options().node).is_empty());
+        assert_says(read("cleared/group-6.2.backup").escape_ascii(), "precious");
     });
 }
 

@@ -7,11 +7,12 @@ use crate::{
     condition::UNKNOWN_LINEAGE,
     context::{Context, encoded},
     legacy,
+    timers::Millis,
 };
 use bytes::Bytes;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    history::{History, Opening, Rank, Summary, Verdict, answers_forgotten},
+    history::{History, LEADER_LASTS_TIMEOUTS, Opening, Rank, Summary, Verdict, answers_forgotten},
     raft::Message,
     wire::{FEATURE_HISTORY, Lane},
 };
@@ -32,6 +33,8 @@ pub(super) struct Histories {
     leaders: History,
     /// Members that have another one, with their rank when they spoke last.
     others: BTreeMap<NodeId, Rank>,
+    /// Since when each of them has outranked this member by its leader alone.
+    led_since: BTreeMap<NodeId, Millis>,
 }
 
 /// What the summary in a message shows.
@@ -48,8 +51,8 @@ pub(super) enum Check {
 
 impl Histories {
     pub(super) fn new(own: History) -> Self {
-        let (leaders, others) = Default::default();
-        Self { own, leader: None, leader_boot: None, leaders, others }
+        let (leaders, others, led_since) = Default::default();
+        Self { own, leader: None, leader_boot: None, leaders, others, led_since }
     }
 
     /// See [`crate::Condition::lineage`]: the nonce of the group's first entry.
@@ -123,6 +126,7 @@ impl Histories {
             }
         }
         self.others.remove(&from);
+        self.led_since.remove(&from);
         Check::Same
     }
 
@@ -155,6 +159,7 @@ impl Histories {
     /// What this member must do about the history of `peer`; `None` if it does not diverge.
     pub(super) fn verdict(
         &mut self,
+        ctx: &Context,
         core: &Core,
         peer: NodeId,
         theirs: &Summary,
@@ -163,7 +168,16 @@ impl Histories {
             return None;
         }
         let (group, is_news) = (core.group, self.others.insert(peer, theirs.rank).is_none());
-        let verdict = Rank::of(&core.params, &core.state, peer).against(theirs.rank);
+        let rank = Rank::of(&core.params, &core.state, peer);
+        let mut verdict = rank.against(theirs.rank);
+        if rank.lacks_only_leader(theirs.rank) {
+            let since = *self.led_since.entry(peer).or_insert(ctx.now);
+            if ctx.now.since(since) < LEADER_LASTS_TIMEOUTS * ctx.shortest_wait() {
+                verdict = Verdict::Undecided;
+            }
+        } else {
+            self.led_since.remove(&peer);
+        }
         if is_news && verdict == Verdict::Stands {
             tracing::warn!(%group, %peer, "the member has another history, and must yield");
         } else if is_news && verdict == Verdict::Undecided {

@@ -139,7 +139,7 @@ impl Replica {
         if !self.membership.talks_to(ctx, &self.core, from) {
             return;
         }
-        let Some(verdict) = self.histories.verdict(&self.core, from, theirs) else { return };
+        let Some(verdict) = self.histories.verdict(ctx, &self.core, from, theirs) else { return };
         self.membership.mark_out_of_order(from);
         match verdict {
             Verdict::Stands => {}

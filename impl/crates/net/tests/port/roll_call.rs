@@ -1,0 +1,50 @@
+//! A node uses no connection before it has tried all its peers.
+
+use crate::support::{Hand, Node, local, options, peer, run};
+use roadstead_net::port::{PortEvent, PortTimers};
+use roadstead_spec::{
+    NodeId,
+    watermark::{Pair, Watermark},
+    wire::negotiation::Greeting,
+};
+use std::time::Duration;
+use tokio::net::TcpListener;
+
+/// Longer than a test may take.
+const NEVER: Duration = Duration::from_secs(1000);
+
+/// Node 3 has accepted the node. Node 2 has the listener.
+async fn accepted_by_one(silence: Duration) -> (Node, Hand, TcpListener) {
+    let listen = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (second, third, mut options) = (listen().await, listen().await, options(1));
+    options.peers =
+        vec![peer(2, second.local_addr().unwrap()), peer(3, third.local_addr().unwrap())];
+    options.timers = PortTimers { silence, handshake: NEVER, ..options.timers };
+    let node = Node::start(options);
+    node.port.detect_rollbacks(Default::default()); // its tasks have not run yet
+    (node, Hand::accept(&third, local(3)).await, second)
+}
+
+#[test]
+fn a_slow_refusal_comes_before_the_first_connection() {
+    run(async {
+        let (mut node, _third, second) = accepted_by_one(NEVER).await;
+        drop(second.accept().await);
+        let knows = Pair { received: Watermark::start_of(7), ..Pair::default() };
+        Hand::accept(&second, Greeting::new(local(2), Some(knows), None)).await;
+        assert!(matches!(node.next().await, PortEvent::Outdated { peer: NodeId(2), .. }));
+        drop(second);
+        node.up().await;
+    });
+}
+
+#[test]
+fn a_roll_call_ends_without_dead_and_silent_peers() {
+    run(async {
+        for (silence, listens) in [(NEVER, false), (Duration::from_millis(10), true)] {
+            let (mut node, _third, second) = accepted_by_one(silence).await;
+            let _silent = listens.then_some(second);
+            assert!(matches!(node.next().await, PortEvent::PeerUp { peer: NodeId(3), .. }));
+        }
+    });
+}

@@ -1,0 +1,126 @@
+//! The alarm `set_aside`. Each file in `set-aside/` is one, so the alarm is durable before the
+//! member's data is deleted. Clearing it moves the file to `set-aside/cleared/`.
+
+use super::DIRECTORY;
+use crate::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+    options::Data,
+};
+use roadstead_base::api_types::NamedAlarm;
+use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::format::sync_folder;
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+use tokio::{sync::oneshot, time::Instant};
+
+/// Since when each is raised. A node in memory has no file.
+type Raised = BTreeMap<(GroupId, Option<PathBuf>), Instant>;
+
+#[derive(Clone, Default)]
+pub(crate) struct Alarms(Arc<Mutex<Raised>>);
+
+impl Alarms {
+    /// Raises those that were not cleared before this start.
+    pub(crate) fn load(data: &Data) -> io::Result<Self> {
+        let alarms = Self::default();
+        let Data::Folder(dir) = data else { return Ok(alarms) };
+        let entries = match fs::read_dir(dir.join(DIRECTORY)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(alarms),
+            entries => entries?,
+        };
+        for entry in entries {
+            let file = entry?.path();
+            if let Some(group) = group_of(&file) {
+                alarms.raise(group, Some(file));
+            }
+        }
+        Ok(alarms)
+    }
+
+    pub(super) fn raise(&self, group: GroupId, file: Option<PathBuf>) {
+        let reason = explain(group, file.as_deref());
+        tracing::error!(%group, "alarm {}: {reason}", NamedAlarm::SET_ASIDE);
+        self.lock().insert((group, file), Instant::now());
+    }
+
+    pub(crate) fn list(&self, node: NodeId) -> Vec<NamedAlarm> {
+        Vec::from_iter(self.lock().iter().map(|((group, file), since)| {
+            let mut alarm = NamedAlarm::new(NamedAlarm::SET_ASIDE, node.0);
+            (alarm.group, alarm.seconds) = (Some(group.get()), since.elapsed().as_secs_f64());
+            let reason = explain(*group, file.as_deref());
+            alarm.reason = format!(
+                "{reason}; take what you need, then run `roadstead node clear-alarm {node}`"
+            );
+            alarm
+        }))
+    }
+
+    /// Waits for the disk.
+    fn clear(&self) -> io::Result<Vec<GroupId>> {
+        let (raised, mut groups) = (self.lock().clone(), Vec::new());
+        for key @ (group, file) in raised.keys() {
+            file.as_deref().map_or(Ok(()), archive)?;
+            self.lock().remove(key);
+            tracing::info!(%group, "alarm {} is cleared", NamedAlarm::SET_ASIDE);
+            groups.push(*group);
+        }
+        groups.dedup();
+        Ok(groups)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Raised> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn explain(group: GroupId, file: Option<&Path>) -> String {
+    let fate = file.map_or("is lost, since this node has no data directory".to_owned(), |file| {
+        format!("is set aside in {}", file.display())
+    });
+    format!(
+        "this member had another history than group {group}; its data {fate}, and may include \
+         acknowledged writes that the group lacks"
+    )
+}
+
+/// The inverse of [`super::file_name`].
+fn group_of(file: &Path) -> Option<GroupId> {
+    let name = file.file_name()?.to_str()?.strip_prefix("group-")?;
+    let numbers = name.strip_suffix(".backup").or_else(|| name.strip_suffix(".state"))?;
+    GroupId::new(numbers.split_once('.')?.0.parse().ok()?)
+}
+
+fn archive(file: &Path) -> io::Result<()> {
+    if !file.try_exists()? {
+        return Ok(()); // the operator has taken it away
+    }
+    let cleared = file.with_file_name("cleared");
+    fs::create_dir_all(&cleared)?;
+    fs::rename(file, cleared.join(file.file_name().unwrap_or_default()))?;
+    cleared.ancestors().take(2).try_for_each(sync_folder).map_err(io::Error::other)
+}
+
+impl EventLoop {
+    pub(crate) fn clear_alarms(&self, reply: oneshot::Sender<io::Result<Vec<GroupId>>>) {
+        let alarms = self.parts.set_aside.clone();
+        // A refused job drops the reply, which tells the caller.
+        let _ = self.parts.background.run(move || drop(reply.send(alarms.clear())));
+    }
+}
+
+impl Handle {
+    /// Clears this node's alarms [`NamedAlarm::SET_ASIDE`], and returns their groups. The files
+    /// move to `set-aside/cleared/` in the data directory.
+    ///
+    /// # Errors
+    /// When a file cannot be moved, or the node is busy or stopping.
+    pub async fn clear_alarms(&self) -> io::Result<Vec<GroupId>> {
+        let cleared = self.ask(|reply| Command::ClearAlarms { reply }).await;
+        cleared.unwrap_or_else(|| Err(io::Error::other("the node is busy or stopping")))
+    }
+}
