@@ -116,6 +116,42 @@ fn the_folders_of_cluster_init_form_a_cluster() {
 }
 
 #[test]
+fn a_node_of_cluster_init_takes_an_empty_directory_for_a_lost_disk() {
+    let (dir, nodes) = (TempDir::new().unwrap(), [(); 3].map(|()| free_endpoint()));
+    let at =
+        |id: usize, line: &str| run(dir.path(), line, &[("ROADSTEAD_ENDPOINTS", &nodes[id - 1])]);
+    let path = |id: usize, name| dir.path().join(format!("cluster/n{id}/{name}"));
+    let start =
+        |id| Process::spawn(&path(id, "node.toml"), &path(id, "log"), &Around::default(), &[]);
+    assert_eq!(at(1, &format!("cluster init --nodes {}", nodes.join(","))).0, 0);
+    let founders = [1, 2].map(start);
+    until("a write", || (at(1, "kv put order paid").0 == 0).then_some(()));
+    drop(founders);
+    assert!(!path(1, "data/first-start").exists());
+    fs::remove_dir_all(path(1, "data")).unwrap();
+
+    // Node 3 has met nobody, so it would found the group again with an empty node 1.
+    let _quorum = [1, 3].map(start);
+    until("the fence", || at(1, "status").1.contains("start node 2").then_some(()));
+    let _survivor = start(2);
+    until("the write", || {
+        at(1, "kv get order --consistency stale").1.contains("paid").then_some(())
+    });
+}
+
+#[test]
+fn cluster_init_creates_a_directory_that_must_be_moved_only_on_request() {
+    for (flag, advice) in [("", "--create-data"), (" --create-data", "move its nID/data")] {
+        let dir = TempDir::new().unwrap();
+        let init = format!("cluster init --nodes 127.0.0.1 --data ../elsewhere{flag}");
+        assert!(run(dir.path(), &init, &[]).1.contains(advice));
+        let config = fs::read_to_string(dir.path().join("cluster/n1/node.toml")).unwrap();
+        let is_created = dir.path().join("cluster/n1/data/first-start").exists();
+        assert_eq!([config.contains("[storage]"), is_created], [!flag.is_empty(); 2]);
+    }
+}
+
+#[test]
 #[cfg(feature = "evm")]
 fn a_new_genesis_takes_numbers_and_no_account_twice() {
     let cluster = Cluster::start(&[1], "");

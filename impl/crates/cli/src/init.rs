@@ -15,6 +15,7 @@ use roadstead_base::{
 use roadstead_config::{NodeConfig, Protocol};
 use roadstead_net::tls::authority::{self, Authority};
 use roadstead_spec::NodeId;
+use roadstead_store::provision;
 use serde_json::json;
 use std::{
     fmt::Write as _,
@@ -22,13 +23,14 @@ use std::{
     io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
 };
 
 const AFTER_HELP: &str = "\
 Writes DIR/n1, DIR/n2 and so on. Each has all that its node needs: node.toml, its signing key, \
-and its certificate or the admin token. Group 1 has all nodes as members, and serves etcd's \
-clients.
+its data directory, and its certificate or the admin token. Group 1 has all nodes as members, \
+and serves etcd's clients. Use each data directory once: after a lost disk, start the node with \
+an empty one, and it recovers from its peers.
 With --tls, DIR/tls has the authority and a client's certificate; it stays with you. Nothing is \
 overwritten.
 
@@ -40,6 +42,8 @@ const PORT: u16 = 7400;
 /// The most voters of a group.
 const NODES_MAX: usize = 7;
 const CONFIG: &str = "node.toml";
+const STORE_COMMENT: &str =
+    "# `cluster init` created the data directory. An empty or missing one is a lost disk.";
 const TOKEN: &str = "admin.token";
 
 #[derive(Debug, clap::Subcommand)]
@@ -69,6 +73,24 @@ pub(crate) struct Init {
     /// The data folder on each node; a relative one lies beside node.toml
     #[arg(long, value_name = "DIR", default_value = "data")]
     data: String,
+    /// With --data outside the node's folder: create nID/data all the same, for you to move there
+    #[arg(long)]
+    create_data: bool,
+}
+
+impl Init {
+    /// Whether the data directory travels with the node's folder.
+    fn is_data_inside(&self) -> bool {
+        Path::new(&self.data)
+            .components()
+            .all(|it| matches!(it, Component::Normal(_) | Component::CurDir))
+    }
+
+    /// Where the data directory is created, within the node's folder. One that has to be moved is
+    /// opt-in: a deployment that does not move it would start with all disks lost.
+    fn created_data(&self) -> Option<&str> {
+        if self.is_data_inside() { Some(&self.data) } else { self.create_data.then_some("data") }
+    }
 }
 
 pub(crate) fn run(Command::Init(init): &Command, output: Output) -> Result<(), Failure> {
@@ -137,6 +159,7 @@ fn is_same(init: &Init, nodes: &[HostPort]) -> bool {
         loaded.is_ok_and(|(config, extras)| {
             (extras.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
                 == (Some(address), nodes.len(), init.tls)
+                && (extras.store.is_some() || !init.create_data)
                 && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
         })
     })
@@ -183,7 +206,13 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
         } else {
             secret(&own.join(TOKEN), &token)?;
         }
-        secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &peers, nodes.len()))?;
+        let mut tables = String::new();
+        if let Some(data) = init.created_data().map(|data| own.join(data)) {
+            provision::create(&data).map_err(|error| Failure::of_file(&data, &error))?;
+            tables = format!("\n[storage]\n{STORE_COMMENT}\nid = \"{}\"\n", random(16)?);
+        }
+        tables += &peers;
+        secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &tables, nodes.len()))?;
         NodeConfig::load(&own.join(CONFIG))?;
     }
     Ok(())
@@ -193,7 +222,7 @@ fn config(
     init: &Init,
     (id, address): (u32, &HostPort),
     cluster: &str,
-    peers: &str,
+    tables: &str,
     nodes: usize,
 ) -> String {
     let ip = match address.host.parse::<IpAddr>() {
@@ -211,7 +240,7 @@ fn config(
     };
     format!(
         "node = {id}\ncluster = \"cluster-{cluster}\"\ndata = {data}\nkey = \"node.key\"\n\n\
-         [listen]\naddr = \"{listen}\"\n\n{guard}{peers}\n\
+         [listen]\naddr = \"{listen}\"\n\n{guard}{tables}\n\
          [[group]]\nid = 1\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n\n\
          [etcd]\ndefault_group = 1\n"
     )
@@ -245,6 +274,12 @@ fn advice(init: &Init, dir: &Path, nodes: &[HostPort]) -> String {
             "{dir}/n{id}: copy it to {}, and run `roadstead node --config n{id}/{CONFIG}`",
             address.host
         );
+    }
+    if init.created_data().is_none() {
+        text += "These nodes take an empty data directory for a first start, even after a lost \
+                 disk; --create-data prevents that\n";
+    } else if !init.is_data_inside() {
+        let _ = writeln!(text, "Before a node's first start, move its nID/data to {}", init.data);
     }
     let endpoints = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(",");
     let proof = if init.tls {

@@ -7,7 +7,10 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
 use roadstead_config::{Extras, LogConfig, LogFormat, LogLevel, NodeConfig};
-use roadstead_store::{Expected, Store};
+use roadstead_store::{
+    Expected, Store,
+    provision::{self, Found},
+};
 
 use crate::{failure::Failure, logging, members, output::Output};
 
@@ -68,7 +71,27 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let (config, extras) = config.map_err(|error| Failure::logged(2, &error))?;
     prepare_process();
     replace_folder(&config, args.replaces)?;
+    if let Some(store) = extras.store {
+        prepare_directory(&config, store)?;
+    }
     serve(config, extras, args.trace.clone(), args.exit_with_stdin)
+}
+
+/// For a node whose data directory `cluster init` has created.
+fn prepare_directory(config: &NodeConfig, store: u128) -> Result<(), Failure> {
+    let expected = Expected { cluster: config.cluster.0, node: config.node };
+    let found = provision::prepare(&config.data, expected, store)
+        .map_err(|error| Failure::logged(error.exit_code(), &error))?;
+    if found == Found::Nothing {
+        tracing::error!(
+            "the data directory {} was empty or missing, so this node has lost its disk and \
+             recovers from its peers; if the disk is only not mounted, stop the node and mount \
+             it; if the cluster has never served, stop all nodes and replace their data \
+             directories with those from `cluster init`",
+            config.data.display()
+        );
+    }
+    Ok(())
 }
 
 /// Begins an empty data folder in the place of the one with this id, if one is named.

@@ -96,6 +96,8 @@ pub struct Extras {
     pub browsers: Browsers,
     /// Where others reach this node: the address of its own `[[peer]]`.
     pub advertised: Option<HostPort>,
+    /// The store id that `cluster init` assigned. With it, an empty data directory is a lost disk.
+    pub store: Option<u128>,
     /// When the node saves its groups.
     pub backup: Option<BackupSchedule>,
     /// The failure domain that the node is in.
@@ -254,7 +256,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("jwt", &["algorithm", "public_key", "private_key", "ttl_seconds"]),
     ("timers", &["profile"]),
     ("limits", &[]),
-    ("storage", &["reserve_bytes"]),
+    ("storage", &["id", "reserve_bytes"]),
     ("tls", &["cert", "key", "ca", "domain", "clients", "peers", "admin"]),
     ("admin", &["token", "token_file"]),
     ("log", &["format", "level"]),
@@ -352,11 +354,11 @@ impl NodeConfig {
                 },
             ));
         }
-        let reserve_bytes = top.table("storage", &keys_of("storage"))?.integer(
-            "reserve_bytes",
-            RESERVE_MIN,
-            RESERVE_MAX,
-        )?;
+        let storage = top.table("storage", &keys_of("storage"))?;
+        let store = storage.parsed("id", "32 hexadecimal digits", |text| {
+            u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32)
+        })?;
+        let reserve_bytes = storage.integer("reserve_bytes", RESERVE_MIN, RESERVE_MAX)?;
         let tls = tls::read(&top)?;
         let admin = top.table("admin", &keys_of("admin"))?;
         let admin_token = read_token(&admin)?;
@@ -379,7 +381,7 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        Ok((config, Extras { browsers, advertised, backup, priorities, ..resources }))
+        Ok((config, Extras { browsers, advertised, store, backup, priorities, ..resources }))
     }
 }
 

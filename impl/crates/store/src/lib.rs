@@ -29,6 +29,7 @@ mod migration;
 pub mod open;
 pub mod prefix;
 mod progress;
+pub mod provision;
 mod queue;
 pub mod reader;
 mod reclaim;
