@@ -14,7 +14,7 @@ mod members;
 mod nuraft;
 mod transfers;
 
-pub use alarms::NamedAlarm;
+pub use alarms::{AlarmsCleared, NamedAlarm};
 pub use approvals::{Approval, Approvals, PendingChange};
 pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
 pub use nuraft::{NuRaftStatus, TakeOver};
