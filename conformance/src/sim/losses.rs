@@ -13,8 +13,8 @@
 //!   or while its learners lag. The others may go on without what it has acknowledged alone;
 //! - that a learner which lagged behind such a voter gives up its part of the history.
 //!
-//! A group may wait for an operator if it has no quorum that kept its data, if two members lack
-//! data at once, or if peers remember different folders of one node.
+//! A group may wait for an operator if it has no quorum that kept its data, or if peers remember
+//! different folders of one node.
 
 use super::{
     cluster::{Cluster, Event},
@@ -389,10 +389,7 @@ impl Cluster {
         let views = whole.iter().filter_map(|id| self.status(*id, group));
         let newest = views.max_by_key(|it| (it.last_epoch, it.last));
         let has_quorum = newest.is_some_and(|it| has_quorum(it.members, it.configuration, lacks));
-        self.evidence.is_excused
-            || self.losses.is_disputed
-            || lacking.len() > 1
-            || (lacking.len() == 1 && !has_quorum)
+        self.evidence.is_excused || self.losses.is_disputed || (!lacking.is_empty() && !has_quorum)
     }
 }
 

@@ -99,10 +99,10 @@ pub fn register(catalog: &mut Catalog) {
         catalog.model("histories", "a founder that grows, loses its disk, and writes again");
     let world = |budget| Histories { budget, decisions: Decisions::PRODUCTION };
     let words = "3 nodes, 1 change, 1 loss, 1 write, 1 timeout";
-    model.search("histories-quick", Tier::Quick, words, world(QUICK)).golden(272_015, 8);
+    model.search("histories-quick", Tier::Quick, words, world(QUICK)).golden(273_299, 8);
     let two = Budget { timeouts: 2, changes: 2, compactions: 0, restarts: 0, ..QUICK };
     let words = "3 nodes, 2 changes, 1 loss, 1 write, 2 timeouts";
-    model.search("histories-two", Tier::Quick, words, world(two)).golden(287_861, 8);
+    model.search("histories-two", Tier::Quick, words, world(two)).golden(298_617, 8);
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = world(QUICK);
         put_in(&mut model.decisions);

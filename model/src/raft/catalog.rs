@@ -80,6 +80,8 @@ fn swarms(entry: &mut ModelEntry) {
     walk("raft-walk-liveness", Tier::Ci, LIVENESS_3, 5);
     walk("raft-walk-lost", Tier::Ci, LOST_WIDE, 8);
     walk("raft-walk-lost-5", Tier::Ci, LOST_WIDE_5, 4);
+    walk("raft-walk-rejoin-5", Tier::Ci, REJOIN_5, 2);
+    walk("raft-walk-rejoin-7", Tier::Ci, REJOIN_7, 1);
     walk("raft-walk-transfers", Tier::Ci, TRANSFERS_WIDE, 8);
     walk("raft-walk-transfers-5", Tier::Ci, TRANSFERS_WIDE_5, 4);
     walk("raft-walk-members", Tier::Ci, members::MANY, 2);

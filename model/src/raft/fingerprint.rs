@@ -181,8 +181,10 @@ fn hash_state(state: &State, naming: &mut Naming<'_>, names: &Names) {
         Role::PreCandidate { granted } => (2_u8, sum_of_set(granted, names)).hash(naming),
         Role::Candidate { granted } => (3_u8, sum_of_set(granted, names)).hash(naming),
         Role::Recovering(recovering) => {
-            let Recovering { nonce, answered, term, last, roster } = &**recovering;
+            let Recovering { nonce, answered, term, last, roster, asks_from, confirmed } =
+                &**recovering;
             (5_u8, nonce, sum_of_set(answered, names), term, last, roster).hash(naming);
+            (asks_from, confirmed).hash(naming);
         }
         Role::Leader(leader) => {
             let Leader { opened_at, durable, peers, round, reads, heir } = &**leader;

@@ -5,7 +5,7 @@ use roadstead_spec::invariants::ALL;
 
 /// Invariants of whole histories and of disks. Those that have the id of a local invariant say the
 /// same over all time, or of the disk instead of the memory.
-pub const OF_HISTORIES: [Invariant; 14] = [
+pub const OF_HISTORIES: [Invariant; 15] = [
     Invariant {
         id: "I-R4",
         statement: "a leader has every entry that was committed in an earlier term",
@@ -73,6 +73,12 @@ pub const OF_HISTORIES: [Invariant; 14] = [
         id: "I-V4",
         statement: "when faults stop, a membership change soon completes",
         source: "Dissertation §4.3",
+    },
+    Invariant {
+        id: "I-V5",
+        statement: "while a quorum that kept its data runs, every server that lost data soon \
+            recovers",
+        source: "docs/design/replication.md",
     },
     Invariant {
         id: "I-V9",

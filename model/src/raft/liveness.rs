@@ -71,6 +71,9 @@ impl Turn<'_> {
                 return Ok(());
             }
         }
+        if self.model.bounds.budget.losses > 0 && !self.finish_recoveries(&mut quiet)? {
+            return Ok(());
+        }
         if self.model.bounds.changes.is_some() {
             let Some(remaining) = self.finish_change(&mut quiet)? else { return Ok(()) };
             quiet.checked &= remaining;
@@ -99,6 +102,37 @@ impl Turn<'_> {
             }
         }
         self.verdict(checked, target)
+    }
+
+    /// I-V5: runs until all members that lost data have it again. False: nothing is promised, since
+    /// the others are no quorum. For groups whose members do not change.
+    fn finish_recoveries(&mut self, quiet: &mut Quiet) -> Result<bool, Broken> {
+        let checked = quiet.checked;
+        let is_intact = |group: &Group, at| {
+            let has_all = |live: &Live| live.state.log.last_id() >= live.state.hard.held;
+            checked >> at & 1 == 1 && group.live(at).is_some_and(has_all)
+        };
+        if !self.model.params.founders().is_quorum(|id| is_intact(self.group, place_of(id))) {
+            return Ok(false);
+        }
+        let mut has_asked = false;
+        for at in members(checked) {
+            let role = self.group.live(at).map(|live| &live.state.role);
+            // It has restarted, and its driver asks again.
+            if matches!(role, Some(Role::Recovering(it)) if it.nonce == 0) {
+                self.happen(at, Event::Recover { nonce: self.group.members[at].boot })?;
+                has_asked = true;
+            }
+        }
+        for round in 0..ROUNDS_MAX {
+            self.round(quiet, round)?;
+            if members(checked).all(|at| is_intact(self.group, at)) {
+                let is_one_down = members(checked).count() < self.group.members.len();
+                Reached::Rejoined.note_if(self.seen, has_asked && is_one_down);
+                return Ok(true);
+            }
+        }
+        holds("I-V5", false, || describe(self.group, checked)).map(|()| false)
     }
 
     /// I-V4: runs until a leader has no change under way, and returns its members. `None`: nothing

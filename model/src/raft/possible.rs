@@ -66,6 +66,10 @@ fn of_member(
         out.push(Action::Apply(member));
     }
     let recovers = matches!(live.state.role, Role::Recovering(_));
+    // After a timeout it asks the next leader whose heartbeat it hears.
+    if budget.timeouts > 0 && budget.heartbeats > 0 && recovers {
+        out.push(Action::ElectionTimeout(member));
+    }
     if budget.timeouts > 0 && !recovers {
         match (bounds.pre_votes, leads) {
             // Everybody is asked: who counts depends on its configuration.

@@ -149,6 +149,31 @@ pub const LOST_WIDE_5: Scope = {
     scope
 };
 
+/// Members that lost data must recover when faults stop.
+pub const REJOIN_5: Scope = {
+    let mut scope = wide(5, "5 members, 5 timeouts, 2 older copies, then faults stop");
+    scope.bounds.budget = Budget { timeouts: 5, losses: 2, strangers: 0, ..WIDE_BUDGET };
+    scope
+};
+
+/// The same for three of seven.
+pub const REJOIN_7: Scope = {
+    let mut scope = wide(7, "7 members, 5 timeouts, 3 older copies, then faults stop");
+    scope.bounds.budget = Budget { losses: 3, ..REJOIN_5.bounds.budget };
+    scope
+};
+
+/// For a script in which a silent candidate holds a forgotten vote.
+pub const REJOIN_TRACE: Scope = Scope {
+    words: "5 members, 4 timeouts, 1 older copy",
+    bounds: Bounds {
+        voters: 5,
+        budget: Budget { timeouts: 4, heartbeats: 1, losses: 1, ..NOTHING },
+        in_flight: 40,
+        ..Bounds::SMALL
+    },
+};
+
 /// One member alone.
 pub const ALONE: Scope = Scope {
     words: "1 member, 2 entries, 2 crashes, late disk and state machine",

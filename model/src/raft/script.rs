@@ -96,6 +96,19 @@ impl Stage<'_> {
         self.act(Action::Deliver(u8::try_from(place).unwrap_or(u8::MAX)));
     }
 
+    /// All messages between these members arrive, until there are none.
+    pub fn exchange(&mut self, members: &[u8]) {
+        let is_among = |id| members.iter().any(|member| id_at((*member).into()) == id);
+        let next = |group: &Group| {
+            group.network.iter().position(|packet| is_among(packet.from) && is_among(packet.to))
+        };
+        while matches!(self.end, End::Open)
+            && let Some(place) = next(&self.group)
+        {
+            self.act(Action::Deliver(u8::try_from(place).unwrap_or(u8::MAX)));
+        }
+    }
+
     /// A member campaigns and is elected by one other; both disks keep up.
     pub fn elect(&mut self, member: u8, with: u8) {
         self.campaign(member, with);
@@ -186,5 +199,30 @@ pub const READS_AT_A_FORMER_LEADER: Script = Script {
         stage.arrives(1, 2, answers);
         stage.act(Action::Read(0));
         stage.arrives(1, 0, answers);
+    },
+};
+
+/// A member rejoins while a silent candidate holds its forgotten vote.
+///
+/// 1. Member 0 leads term 1. Member 4 campaigns in term 2, and only member 3 hears it and votes.
+/// 2. Member 3 loses its disk. Members 0 to 2, a quorum, confirm the leader of term 1 to it.
+/// 3. Member 1 is elected in term 2 by members 0 and 3.
+/// 4. Member 4's request reaches member 2, whose vote makes a second leader of term 2.
+pub const REJOINS_TOO_EARLY: Script = Script {
+    name: "a silent candidate holds the forgotten vote",
+    scope: scopes::REJOIN_TRACE,
+    checker: Checker::History,
+    play: |stage| {
+        stage.act(Action::Campaign { member: 0, with: 0b00110 });
+        stage.exchange(&[0, 1, 2, 3, 4]);
+        stage.act(Action::Campaign { member: 4, with: 0b01100 });
+        stage.exchange(&[3, 4]);
+        stage.act(Action::Lose { member: 3, kept: 0 });
+        stage.act(Action::ElectionTimeout(3));
+        stage.act(Action::Heartbeat(0));
+        stage.exchange(&[0, 1, 2, 3]);
+        stage.act(Action::Campaign { member: 1, with: 0b01100 });
+        stage.exchange(&[0, 1, 3]);
+        stage.exchange(&[2, 4]);
     },
 };

@@ -61,7 +61,7 @@ sometimes! {
     SuffixKept: "entries behind an installed snapshot are kept", ["I-N2", "I-N3"];
     LogCut: "a log is compacted", ["I-N3"];
     DataLost: "a disk is replaced by an older copy", ["I-R1", "I-R4"];
-    DataLostBack: "a member whose disk was replaced has heard all others", ["I-R1", "I-R4"];
+    DataLostBack: "a member whose disk was replaced takes part again", ["I-R1", "I-R4"];
     StrangerHeard: "a stranger's message arrives", ["I-R9b"];
     HeirTold: "an heir is told to campaign", ["I-R25"];
     HeirCampaigns: "an heir campaigns because it was told to", ["I-R25"];
@@ -76,6 +76,7 @@ sometimes! {
     Deleted: "a member's data is deleted", ["I-R1", "I-R4"];
     Live: "faults stop, and the group recovers", ["I-V9", "I-V1", "I-V2", "I-V3"];
     LiveWithout: "faults stop but for one member, and the others recover", ["I-V1", "I-V2", "I-V3"];
+    Rejoined: "a member that lost data recovers while another is down", ["I-V5"];
 }
 
 impl Reached {

@@ -59,6 +59,7 @@ const NAMES: &[(&str, &str)] = &[
     ("I-V2", "Commit liveness"),
     ("I-V3", "Apply liveness"),
     ("I-V4", "Membership change liveness"),
+    ("I-V5", "Recovery liveness"),
     ("I-V9", "Quiescence"),
     ("I-D1", "Group isolation"),
     ("I-D2", "Frame accounting"),

@@ -15,10 +15,13 @@ use roadstead_model::{
         members,
         mutants::{self, Hunt},
         scopes::{
-            ALONE, HISTORIES, LIVENESS_3, LOST_WIDE, STEPS_3, STEPS_5, STRANGERS, Scope,
+            ALONE, HISTORIES, LIVENESS_3, LOST_WIDE, REJOIN_5, STEPS_3, STEPS_5, STRANGERS, Scope,
             TRANSFERS_WIDE, WIDE_1, WIDE_2, WIDE_3, WIDE_4,
         },
-        script::{ASKS_TOO_EARLY, COUNTS_ITSELF_TOO_EARLY, READS_AT_A_FORMER_LEADER, Script},
+        script::{
+            ASKS_TOO_EARLY, COUNTS_ITSELF_TOO_EARLY, READS_AT_A_FORMER_LEADER, REJOINS_TOO_EARLY,
+            Script,
+        },
         sometimes::SOMETIMES,
     },
 };
@@ -53,6 +56,7 @@ fn everything_worth_to_be_seen_is_seen() {
         (LIVENESS_3, 30_000),
         (HISTORIES, 30_000),
         (LOST_WIDE, 30_000),
+        (REJOIN_5, 30_000),
         (TRANSFERS_WIDE, 30_000),
         (members::MANY, 60_000),
         (members::GROW, 20_000),
@@ -78,6 +82,7 @@ fn known_traces_end_as_they_are_reported() {
     check(&READS_AT_A_FORMER_LEADER, told("B-R02"), "I-L2");
     check(&READS_AT_A_FORMER_LEADER, told("B-R03"), "I-L2");
     check(&READS_AT_A_FORMER_LEADER, told("B-R04"), "I-L2");
+    check(&REJOINS_TOO_EARLY, told("B-L08"), "I-R1");
 }
 
 fn check(script: &Script, build: Build, invariant: &str) {

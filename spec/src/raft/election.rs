@@ -37,7 +37,8 @@ impl<R: Rules> Step<'_, R> {
             }
             return;
         }
-        if let Role::Recovering(_) = self.state.role {
+        if let Role::Recovering(recovering) = &mut self.state.role {
+            recovering.asks_from = Some(Term(0));
             return self.ask();
         }
         self.out.push(Effect::ResetElectionTimer);

@@ -24,6 +24,7 @@ mod params;
 mod read;
 mod recover;
 mod recovery;
+mod rejoin;
 mod replication;
 mod rules;
 mod snapshot;

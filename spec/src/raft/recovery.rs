@@ -1,8 +1,9 @@
 //! Coming back with less than was acknowledged: a folder that was replaced by an older copy of
 //! itself, or a lost disk.
 //!
-//! Such a member has forgotten votes, entries, or both, and knows it. It asks *every* other voter
-//! for its term and its last entry, and hears nothing else until all have answered:
+//! Such a member has forgotten votes, entries, or both, and knows it. It takes part in nothing until
+//! one of two exchanges has completed. `rejoin.rs` needs a quorum with a leader. The one here
+//! needs no leader: it asks *every* other member for its term and its last entry.
 //!
 //! ```text
 //!   Recover ──▶ Recovering ── all others answered ──▶ Follower, in a term in which it has no
@@ -162,14 +163,18 @@ impl<R: Rules> Step<'_, R> {
         if !R::has_recovered(self.params, self.state.id, recovering) {
             return;
         }
-        let hard = R::hard_after_recovery(self.state, recovering);
+        self.resume(R::hard_after_recovery(self.state, recovering));
+    }
+
+    /// Ends the recovery.
+    pub(super) fn resume(&mut self, hard: HardState) {
         self.set_hard(hard);
         self.state.role = Role::Follower { leader: None, heard: false };
         self.out.push(Effect::ResetElectionTimer);
         self.persist_term();
     }
 
-    fn set_hard(&mut self, hard: HardState) {
+    pub(super) fn set_hard(&mut self, hard: HardState) {
         self.hard_changed |= hard != self.state.hard;
         self.state.hard = hard;
     }

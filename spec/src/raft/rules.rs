@@ -287,6 +287,29 @@ pub trait Rules {
         HardState { term, vote: Some(vote), held }
     }
 
+    /// Whether a recovering member asks the leader of `term` for a read index. See `rejoin.rs`.
+    fn asks_leader(recovering: &Recovering, term: Term) -> bool {
+        recovering.nonce != 0 && recovering.asks_from.is_some_and(|lowest| term >= lowest)
+    }
+
+    /// The term that it moves to after its first read index: the next, which forces an election.
+    fn term_after_confirmation(confirmed: Term) -> Term {
+        confirmed.next()
+    }
+
+    /// Whether the leader of `term` was elected after the loss. Only its entries defeat every
+    /// campaign that may hold a forgotten vote.
+    fn is_elected_after_loss(recovering: &Recovering, term: Term) -> bool {
+        recovering.confirmed.is_some_and(|confirmed| term > confirmed)
+    }
+
+    /// Term and vote with which it resumes when such a leader has committed `held`. It may have
+    /// voted in that term before the loss.
+    fn hard_after_rejoin(state: &State, held: EntryId) -> HardState {
+        let HardState { term, vote, .. } = Self::hard_after(state.hard, held.term);
+        HardState { term, vote: vote.or(Some(state.id)), held }
+    }
+
     // Replication, follower.
 
     /// Whether the entry before the new ones is the leader's. What the snapshot covers is

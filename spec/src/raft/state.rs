@@ -84,8 +84,8 @@ pub enum Role {
     },
     /// Leads its term. Boxed: ten thousand idle followers should not pay for it.
     Leader(Box<Leader>),
-    /// Has lost data, and takes part in nothing until every other voter has said how far it may
-    /// have been. Boxed: rare.
+    /// Has lost data, and takes part in nothing until all other members, or a leader elected since,
+    /// have said how far it may have been. Boxed: rare.
     Recovering(Box<Recovering>),
 }
 
@@ -102,6 +102,11 @@ pub struct Recovering {
     pub last: EntryId,
     /// Who must answer; `None` while nobody knows of a change of the members: the founders.
     pub roster: Option<Roster>,
+    /// The lowest term whose leader it would ask for a read index. `None` until its first election
+    /// timeout: if all members respond, it may need no election.
+    pub asks_from: Option<Term>,
+    /// The first term in which a quorum has confirmed a leader since the loss.
+    pub confirmed: Option<Term>,
 }
 
 /// What only a leader knows.

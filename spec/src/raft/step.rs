@@ -70,7 +70,13 @@ impl<R: Rules> Step<'_, R> {
         if from == self.state.id {
             return;
         }
+        if let Message::ReadIndexResponse { term, id, index } = message
+            && id.is_of_recovery()
+        {
+            return self.on_confirmation(from, *term, *id, *index);
+        }
         if R::is_deaf(&self.state.role, message) {
+            self.ask_leader(from, message);
             return self.ask_newcomer(from, message);
         }
         if let Some(term) = R::term_of(message).filter(|term| *term > self.state.hard.term) {

@@ -7,7 +7,7 @@ use crate::cluster::{
 };
 use roadstead_spec::{
     Term,
-    raft::{Event, Gate, HardState, Message, Role, recover},
+    raft::{Event, Gate, HardState, Message, ReadId, Role, recover},
 };
 
 fn answer(nonce: u64, term: u64, last: roadstead_spec::EntryId) -> Message {
@@ -116,4 +116,34 @@ fn a_restart_asks_again_and_a_group_of_one_waits() {
     assert!(matches!(alone.state.role, Role::Recovering(_)), "the group may have grown since");
     let (term, last) = (Term(3), alone.state.log.last_id());
     assert_eq!(sent(&alone.receive(2, Message::PreVote { term, last })).len(), 1, "it asks");
+}
+
+fn read_index(nonce: u64, term: u64, index: Option<u64>) -> Message {
+    let (id, index) = (ReadId::of_recovery(id(1), nonce), index.map(roadstead_spec::Index));
+    Message::ReadIndexResponse { term: Term(term), id, index }
+}
+
+#[test]
+fn it_rejoins_under_a_leader_that_was_elected_after_the_loss() {
+    let request = |term| Message::ReadIndex { term: Term(term), id: ReadId::of_recovery(id(1), 7) };
+    let heartbeat = |term| append(term, entry(4, 6), &[], 6);
+    let mut member = Member::with(5, 2, &[1, 2]);
+    member.step(Event::Recover { nonce: 7 });
+    member.step(Event::ElectionTimeout);
+    assert_eq!(only(&member.receive(2, heartbeat(4))), request(2));
+    assert_eq!(member.receive(2, heartbeat(4)), [], "one request per timeout");
+    assert_eq!(only(&member.receive(2, read_index(7, 4, Some(6)))), request(5));
+
+    // The same leader, a refusal, and a response to an earlier start.
+    for response in [read_index(7, 4, Some(7)), read_index(7, 5, None), read_index(6, 6, Some(8))] {
+        assert_eq!(member.receive(2, response), []);
+    }
+    assert_eq!(only(&member.receive(3, heartbeat(6))), request(5));
+    member.receive(3, read_index(7, 6, Some(8)));
+    assert!(member.is_follower());
+    assert_eq!(
+        member.state.hard,
+        HardState { term: Term(6), vote: Some(id(1)), held: entry(6, 8) }
+    );
+    assert_eq!(member.receive(3, read_index(7, 6, Some(8))), [], "no client waits for it");
 }

@@ -1,9 +1,9 @@
 //! Members that lost data: a data folder that was replaced by an older copy of itself, an empty one
 //! in the place of a lost disk, a damaged group.
 //!
-//! Such a member takes part in nothing until every other one has said how far it may have been
-//! (`docs/design/replication.md`). That is checked from what it was told and what
-//! it sends, not by the core's code.
+//! Such a member takes part in nothing until every other one has said how far it may have been, or
+//! leaders of two terms have confirmed a read for it (`docs/design/replication.md`). That is checked
+//! from what it was told and what it sends, not by the core's code.
 
 use super::{Checker, member::Member};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     verdict::{Broken, Rule, ensure},
 };
 use roadstead_spec::{
-    NodeId,
+    NodeId, Term,
     raft::{Event, Message, NodeSet, Params, Roster},
 };
 use std::collections::BTreeSet;
@@ -22,6 +22,8 @@ pub(super) struct Asking {
     nonce: u64,
     answered: BTreeSet<NodeId>,
     rosters: Vec<Roster>,
+    /// The terms whose leaders have confirmed a read.
+    confirmed: BTreeSet<Term>,
 }
 
 impl Asking {
@@ -34,6 +36,12 @@ impl Asking {
             {
                 self.answered.insert(*from);
                 self.rosters.extend(roster.clone());
+            }
+            Event::Receive {
+                message: Message::ReadIndexResponse { term, id, index: Some(_) },
+                ..
+            } if id.is_of_recovery() && id.boot == self.nonce => {
+                self.confirmed.insert(*term);
             }
             _ => {}
         }
@@ -50,14 +58,15 @@ impl Asking {
         }
     }
 
-    /// Whether all of these have answered.
+    /// Whether all of these have answered, or a leader that was elected after the loss.
     pub(super) fn is_over(&self, mut others: impl Iterator<Item = NodeId>) -> bool {
-        !self.answered.is_empty() && others.all(|other| self.answered.contains(&other))
+        self.confirmed.len() > 1
+            || (!self.answered.is_empty() && others.all(|other| self.answered.contains(&other)))
     }
 
     /// The member says something to another one.
     pub(super) fn lets(&self, message: &Message) -> Result<(), Broken> {
-        ensure(Rule::Invariant, matches!(message, Message::Recovery { .. }), || {
+        ensure(Rule::Invariant, message.is_recovery_request(), || {
             format!(
                 "this member lost data and sends {}, and of the others only {:?} have said how far \
                  it may have been",
@@ -93,7 +102,7 @@ pub(super) type Copied = Vec<(super::Seat, Member)>;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_spec::{EntryId, Term};
+    use roadstead_spec::{EntryId, Index, raft::ReadId};
 
     #[test]
     fn who_lost_data_only_asks_until_all_others_have_answered() {
@@ -119,5 +128,12 @@ mod tests {
         assert!(asking.is_over(others()));
         asking.hear(&Event::Recover { nonce: 8 });
         assert!(!asking.is_over(others()), "another question");
+
+        for (nonce, term, is_over) in [(8, 3, false), (8, 3, false), (7, 4, false), (8, 4, true)] {
+            let (id, index) = (ReadId::of_recovery(NodeId(1), nonce), Some(Index(5)));
+            let message = Message::ReadIndexResponse { term: Term(term), id, index };
+            asking.hear(&Event::Receive { from: NodeId(2), message });
+            assert_eq!(asking.is_over(others()), is_over);
+        }
     }
 }

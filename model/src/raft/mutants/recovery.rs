@@ -1,9 +1,9 @@
 //! Members that lost data and know it: what each half of the way back is good for.
 
 use super::{Bug, Hunt, core, rules};
-use crate::raft::scopes::*;
+use crate::raft::{scopes::*, script::REJOINS_TOO_EARLY};
 use roadstead_spec::{
-    EntryId,
+    EntryId, Term,
     raft::{HardState, LogShape, Message, Params, Recovering, Role, State},
 };
 
@@ -29,6 +29,15 @@ rules! {
     }
     VotesForShorterLogs {
         fn newest_held(_: HardState, log: &LogShape) -> EntryId { log.last_id() }
+    }
+    WaitsForEverybody {
+        fn asks_leader(_: &Recovering, _: Term) -> bool { false }
+    }
+    ForcesNoElection {
+        fn term_after_confirmation(confirmed: Term) -> Term { confirmed }
+    }
+    TrustsAnyLeader {
+        fn is_elected_after_loss(_: &Recovering, _: Term) -> bool { true }
     }
     HasItsVoteAgain {
         fn hard_after_recovery(state: &State, recovering: &Recovering) -> HardState {
@@ -86,5 +95,29 @@ pub(super) const BUGS: &[Bug] = &[
         invariants: &["I-R1"],
         build: core::<HasItsVoteAgain>(),
         hunts: &[Hunt::Breadth(LOST_VOTE, 5_000)],
+    },
+    Bug {
+        id: "B-L06",
+        mechanism: "a member that lost data waits for all others, though a quorum has a leader",
+        source: "docs/design/replication.md",
+        invariants: &["I-V5"],
+        build: core::<WaitsForEverybody>(),
+        hunts: &[Hunt::Walks(REJOIN_5, 1, 600)],
+    },
+    Bug {
+        id: "B-L07",
+        mechanism: "a member that lost data waits for an election that nobody starts",
+        source: "docs/design/replication.md",
+        invariants: &["I-V5"],
+        build: core::<ForcesNoElection>(),
+        hunts: &[Hunt::Walks(REJOIN_5, 1, 600)],
+    },
+    Bug {
+        id: "B-L08",
+        mechanism: "a member that lost data rejoins under a leader from before the loss",
+        source: "docs/design/replication.md",
+        invariants: &["I-R1"],
+        build: core::<TrustsAnyLeader>(),
+        hunts: &[Hunt::Told(REJOINS_TOO_EARLY)],
     },
 ];
