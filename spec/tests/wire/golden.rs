@@ -8,11 +8,11 @@ use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
 use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Address, Checkpoint, ClientRequest, ClientResponse, Comparison, Consistency, DigestRequest,
-    Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Members, NoSpace,
-    NotTaken, Numbered, Operation, PbftBody, Proposal, QuietBody, RaftBody, Receipt, Rejection,
-    Relay, RelayKind, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk, SnapshotResult,
-    Standing, StateDigest, StateTransfer, Vote, encode_raft, encode_raft_with, pack_entries,
-    unpack_entries,
+    Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Locate, Located,
+    Members, NoSpace, NotTaken, Numbered, Operation, PbftBody, Proposal, QuietBody, RaftBody,
+    Receipt, Rejection, Relay, RelayKind, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk,
+    SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft, encode_raft_with,
+    pack_entries, unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
@@ -378,6 +378,10 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
     Members::Leader(NodeId(4)).encode(&route, &mut leader).unwrap();
     let (said, mut preferred) = (priority::Offer { priority: 200, is_ready: true }, Vec::new());
     Members::Priority(said).encode(&route, &mut preferred).unwrap();
+    let (caller, node, mut locate, mut located) = (NodeId(1), NodeId(5), Vec::new(), Vec::new());
+    Members::Locate(Locate { caller, node, known: Some(2) }).encode(&route, &mut locate).unwrap();
+    let found = Located { caller, node, version: 3, host_port: "a:1".into(), vote: None };
+    Members::Located(Box::new(found)).encode(&route, &mut located).unwrap();
 
     let local = |node| Local {
         node,
@@ -404,6 +408,8 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("members, stores", stores),
         ("members, leader", leader),
         ("members, priority", preferred),
+        ("members, locate", locate),
+        ("members, located", located),
         ("offer with a recollection", offer),
     ]
 }

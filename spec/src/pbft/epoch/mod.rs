@@ -69,6 +69,14 @@ pub fn recover(stored: Hard, epoch: u64, base: Position) -> Hard {
     }
 }
 
+/// The version at which an address counts, given the versions at which different members have
+/// signed it: the highest that `weak_quorum` of them reach, and so a correct one. A liar can
+/// neither name the address, nor use up the versions.
+pub fn vouched_version(mut signed: Vec<u64>, weak_quorum: usize) -> Option<u64> {
+    signed.sort_unstable();
+    signed.get(signed.len().checked_sub(weak_quorum)?).copied()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

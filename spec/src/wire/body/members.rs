@@ -4,7 +4,7 @@ use super::{Route, decode_group, encode_group, get, put};
 use crate::{
     EntryId, Incarnation, Index, NodeId,
     priority::Offer,
-    raft::{Config, Goal},
+    raft::{Config, Goal, HardState},
     wire::{error::WireError, header::ExtendedHeader, hello::StoreId, message_type::MessageType},
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
@@ -12,6 +12,10 @@ use serde::{Deserialize, Serialize};
 
 /// Feature bit of a hello: this end knows configuration entries and [`MessageType::Members`].
 pub const FEATURE_MEMBERS: u64 = 32;
+
+/// Feature bit of a hello: this end knows [`Members::Locate`], [`Members::Located`], and
+/// [invitations to founders](Invitation::is_for_founder).
+pub const FEATURE_REJOIN: u64 = 1 << 20;
 
 /// The body of a [`MessageType::Members`]. The order is sent: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,37 @@ pub enum Members {
     /// A PBFT group has or wants the receiver as a member. Only for nodes with
     /// [`super::FEATURE_EPOCHS`].
     InviteToEpoch(Box<super::EpochInvitation>),
+    /// A member cannot reach another one, and asks for its address. Only for nodes with
+    /// [`FEATURE_REJOIN`].
+    Locate(Locate),
+    /// The response, from a member that knows a newer address.
+    Located(Box<Located>),
+}
+
+/// A request for the address of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Locate {
+    /// Who asks. Members of a PBFT group forward the request for it.
+    pub caller: NodeId,
+    /// Whose address it needs.
+    pub node: NodeId,
+    /// The version of the address that it has, if it has one.
+    pub known: Option<u64>,
+}
+
+/// Where one member dials another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Located {
+    /// Who has asked.
+    pub caller: NodeId,
+    /// Whose address it is.
+    pub node: NodeId,
+    /// Its [version](Address::version); 0 if it comes from a configuration file.
+    pub version: u64,
+    /// `HOST:PORT`.
+    pub host_port: String,
+    /// In a PBFT group: who says so, signed for the current epoch.
+    pub vote: Option<super::Vote>,
 }
 
 /// All that a node needs to create a group that runs elsewhere.
@@ -62,6 +97,14 @@ pub struct Invitation {
     /// The data folders of its members, as far as the sender knows them. A member that is down
     /// now must not come back to the joiner with an empty one.
     pub stores: Vec<(NodeId, StoreId)>,
+}
+
+impl Invitation {
+    /// Whether the group's members have never changed. A founder gets its groups from its operator,
+    /// and accepts this only if it has lost data.
+    pub fn is_for_founder(&self) -> bool {
+        self.floor == HardState::UNKNOWN
+    }
 }
 
 /// Where a node is dialled. Of two the greater one counts.
