@@ -235,3 +235,14 @@ fn members_that_cannot_tell_who_is_right_both_refuse() {
     cluster.does("group recover 9 --lost 2,3 --yes");
     assert_eq!(cluster.does("kv get key --group 9 --value-only").trim(), "first");
 }
+
+#[test]
+fn a_group_that_was_added_at_run_time_returns_to_a_replaced_disk() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.does("group add 9 --members 1,2,3 --consensus-protocol raft");
+    cluster.groups.push(9);
+    cluster.put_at(2, "key", "group");
+    cluster.node(1).kill();
+    replace_disk(cluster.node(1));
+    cluster.wait_until_the_founder_agrees();
+}

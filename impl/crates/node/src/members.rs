@@ -71,6 +71,9 @@ impl EventLoop {
         incarnation: Incarnation,
         invitation: Invitation,
     ) {
+        if invitation.is_for_founder() && !self.may_have_lost(group, incarnation, &invitation) {
+            return;
+        }
         if let Some(here) = self.parts.registry.group(group) {
             if here.incarnation != incarnation && self.parts.shard.is_superseded(group) {
                 self.remove(group, oneshot::channel().0);
@@ -80,6 +83,16 @@ impl EventLoop {
         } else if let Err(error) = self.join(group, incarnation, invitation) {
             tracing::warn!(%error, "this node is invited, and cannot join");
         }
+    }
+
+    /// Whether this founder may lack a group because it lost data. A program that brings its own
+    /// state machine adds the group itself.
+    fn may_have_lost(&self, group: GroupId, incarnation: Incarnation, it: &Invitation) -> bool {
+        let registry = &self.parts.registry;
+        registry.boots().may_have_held(Protocol::Raft)
+            && registry.group(group).is_none()
+            && !registry.is_removed(group, incarnation)
+            && self.parts.options.services.has(&it.service)
     }
 
     fn join(
@@ -240,10 +253,12 @@ impl EventLoop {
         Some(self.submit_change(change))
     }
 
-    /// Addresses that were set at run time count before those of the configuration.
+    /// Addresses that were set at run time count before those of the configuration. One of version
+    /// 0 comes from another member's file: it only fills a gap, and is not announced.
     pub(super) fn use_addresses(&mut self) {
         let parts = &mut self.parts;
-        let addresses = Vec::from_iter(parts.registry.addresses().clone());
+        let mut addresses = Vec::from_iter(parts.registry.addresses().clone());
+        addresses.retain(|(node, it)| it.version > 0 || !parts.options.peers.contains_key(node));
         for (node, address @ Address { host_port, .. }) in &addresses {
             if *node == parts.options.node {
                 parts.port.set_address(address.clone());
@@ -265,6 +280,7 @@ impl EventLoop {
                 parts.port.remove_peer(*node);
             }
         }
+        addresses.retain(|(_, it)| it.version > 0);
         parts.shard.share_addresses(addresses);
     }
 }

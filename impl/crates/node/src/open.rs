@@ -396,6 +396,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_EXACT_LIMITS
                 | wire::body::FEATURE_USERS
                 | wire::body::FEATURE_RESTORE
+                | wire::body::FEATURE_REJOIN
                 | wire::body::FEATURE_CONTRACTS
                 | wire::body::FEATURE_EPOCHS
                 | wire::body::FEATURE_QUIET

@@ -8,6 +8,7 @@ use roadstead_store::{entry::Entry, prefix::Local, submission::Completion};
 
 impl Shard {
     pub(super) fn durable(&mut self, Completion { local, incarnation, ticket, .. }: Completion) {
+        self.ctx.write_completed(local, ticket);
         if ticket != Ticket::NONE.0 && self.is_current(local, incarnation) {
             self.with(local, |replica, ctx| replica.durable(ctx, Ticket(ticket)));
         }

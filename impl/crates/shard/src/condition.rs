@@ -1,7 +1,7 @@
 //! The condition of a member: whether it serves, and if not, why. Probes, alarms and the streams of
 //! clients act on it.
 
-use crate::{context::Context, progress::Progress};
+use crate::{context::Context, progress::Progress, slowness::SlowFollower};
 use roadstead_base::restore::Closure;
 use roadstead_spec::{Index, NodeId, Term};
 use roadstead_store::space::Room;
@@ -137,6 +137,7 @@ pub(crate) struct Lag {
     level: Level,
     /// Whether it has applied some entry in time since its start.
     has_kept_up: bool,
+    disk: SlowFollower,
 }
 
 impl Lag {
@@ -154,14 +155,17 @@ impl Lag {
         self.trouble().map(|trouble| if is_copy(trouble) { Trouble::Recovering } else { trouble })
     }
 
-    /// `committed`: how far the group is, as others report it. Whether the level has risen.
+    /// `last`: the end of the log. `committed`: how far the group is, as others report it. Returns
+    /// whether the level has risen.
     pub(crate) fn tick(
         &mut self,
-        ctx: &Context,
+        ctx: &mut Context,
         apply: &Progress,
+        last: Index,
         committed: Index,
         waits_for_disk: bool,
     ) -> bool {
+        self.disk.tick(ctx, last, committed, if waits_for_disk { apply.released } else { last });
         let timeout = ctx.options.timers.request_timeout.as_millis() as u64;
         let (slow, behind) = (timeout / 10, timeout / 2);
         self.ticks += 1;

@@ -177,6 +177,7 @@ pub(crate) struct Context {
     pub(crate) checks: Lent,
     /// Room on the disks.
     pub(crate) space: Space,
+    pub(crate) disk: crate::disk::Disk,
     /// Reused between steps, so that a step allocates nothing.
     pub(crate) effects: Vec<Effect>,
     pub(crate) actions: Vec<Action>,
@@ -228,6 +229,7 @@ impl Context {
             bandwidth: Bandwidth::default(),
             checks: Lent::default(),
             space: Space::default(),
+            disk: Default::default(),
             effects: Vec::new(),
             actions: Vec::new(),
             rng,

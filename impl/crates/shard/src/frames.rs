@@ -39,6 +39,11 @@ impl Shard {
         if header.message_type == MessageType::Quiet {
             return self.quiet_frame(peer, &header, &frame.body);
         }
+        if (header.message_type, incarnation) == (MessageType::NoSpace, Incarnation(0))
+            && let Ok((_, report)) = body::NoSpace::decode(&header, &frame.body)
+        {
+            return self.ctx.peer_is_short(peer, report);
+        }
         if incarnation == body::Relay::INCARNATION {
             return self.relay_frame(peer, &header, &frame);
         }

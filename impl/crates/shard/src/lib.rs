@@ -17,6 +17,7 @@ mod comparisons;
 mod completions;
 mod condition;
 mod context;
+mod disk;
 mod features;
 mod forwards;
 mod frames;
@@ -27,6 +28,7 @@ mod large;
 mod legacy;
 mod lifecycle;
 mod liveness;
+mod locate;
 mod member;
 mod meter;
 mod outage;
@@ -114,6 +116,7 @@ pub struct Shard {
     /// What peers get when they connect.
     addresses: Vec<(NodeId, Address)>,
     announcement_due: Millis,
+    searches: locate::Searches,
     /// How many data folders the last announcement named.
     announced: usize,
     gates: relay::Gates,
@@ -141,6 +144,7 @@ impl Shard {
             superseded: BTreeSet::new(),
             addresses: Vec::new(),
             announcement_due: Millis(0),
+            searches: Default::default(),
             announced: 0,
             gates: relay::Gates::new(),
             users_group: None,
@@ -250,6 +254,7 @@ impl Shard {
         self.poll_shutdown();
         self.maybe_checkpoint();
         self.legacy_flush();
+        self.ctx.time_a_write();
         self.ctx.out.trace = self.ctx.records.take();
         std::mem::take(&mut self.ctx.out)
     }
@@ -494,6 +499,8 @@ impl Shard {
         }
         self.compare(&awake);
         self.rebalance_leaders();
+        self.tick_disk();
+        self.locate_members();
         self.close_removed(&awake);
         self.checkpoint.wanted |= long_log;
         self.ctx.campaigns.leaderless = leaderless;

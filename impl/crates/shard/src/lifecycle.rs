@@ -168,18 +168,26 @@ impl Shard {
             }
             Ok((incarnation, message)) => {
                 match self.registry.route(group, incarnation, self.ctx.now.0) {
-                    Ok(&local) => {
-                        // An offer wakes the leader only if it ends its rest.
-                        if !matches!(message, Members::Priority(_)) {
-                            self.disturb(local, quiet::Event::Activity);
-                        }
-                        self.with_raft(local, |it, ctx| it.on_members(ctx, from, message))
-                    }
+                    Ok(&local) => self.on_members(local, from, message),
                     Err(_) if message == Members::Ask => {
                         self.tell_if_superseded(from, group, incarnation)
                     }
                     Err(_) => {}
                 }
+            }
+        }
+    }
+
+    fn on_members(&mut self, local: Local, from: NodeId, message: Members) {
+        match message {
+            Members::Locate(request) => self.on_locate(local, from, request),
+            Members::Located(located) => self.on_located(local, from, *located),
+            message => {
+                // An offer wakes the leader only if it ends its rest.
+                if !matches!(message, Members::Priority(_)) {
+                    self.disturb(local, quiet::Event::Activity);
+                }
+                self.with_raft(local, |it, ctx| it.on_members(ctx, from, message));
             }
         }
     }

@@ -1,7 +1,16 @@
 //! Free space on the disk of this node and, as far as they report it, of its peers.
 
-use super::{context::Context, timers::Millis};
-use roadstead_spec::{NodeId, wire::body::NoSpace};
+use super::{
+    context::{Context, encoded},
+    timers::Millis,
+};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    wire::{
+        Lane,
+        body::{FEATURE_REJOIN, NoSpace, Route},
+    },
+};
 use roadstead_store::space::Room;
 use std::collections::BTreeMap;
 
@@ -69,6 +78,25 @@ impl Context {
     pub(crate) fn log_bytes_kept(&self) -> u64 {
         let shrunk = self.space.shrunk.filter(|(_, until)| *until > self.now);
         shrunk.map_or(u64::MAX, |(bytes, _)| bytes).min(self.options.limits.snapshot_bytes)
+    }
+
+    /// Once per tick, and for no group: PBFT backups do not report it, and may sleep.
+    pub(crate) fn report_if_full(&mut self) {
+        let (from, group, incarnation) = (self.options.node, GroupId::DEFAULT, Incarnation(0));
+        for &to in &self.links {
+            if self.space.room == Room::Full && self.features.has(to, FEATURE_REJOIN) {
+                let route = Route { from, to, group, incarnation };
+                encoded(
+                    NoSpace { appends: false }.encode(&route, self.out.peer(to, Lane::Control)),
+                );
+            }
+        }
+    }
+
+    /// Whether a peer's disk is full, or this one is and the peer would not report it.
+    pub(crate) fn may_be_full(&self, peer: NodeId) -> bool {
+        self.space.is_full_at(peer, self.now)
+            || (self.space.room == Room::Full && !self.features.has(peer, FEATURE_REJOIN))
     }
 
     /// A peer reports that its disk runs full.

@@ -13,13 +13,16 @@ mod health;
 mod host;
 mod lies;
 mod lifecycle;
+mod locate;
 mod logs;
 mod machine;
 mod partitions;
 mod priorities;
 mod quiet;
+mod rejoin;
 mod requests;
 mod sent;
+mod slow_node;
 mod transfers;
 mod views;
 

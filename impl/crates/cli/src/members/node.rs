@@ -239,7 +239,7 @@ async fn set_address(
     output.warn_of_silent(
         &in_pbft_groups(&nodes, silent),
         &format!(
-            "members of pbft groups do not learn this from others: if they run again, run \
+            "members of pbft groups do not learn every address from others: if they run again, run \
              `roadstead node {again}`"
         ),
     );

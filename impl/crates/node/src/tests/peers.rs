@@ -79,6 +79,41 @@ fn one_peer_fences_raft_groups_and_two_members_fence_pbft_groups() {
     });
 }
 
+#[test]
+fn only_a_founder_that_lost_data_accepts_an_invitation() {
+    run(async {
+        let mut node = stepped(&[]).await;
+        let invitation = roadstead_spec::wire::body::Invitation {
+            generation: 1,
+            founders: vec![NodeId(1), PEER],
+            service: "text".to_owned(),
+            genesis: String::new(),
+            floor: roadstead_spec::raft::HardState::UNKNOWN,
+            stores: Vec::new(),
+        };
+        let incarnation = roadstead_spec::Incarnation(7);
+        node.invited(id(1), incarnation, invitation.clone());
+        assert!(node.parts.registry.group(id(1)).is_none());
+        node.outdated(PEER, Loss::OlderCopy { met: 9 }, 1, true);
+        node.invited(id(1), incarnation, invitation);
+        node.turn();
+        assert!(is_recovering(&node, 1));
+    });
+}
+
+#[test]
+fn an_address_from_another_members_file_only_fills_a_gap() {
+    run(async {
+        let ((_own, own), (_theirs, theirs)) = (reserved(), reserved());
+        let mut node = stepped(&[]).await;
+        node.parts.options.peers.insert(PEER, own.clone());
+        let address = Address { version: 0, host_port: Some(theirs.clone()) };
+        node.learn_addresses(vec![(PEER, address.clone()), (NodeId(9), address)]);
+        let peers = &node.parts.options.peers;
+        assert_eq!((&peers[&PEER], &peers[&NodeId(9)]), (&own, &theirs));
+    });
+}
+
 /// An address that refuses connections while the socket lives.
 pub(crate) fn reserved() -> (TcpSocket, String) {
     let socket = TcpSocket::new_v4().unwrap();

@@ -214,8 +214,9 @@ impl Member for Replica {
             self.clients.intake.report_outage(ctx);
         }
         let committed = core.committed().max(self.peers.committed(core));
-        self.lag.tick(ctx, &self.apply, committed, self.timer.disk_wait.is_some());
-        self.timer.is_slow = self.slow_primary.is_proved(ctx, self.timer.disk_wait);
+        let last = core.state.log.last().index;
+        self.lag.tick(ctx, &self.apply, last, committed, self.timer.disk_wait.is_some());
+        self.timer.is_slow = self.slow_primary.check(ctx, self.timer.disk_wait);
         if core.votes()
             && self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue)
         {

@@ -18,7 +18,7 @@ use roadstead_spec::{
         Certificate, Change, Message, Position, View,
         epoch::{BadRoster, Seat},
     },
-    wire::body::{Ballot, Founding, Resolution, Signature, StateDigest, Vote},
+    wire::body::{Ballot, Founding, Located, Resolution, Signature, StateDigest, Vote},
 };
 use roadstead_store::GroupRecord;
 use sha2::{Digest, Sha256};
@@ -38,6 +38,7 @@ enum Kind {
     Committed = 7,
     Bundle = 8,
     Checkpoint = 9,
+    Address = 10,
 }
 
 /// What a member signs, apart from its id and its group.
@@ -96,6 +97,12 @@ impl Statement {
     pub fn checkpoint(at: Position, view: View, state: StateDigest) -> Self {
         let both = Sha256::new_with_prefix(state.bytes.to_le_bytes()).chain_update(state.hash);
         Self { other: both.finalize().into(), ..Self::new(Kind::Checkpoint, view.0, at) }
+    }
+
+    /// "I dial this node at this address."
+    pub(crate) fn address(Located { node, version, host_port, .. }: &Located) -> Self {
+        let none = Self::new(Kind::Address, *version, Position::default());
+        Self { index: node.0.into(), digest: Sha256::digest(host_port).into(), ..none }
     }
 
     /// Commands of a node's clients: their digest, with the bundle's boot and number.

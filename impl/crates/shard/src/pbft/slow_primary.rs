@@ -4,13 +4,16 @@
 //! not beside it. A write of the primary is therefore compared with the time that the backups took
 //! for the batch before. A new primary has no such time, so views do not change while all are slow.
 
-use super::core::Core;
+use super::{Replica, core::Core, step::NO_PAYLOAD};
 use crate::{
     context::Context,
     slowness::{Slowness, Times},
     timers::Millis,
 };
-use roadstead_spec::{Index, pbft::Stage};
+use roadstead_spec::{
+    Index,
+    pbft::{Event, Stage},
+};
 
 /// What a primary has seen in its view.
 #[derive(Debug, Default)]
@@ -49,12 +52,28 @@ impl SlowPrimary {
         }
     }
 
-    pub(super) fn is_proved(&self, ctx: &Context, disk_wait: Option<Millis>) -> bool {
-        self.slowness.is_proved(ctx, self.times(ctx, disk_wait))
+    pub(super) fn check(&self, ctx: &mut Context, disk_wait: Option<Millis>) -> bool {
+        self.slowness.check(ctx, self.times(ctx, disk_wait))
     }
 
     fn times(&self, ctx: &Context, disk_wait: Option<Millis>) -> Option<Times> {
         let so_far = self.sent.map_or(0, |(_, sent)| ctx.now.since(sent));
         Some(Times { own_ms: ctx.now.since(disk_wait?), others_ms: self.backups_ms?.max(so_far) })
+    }
+}
+
+impl Replica {
+    /// Ends this primary's view because of [its node's disk](crate::disk), if the backups are a
+    /// quorum without it. Returns whether it did.
+    pub(crate) fn resign(&mut self, ctx: &mut Context) -> bool {
+        let (core, absent) = (&self.core, &self.peers.absent);
+        let backups = core.others().filter(|it| ctx.links.contains(it) && !absent.contains(it));
+        let backups = backups.filter(|it| !ctx.may_be_full(*it));
+        let resigns = backups.count() >= core.quorum() && core.leads() && core.votes();
+        if resigns {
+            self.step(ctx, Event::Impatient, &NO_PAYLOAD);
+            self.settle(ctx);
+        }
+        resigns
     }
 }

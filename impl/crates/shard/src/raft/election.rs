@@ -117,10 +117,10 @@ impl ElectionTimer {
     }
 
     /// Draws the next deadline: one to two election timeouts (Raft paper §5.2), or more with
-    /// backoff. A member whose disk runs full, or whose node stops, lets the others go first.
+    /// backoff. A member whose disk is full or slow, or whose node stops, lets others go first.
     pub(super) fn draw(&mut self, ctx: &mut Context, core: &Core) {
         let configured = ctx.shortest_wait();
-        let is_unfit = ctx.space.is_short() || ctx.is_stopping;
+        let is_unfit = ctx.space.is_short() || ctx.is_stopping || ctx.disk.is_slow();
         let late = if is_unfit && !core.leads() { 2 * configured } else { 0 };
         // Each election has raised the term, and the last one is still open.
         let lost_elections = core.state.hard.term.0.saturating_sub(self.led_in.0).saturating_sub(1);
@@ -194,7 +194,8 @@ impl ElectionTimer {
     /// Ends the backoff when a leader is known, and keeps or returns the permit with a new role.
     pub(super) fn after_step(&mut self, ctx: &mut Context, core: &Core, is_new_role: bool) {
         self.is_overdue &= matches!(core.state.role, Role::Follower { heard: false, .. });
-        if core.state.leader().is_some() {
+        // A recovering member raises its term without having lost an election.
+        if core.state.leader().is_some() || matches!(core.state.role, Role::Recovering(_)) {
             self.led_in = core.state.hard.term;
         }
         match core.state.role {

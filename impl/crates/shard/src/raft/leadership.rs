@@ -109,8 +109,8 @@ pub enum NotPassedOn {
     /// The node runs a release without transfers.
     #[error("node {0} runs a release that cannot be told to lead; upgrade it")]
     TooOld(NodeId),
-    /// The node stops.
-    #[error("node {0} is stopping; name another member")]
+    /// The node stops, or its disk is slow.
+    #[error("node {0} is stopping, or its disk is slow; name another member")]
     Stops(NodeId),
     /// Only one at a time, and none before the leader's first entry is committed.
     #[error(
@@ -241,7 +241,7 @@ fn may_lead(ctx: &Context, peer: NodeId) -> bool {
 
 /// Whether this member refuses to take over.
 pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
-    ctx.is_stopping || ctx.priorities.own.of(core.group) == 0
+    ctx.is_stopping || ctx.priorities.own.of(core.group) == 0 || ctx.disk.is_slow()
 }
 
 /// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.

@@ -368,7 +368,8 @@ impl Replica {
     fn measure_lag(&mut self, ctx: &mut Context) {
         let (core, waits_for_disk) = (&self.core, self.waits_for_disk.is_some());
         let committed = core.state.commit.max(self.leader_commit);
-        let has_risen = self.lag.tick(ctx, &self.apply, committed, waits_for_disk);
+        let has_risen =
+            self.lag.tick(ctx, &self.apply, core.state.log.last(), committed, waits_for_disk);
         let lags = self.lag.level() != Level::KeepsUp;
         let leader = lags.then(|| reader(ctx, core, &self.histories)).flatten();
         let before = std::mem::replace(&mut self.reader, leader);

@@ -18,14 +18,17 @@ use crate::{
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId,
-    raft::{Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
+    raft::{Event, Goal, HardState, Message, Paper, Part, Role, Roster, Rules, Unchanged},
     wire::{
         FEATURE_MEMBERS, Lane, StoreId,
-        body::{FEATURE_DISCOVERY, FEATURE_USERS, Invitation, Members, Route},
+        body::{FEATURE_DISCOVERY, FEATURE_REJOIN, FEATURE_USERS, Invitation, Members, Route},
     },
 };
 use roadstead_store::GroupRecord;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Election timeouts before each invitation to a founder, whose operator may be adding the group.
+const FOUNDER_TIMEOUTS: u64 = 5;
 
 /// Why a group stops that was recovered without this node.
 pub(crate) const SUPERSEDED: &str = "the group had lost its quorum, and was recovered without this \
@@ -170,6 +173,15 @@ impl Membership {
         is_known || is_joining || !ctx.may_lie.contains(&peer)
     }
 
+    /// The nodes that this member needs to reach. Its log may not name all of them yet.
+    pub(crate) fn needed(&self, core: &Core) -> Vec<NodeId> {
+        let mut nodes = Vec::from_iter(core.config().members().chain(self.named_leader));
+        if let Role::Recovering(recovering) = &core.state.role {
+            nodes.extend(recovering.silent(&core.params, core.state.id).iter());
+        }
+        nodes
+    }
+
     /// `from` says whom it follows.
     pub(super) fn on_leader(&mut self, ctx: &Context, core: &Core, from: NodeId, leader: NodeId) {
         if self.trusts(ctx, core, from) {
@@ -288,7 +300,7 @@ impl Membership {
         match message {
             // It was added again. If the message is only late, the next timeout finds that out.
             Message::AppendEntries { .. } if self.trusts(ctx, core, from) => self.removed = None,
-            Message::Recovery { .. } => self.mark_out_of_order(from),
+            _ if message.is_recovery_request() => self.mark_out_of_order(from),
             _ => {}
         }
         true
@@ -314,7 +326,7 @@ impl Membership {
     }
 
     /// Asks a member that lacks the group to create it, once per election timeout. Founders get the
-    /// group from their operator, until the members have changed.
+    /// group from their operator, until the members have changed, unless they have lost it.
     pub(crate) fn invite(
         &mut self,
         ctx: &mut Context,
@@ -322,7 +334,14 @@ impl Membership {
         peer: NodeId,
         record: &GroupRecord,
     ) {
-        let pause = ctx.election_ms();
+        let mut pause = ctx.election_ms();
+        if core.has_founders() {
+            if !ctx.features.has(peer, FEATURE_REJOIN) {
+                return;
+            }
+            pause *= FOUNDER_TIMEOUTS;
+            self.invited.entry(peer).or_insert(ctx.now);
+        }
         let is_due = self.invited.get(&peer).is_none_or(|last| ctx.now.since(*last) >= pause);
         let floor = match &core.state.role {
             Role::Leader(leader) if core.state.commit >= leader.opened_at => {
@@ -332,8 +351,8 @@ impl Membership {
             Role::PreCandidate { .. } => core.state.log.last_id(),
             _ => return,
         };
-        let is_new = !core.has_founders() && core.config().part(peer).is_some();
-        if is_due && is_new {
+        let floor = if core.has_founders() { HardState::UNKNOWN } else { floor };
+        if is_due && core.config().part(peer).is_some() {
             self.invited.insert(peer, ctx.now);
             let invitation = Invitation {
                 generation: record.generation,

@@ -20,6 +20,7 @@ mod proposals;
 mod quiet;
 mod receive;
 pub(crate) mod records;
+mod rejoin;
 mod replication;
 pub(crate) mod rounds;
 mod slow_leader;
@@ -73,6 +74,7 @@ pub(crate) struct Replica {
     election: ElectionTimer,
     commit_notice: CommitNotice,
     slow_leader: SlowLeader,
+    rejoining: rejoin::Rejoining,
     preference: Preference,
     /// The commit index in the leader's last append, however far this member's log reaches.
     leader_commit: Index,
@@ -115,6 +117,7 @@ impl Replica {
             histories: Histories::new(history),
             election: ElectionTimer::new(state.hard.term),
             commit_notice: CommitNotice::default(),
+            rejoining: Default::default(),
             slow_leader: SlowLeader::default(),
             preference: Preference::default(),
             leader_commit: Index(0),

@@ -175,6 +175,7 @@ impl Replica {
             && self.lag.level() == Level::KeepsUp
             && self.condition().trouble.is_none()
             && !ctx.space.is_short()
+            && !ctx.disk.is_slow()
             && !ctx.is_stopping;
         Some((leader, Offer { priority, is_ready }))
     }

@@ -92,7 +92,7 @@ impl Replica {
             ctx.counters.dropped += 1;
         } else if matches!(message, Message::TimeoutNow { .. }) && leadership::declines(ctx, core) {
             leadership::decline(ctx, core, from, header);
-        } else {
+        } else if !self.transfers_for(ctx, from, &message) {
             self.deliver(ctx, from, message, &spans, body);
             if is_heartbeat {
                 space::report(ctx, &self.core, from);
@@ -177,8 +177,8 @@ impl Replica {
         }
     }
 
-    /// A member has refused a frame. If it was to take over, its node is stopping or it has
-    /// priority 0; otherwise its replica has stopped.
+    /// A member has refused a frame. If it was to take over, its node is stopping or slow, or it
+    /// has priority 0; otherwise its replica has stopped.
     pub(crate) fn on_refused(&mut self, ctx: &mut Context, peer: NodeId, refused: MessageType) {
         if refused == MessageType::TimeoutNow {
             ctx.targets.declined(ctx.now, peer);

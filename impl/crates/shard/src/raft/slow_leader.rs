@@ -2,14 +2,14 @@
 //! state machine is stuck. It answers a write only after it has applied it, and applies only what
 //! its own disk holds, so all writes of the group would wait for it.
 
-use super::{core::Core, leadership};
+use super::{Replica, core::Core, leadership};
 use crate::{
     context::Context,
     progress::Progress,
     slowness::{Slowness, Times},
     timers::Millis,
 };
-use roadstead_spec::{Index, raft::Event};
+use roadstead_spec::{Index, priority::successor, raft::Event};
 
 /// A proposal whose way is timed.
 #[derive(Clone, Copy, Debug)]
@@ -64,9 +64,14 @@ impl SlowLeader {
     }
 
     /// The event that begins the transfer, if one is due and somebody can take over.
-    pub(super) fn tick(&mut self, ctx: &Context, core: &Core, apply: &Progress) -> Option<Event> {
+    pub(super) fn tick(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        apply: &Progress,
+    ) -> Option<Event> {
         core.state.as_leader().filter(|leader| leader.heir.is_none())?;
-        let why = if self.slowness.is_proved(ctx, self.oldest.and_then(|it| it.times(ctx.now))) {
+        let why = if self.slowness.check(ctx, self.oldest.and_then(|it| it.times(ctx.now))) {
             "its disk is much slower than those of a quorum"
         } else if self.is_stuck(ctx, apply) {
             "its state machine is stuck"
@@ -84,5 +89,21 @@ impl SlowLeader {
         let timeout = ctx.options.timers.request_timeout.as_millis() as u64;
         let since = apply.silent_since().filter(|since| *since >= self.elected);
         since.is_some_and(|since| ctx.now.since(since.max(self.tried)) >= timeout)
+    }
+}
+
+impl Replica {
+    /// Begins a transfer because of [this node's disk](crate::disk), if the followers are a quorum
+    /// without it: otherwise the election would wait for that disk. Returns whether it did.
+    pub(crate) fn resign(&mut self, ctx: &mut Context) -> bool {
+        let core = &self.core;
+        if core.state.as_leader().is_none_or(|leader| leader.heir.is_some()) {
+            return false;
+        }
+        let fit = Vec::from_iter(leadership::candidates(ctx, core));
+        let is_quorum = core.config().is_quorum(|id| fit.iter().any(|it| it.node == id));
+        let Some(to) = successor(fit.into_iter()).filter(|_| is_quorum) else { return false };
+        self.step(ctx, leadership::transfer(&self.core, to));
+        true
     }
 }

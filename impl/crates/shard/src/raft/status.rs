@@ -76,7 +76,8 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
         return Some(format!(
             "this node's data folder is an older copy of itself, or new; its member takes part \
-             again when all others have said how far it was: {verb} node {}; one that runs \
+             again when a quorum of the others has a leader, or when all others have said how far \
+             it was: {verb} node {}; one that runs \
              and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate/disks.md",
             silent.join(", ")
         ));

@@ -353,3 +353,24 @@ fn a_change_survives_the_kill_of_each_node() {
 fn a_change_survives_the_kill_of_any_node_at_any_step() {
     survives_kills(1);
 }
+
+#[test]
+fn two_replaced_disks_of_seven_get_new_keys_one_after_the_other() {
+    let (mut group, all) = (Group::of(Pbft, 7, Limits::default()), [1, 2, 3, 4, 5, 6, 7]);
+    group.fill(3, 10);
+    for node in [6, 7].map(NodeId) {
+        group.host(node).replace_disk();
+        group.restart(node);
+    }
+    group.pass(500);
+    for node in [6, 7] {
+        assert_eq!(group.status(NodeId(node)).state, GroupState::Recovering);
+        let key = [(node, group.approvals(node).key)].into();
+        let approval = Approval::new(group.approvals(2).index, all.to_vec(), key);
+        (1..=5).for_each(|by| group.try_approve(by, &approval).unwrap());
+        group.within(8_000, |it| it.status(NodeId(node)).state == GroupState::Running);
+        group.pass(500);
+    }
+    let write = group.write(NodeId(7), "a");
+    assert_eq!(group.count(write, 4_000), 4);
+}

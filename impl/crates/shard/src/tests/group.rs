@@ -86,7 +86,11 @@ impl Group {
 
     /// A group with a leader and the default timers.
     pub(super) fn with(kind: Kind, limits: Limits) -> Self {
-        let nodes: Vec<_> = (1..=3 + u32::from(kind == Kind::Pbft)).map(NodeId).collect();
+        Self::of(kind, 3 + u32::from(kind == Kind::Pbft), limits)
+    }
+
+    pub(super) fn of(kind: Kind, members: u32, limits: Limits) -> Self {
+        let nodes: Vec<_> = (1..=members).map(NodeId).collect();
         let mut group = Self {
             kind,
             now: Millis(0),

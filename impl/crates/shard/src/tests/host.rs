@@ -105,6 +105,13 @@ impl Host {
         self.open(now);
     }
 
+    /// For the next start, as with `--replaces`.
+    pub(super) fn replace_disk(&mut self) {
+        (self.log, self.kept) = Default::default();
+        self.hard = HardState::default().forgotten();
+        self.lose_state();
+    }
+
     /// The state is synced apart from the log, so a crash may take what was applied.
     pub(super) fn lose_state(&mut self) {
         self.state = MemoryEngine::new();

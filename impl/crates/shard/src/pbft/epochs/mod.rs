@@ -3,6 +3,7 @@
 //! A node that has the group and no seat in it is a *learner*: a newcomer, or a member that has
 //! lost its disk or has a new key. It fetches what is committed, and signs only ballots.
 
+mod addresses;
 mod ballots;
 mod exchange;
 mod invitation;

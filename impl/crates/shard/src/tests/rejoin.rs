@@ -1,0 +1,68 @@
+//! Raft members that lost their disks recover beside a quorum, whatever the others do.
+
+use super::group::{Group, Kind};
+use roadstead_base::{api_types::GroupState, settings::Limits};
+use roadstead_spec::NodeId;
+
+/// A group with three writes. Returns the followers that have new disks; `dead` others are down.
+fn with_losses(members: u32, replaced: usize, dead: usize) -> (Group, Vec<NodeId>) {
+    let mut group = Group::of(Kind::Raft, members, Limits::default());
+    group.fill(3, 10);
+    group.pass(3_000);
+    let mut followers = group.nodes();
+    followers.retain(|node| *node != group.leader);
+    followers.truncate(replaced + dead);
+    followers.iter().for_each(|node| group.disconnect(*node));
+    followers.truncate(replaced);
+    for node in &followers {
+        group.host(*node).replace_disk();
+        group.restart(*node);
+    }
+    (group, followers)
+}
+
+fn have_recovered(group: &Group, nodes: &[NodeId]) -> bool {
+    nodes
+        .iter()
+        .map(|it| group.status(*it))
+        .all(|it| it.state == GroupState::Running && it.applied > 3)
+}
+
+#[test]
+fn replaced_disks_wait_neither_for_each_other_nor_for_dead_members() {
+    for (members, replaced, dead) in [(5, 2, 0), (5, 1, 1), (7, 3, 0), (7, 2, 1), (7, 1, 2)] {
+        let (mut group, replaced) = with_losses(members, replaced, dead);
+        group.within(6_000, |it| have_recovered(it, &replaced));
+        // Every quorum needs one of them from now on.
+        let intact = group.nodes().into_iter().find(|it| !replaced.contains(it)).unwrap();
+        group.disconnect(intact);
+        group.pass(5_000);
+        let write = group.write(replaced[0], "a");
+        assert_eq!(group.count(write, 200), 4);
+    }
+}
+
+#[test]
+fn a_recovery_costs_a_transfer_and_no_election_timeout() {
+    for (members, dead) in [(3, 0), (5, 1)] {
+        let (mut group, replaced) = with_losses(members, 1, dead);
+        group.within(3_000, |it| have_recovered(it, &replaced));
+        assert!(group.sent("PreVote").is_empty());
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_transfer_steps_down_for_a_recovery() {
+    let (mut group, replaced) = with_losses(5, 1, 1);
+    group.lose(|sent| sent.name == "TimeoutNow");
+    group.within(12_000, |it| have_recovered(it, &replaced));
+}
+
+#[test]
+fn nobody_recovers_without_an_intact_quorum() {
+    for (members, replaced, dead) in [(3, 1, 1), (3, 2, 0), (5, 2, 1), (5, 3, 0)] {
+        let (mut group, replaced) = with_losses(members, replaced, dead);
+        group.pass(15_000);
+        assert!(replaced.iter().all(|it| group.status(*it).state == GroupState::Recovering));
+    }
+}
