@@ -13,15 +13,18 @@ mod health;
 mod host;
 mod lies;
 mod lifecycle;
+mod locate;
 mod logs;
 mod machine;
 mod partitions;
 mod priorities;
 mod quiet;
+mod rejoin;
 mod requests;
 mod scheduling;
 mod sent;
 mod slow_links;
+mod slow_node;
 mod transfers;
 mod views;
 
