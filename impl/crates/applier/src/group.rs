@@ -19,6 +19,7 @@ use super::{
     transaction::{Keys, Overlay, Transaction, View},
 };
 use roadstead_base::{
+    answer_limit::{self, AnswerBatch},
     engine::{Batch, EngineError, Read},
     restore,
     state_machine::StateMachine,
@@ -330,6 +331,7 @@ impl Group {
         let mut contents = contents.into_iter();
         match ends {
             Ok(ends) => {
+                buffers.scratch.batch = AnswerBatch::default();
                 let mut answers = buffers.scratch.awaited.drain(..).peekable();
                 for through in ends {
                     let of_job = std::iter::from_fn(|| {
@@ -428,12 +430,14 @@ impl Group {
 
     /// Whether the machine says that a query takes long.
     pub(super) fn takes_long(&self, query: &[u8], read: &dyn Read) -> bool {
+        let (_, query) = answer_limit::detach(query);
         let machine = self.serving().filter(|_| !restore::is_message(query));
         machine.is_some_and(|machine| machine.takes_long(query, &View::new(read, &self.keys)))
     }
 
     /// Asks the machine, whose data must be committed.
     pub(super) fn query(&self, query: &[u8], read: &dyn Read) -> Result<Bytes, Failure> {
+        let (bytes_max, query) = answer_limit::detach(query);
         let (view, record) = (View::new(read, &self.keys), &self.executed.restore);
         match &self.machine {
             Machine::Running(machine) if restore::is_message(query) => {
@@ -444,6 +448,11 @@ impl Group {
                     && let Some(it) = record.closure() =>
             {
                 Ok(it.refusal())
+            }
+            Machine::Running(machine)
+                if let Some(size) = machine.oversized_answer(query, &view, bytes_max) =>
+            {
+                Ok(answer_limit::omitted(size))
             }
             Machine::Running(machine) => machine.query(query, &view, self.applied),
             Machine::Failed(failure) => Err(failure.clone()),

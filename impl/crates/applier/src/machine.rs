@@ -77,6 +77,15 @@ impl Fenced {
         catch_unwind(AssertUnwindSafe(|| self.0.takes_long(query, view))).unwrap_or(false)
     }
 
+    pub(super) fn oversized_answer(
+        &self,
+        query: &[u8],
+        view: &dyn StateRead,
+        bytes_max: Option<u64>,
+    ) -> Option<u64> {
+        catch_unwind(AssertUnwindSafe(|| self.0.oversized_answer(query, view, bytes_max?))).ok()?
+    }
+
     pub(super) fn is_slow(&self) -> bool {
         catch_unwind(AssertUnwindSafe(|| self.0.is_slow())).unwrap_or(false)
     }

@@ -4,7 +4,7 @@ use super::{
     executed::Executed, failure::Failure, machine::Fenced, restore::Place, transaction::Transaction,
 };
 use bytes::Bytes;
-use roadstead_base::{restore, state_machine::Command};
+use roadstead_base::{answer_limit::AnswerBatch, restore, state_machine::Command};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     wire::body::{Bundle, Numbered, Receipt, Resolution},
@@ -19,6 +19,8 @@ pub(super) struct Scratch {
     answers: Vec<Bytes>,
     /// Answers that somebody waits for, ascending.
     pub(super) awaited: Vec<(Index, Bytes)>,
+    /// Bounds their size.
+    pub(super) batch: AnswerBatch,
     /// Commands that are left of a bundle that was executed before.
     passed_over: u32,
     /// Who has signed the last bundle.
@@ -110,12 +112,14 @@ impl Run<'_> {
 
     /// Applies the commands that were gathered.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        let Scratch { commands, answers, awaited, .. } = self.scratch;
+        let Scratch { commands, answers, awaited, batch, .. } = self.scratch;
         if !commands.is_empty() {
             self.machine.apply(commands, &mut self.transaction, answers, self.applied)?;
             let all = commands.drain(..).zip(answers.drain(..));
-            awaited
-                .extend(all.filter(|(it, _)| it.awaited).map(|(it, answer)| (it.id.index, answer)));
+            awaited.extend(
+                all.filter(|(it, _)| it.awaited)
+                    .map(|(it, answer)| (it.id.index, batch.admit(answer))),
+            );
         }
         Ok(())
     }
@@ -124,14 +128,14 @@ impl Run<'_> {
     /// command is checked. So the machine gets the command alone.
     fn numbered(&mut self, payload: &Bytes, is_awaited: bool) -> Result<(), Failure> {
         self.flush()?;
-        let (id, Scratch { answers, awaited, .. }) = (self.last, &mut *self.scratch);
+        let (id, Scratch { answers, awaited, batch, .. }) = (self.last, &mut *self.scratch);
         let execute = |payload| {
             let command = Command { id, payload, awaited: true };
             self.machine.apply(&[command], &mut self.transaction, answers, self.applied)?;
             Ok(answers.pop().unwrap_or_default())
         };
         let answer = |receipt: Receipt<'_>| {
-            awaited.extend(is_awaited.then(|| (id.index, receipt.to_bytes().into())));
+            awaited.extend(is_awaited.then(|| (id.index, batch.admit(receipt.to_bytes().into()))));
         };
         self.executed.once(id, payload, execute, answer)
     }

@@ -1,6 +1,7 @@
 //! Types that the crates of a node share: what a state machine implements, what a request is
 //! answered with, settings, keys, flow control. Nothing here opens a socket or starts a thread.
 
+pub mod answer_limit;
 pub mod api_types;
 pub mod call;
 pub mod close;

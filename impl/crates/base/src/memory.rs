@@ -42,6 +42,10 @@ pub const WATCH_CACHE_BYTES_MAX: usize = 16 << 20;
 pub const WATCH_SCANS_BYTES_MAX: usize = 16 << 20;
 /// All requests, answers and subscriptions of JSON-RPC and GraphQL.
 pub const HTTP_SERVICES_BYTES_MAX: usize = 256 << 20;
+/// Request bodies and large unsent responses of the admin API.
+pub const ADMIN_BYTES_MAX: usize = 256 << 20;
+/// Answers to the writes that a group applies in one batch, and one answer more.
+pub const WRITE_ANSWERS_BYTES_MAX: usize = 256 << 20;
 /// Filters and waiting transactions of all contract groups.
 pub const ETH_KEPT_BYTES_MAX: usize = 64 << 20;
 
@@ -158,6 +162,7 @@ pub fn bound(limits: &Limits, peers: u64) -> Bound {
         replication: peers * peer + queues + limits.log_cache_bytes as u64,
         databases: Databases::default().bytes(),
         clients: etcd
+            + sum(&[ADMIN_BYTES_MAX, WRITE_ANSWERS_BYTES_MAX])
             + sum(&[CLIENT_ANSWERS_BYTES_MAX, HTTP_SERVICES_BYTES_MAX, ETH_KEPT_BYTES_MAX]),
         per_group: 2 * limits.group_write_bytes as u64,
         per_connection: CLIENT_QUEUE_BYTES as u64,
@@ -174,7 +179,7 @@ mod tests {
         let expected = Bound {
             replication: 458 << 20,
             databases: 324 << 20,
-            clients: 2_208 << 20,
+            clients: 2_720 << 20,
             per_group: 128 << 20,
             per_connection: 16 << 20,
         };

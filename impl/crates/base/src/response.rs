@@ -158,6 +158,24 @@ impl Response {
         }
     }
 
+    /// Turns the marker of an omitted answer into the outcome that it stands for.
+    #[doc(hidden)]
+    pub fn unless_omitted(self) -> Self {
+        use crate::answer_limit::omitted_size;
+        match &self {
+            Self::Answered { answer, .. } if let Some(size) = omitted_size(answer) => {
+                Self::Rejected(Rejection::AnswerTooLarge { size })
+            }
+            Self::Committed { answer, .. } if let Some(size) = omitted_size(answer) => {
+                let why = format!(
+                    "the write is committed, but there was no memory for its answer of {size} bytes"
+                );
+                Self::Unknown { why }
+            }
+            _ => self,
+        }
+    }
+
     /// What can travel: an answer that no frame carries costs its request, and not the connection
     /// with all that others wait for.
     #[doc(hidden)]

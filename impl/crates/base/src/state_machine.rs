@@ -264,6 +264,14 @@ pub trait StateMachine: Send + 'static {
     /// Answers a read; it changes nothing. Bytes that are malformed get an answer that says so.
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError>;
 
+    /// For the built-in services: if the answer to a query would exceed `bytes_max`, a lower bound
+    /// of its size. The query is then rejected without being run.
+    #[doc(hidden)]
+    fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {
+        let _ = (query, state, bytes_max);
+        None
+    }
+
     /// Whether the machine wants to know how time passes; asked after each apply. By default it
     /// does not.
     fn waits_for_time(&self) -> bool {

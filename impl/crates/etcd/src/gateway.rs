@@ -4,6 +4,8 @@
 //! descriptors. So there is no second translation, and the services behave the same either way.
 //! Source: grpc-gateway, with the options that etcd gives it.
 
+mod json;
+
 use super::{
     Etcd, Services, error,
     memory::{self, Share},
@@ -12,25 +14,23 @@ use super::{
 use axum::{
     Extension, Router,
     body::Body,
-    extract::{DefaultBodyLimit, Path},
+    extract::Path,
     http::{HeaderMap, HeaderName, Request, StatusCode, Uri, header},
     response::{IntoResponse, Response},
     routing::post,
 };
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use hyper::body::Body as HttpBody;
+use http_body_util::BodyExt;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
-    SerializeOptions, prost::Message,
+    prost::Message,
 };
-use roadstead_base::flow::{Account, Permit};
+use roadstead_base::flow::Account;
 use roadstead_kv::KvError;
 use roadstead_net::tls::ClientName;
 use serde_json::{Value, json};
 use std::{
     convert::Infallible,
-    future::poll_fn,
-    pin::Pin,
     sync::{Arc, LazyLock},
 };
 use tokio::sync::mpsc;
@@ -40,7 +40,9 @@ use tonic::{Code, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bytes of an answer: a larger one is to be read in parts.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// An answer is in memory as a message, as values and as a text in base64.
+/// Values in one message of a request. Parsed, each takes up to 700 bytes.
+const JSON_VALUES_MAX: usize = 100_000;
+/// So many times its size is charged while a message becomes text: names outweigh short keys.
 const ANSWER_COPIES: usize = 5;
 
 /// How its paths begin.
@@ -116,25 +118,50 @@ pub(super) fn router(etcd: &Etcd) -> Router {
                      client: Option<Extension<ClientName>>,
                      Path(path): Path<String>,
                      headers: HeaderMap,
-                     body: Bytes| {
+                     body: Body| {
         let services = services.clone();
         async move {
             let Some(method) = method(&path) else {
                 return refused(&Status::not_found("Not Found"));
             };
             let client = client.map(|Extension(name)| name);
-            let answer = call((services, share), &method, (client, &headers), &body).await;
+            let body = match receive(body, &share.calls).await {
+                Ok(Some(body)) => body,
+                Ok(None) => {
+                    let why = Status::invalid_argument(error::REQUEST_TOO_LARGE);
+                    return (StatusCode::PAYLOAD_TOO_LARGE, refused(&why)).into_response();
+                }
+                Err(status) => return refused(&status),
+            };
+            let share = Share { answer_bytes_max: ANSWER_BYTES_MAX, ..share };
+            let answer = call((services, share), &method, (client, &headers), body).await;
             answer.unwrap_or_else(|status| refused(&status))
         }
     };
-    Router::new().route("/v3/{*path}", post(call)).layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+    Router::new().route("/v3/{*path}", post(call))
+}
+
+/// Reads a request's body, which is charged from its arrival until it is dropped. `None` if it is
+/// too large.
+async fn receive(mut body: Body, account: &Account) -> Result<Option<Bytes>, Status> {
+    let (mut bytes, mut permit) = (Vec::new(), account.permit());
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|why| Status::invalid_argument(why.to_string()))?;
+        let (data, charged) = (frame.into_data().unwrap_or_default(), bytes.capacity());
+        if bytes.len() + data.len() > BODY_BYTES_MAX {
+            return Ok(None);
+        }
+        bytes.extend_from_slice(&data);
+        permit.add_fairly(bytes.capacity() - charged).map_err(error::exceeded)?;
+    }
+    Ok(Some(Arc::new(permit).attach(bytes)))
 }
 
 async fn call(
     (services, share): (Services, Share),
     method: &MethodDescriptor,
     (client, headers): (Option<ClientName>, &HeaderMap),
-    body: &[u8],
+    body: Bytes,
 ) -> Result<Response, Status> {
     let mut request =
         Request::post(grpc_path(method)).header(header::CONTENT_TYPE, "application/grpc");
@@ -147,7 +174,9 @@ async fn call(
             request = request.header(name, value);
         }
     }
-    let request = request.body(Body::from(messages(method, body)?));
+    let request = request.body(Body::from(messages(method, &body)?));
+    // Only unary calls charge their messages.
+    let text = method.is_client_streaming().then_some(body);
     let mut request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
     if let Some(client) = client {
         request.extensions_mut().insert(client);
@@ -157,13 +186,13 @@ async fn call(
     if let Some(status) = Status::from_header_map(&head.headers).filter(|s| s.code() != Code::Ok) {
         return Err(status);
     }
-    let mut answers =
-        ResponseMessages { body, read: BytesMut::new(), of: method.output(), account, held: None };
+    let mut answers = ResponseMessages { body, read: Bytes::new(), of: method.output(), account };
     if method.is_server_streaming() {
-        return Ok(stream(answers));
+        return Ok(stream(answers, text));
     }
-    let answer = answers.next().await.unwrap_or_else(|| Err(Status::internal("no answer")))?;
-    Ok((json_head(), answers.counted(answer.to_string())).into_response())
+    let answer =
+        answers.next(["", ""]).await.unwrap_or_else(|| Err(Status::internal("no answer")))?;
+    Ok((json_head(), answer).into_response())
 }
 
 /// Gives a request below `/v3beta/` its path below `/v3/`. That must precede the check of access,
@@ -200,6 +229,9 @@ fn method(path: &str) -> Option<MethodDescriptor> {
 /// The messages of a body, framed as gRPC frames them: one, or several if the method takes a
 /// stream.
 fn messages(method: &MethodDescriptor, body: &[u8]) -> Result<Bytes, Status> {
+    if json::most_values(body) > JSON_VALUES_MAX {
+        return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
+    }
     let invalid =
         |error: serde_json::Error| Status::invalid_argument(format!("invalid JSON: {error}"));
     let mut texts = serde_json::Deserializer::from_slice(body).into_iter::<Value>();
@@ -238,26 +270,24 @@ fn remove_unknown(value: &mut Value, message: &MessageDescriptor) {
 /// The messages of an answer.
 struct ResponseMessages {
     body: tonic::body::Body,
-    read: BytesMut,
+    read: Bytes,
     of: MessageDescriptor,
     account: Account,
-    /// The permit for the message that is being read.
-    held: Option<Arc<Permit>>,
 }
 
 impl ResponseMessages {
-    /// The next one, or why there is none; `None` at the end.
-    async fn next(&mut self) -> Option<Result<Value, Status>> {
+    /// The next one as text between two others, or why there is none; `None` at the end.
+    async fn next(&mut self, around: [&str; 2]) -> Option<Result<Bytes, Status>> {
         loop {
-            match self.take() {
-                Ok(Some(message)) => return Some(self.as_json(&message)),
-                Ok(None) => {}
-                Err(status) => return Some(Err(status)),
+            if let Some(message) = self.take() {
+                return Some(self.text(&message, around));
             }
-            match poll_fn(|context| Pin::new(&mut self.body).poll_frame(context)).await? {
+            match self.body.frame().await? {
                 Err(status) => return Some(Err(status)),
                 Ok(frame) => match frame.into_data() {
-                    Ok(data) => self.read.extend_from_slice(&data),
+                    // Services put whole messages into a frame, so nothing is copied.
+                    Ok(data) if self.read.is_empty() => self.read = data,
+                    Ok(data) => self.read = [&self.read[..], &data].concat().into(),
                     Err(frame) => {
                         let status = Status::from_header_map(&frame.into_trailers().ok()?)?;
                         return (status.code() != Code::Ok).then_some(Err(status));
@@ -267,59 +297,48 @@ impl ResponseMessages {
         }
     }
 
-    /// The text of the last one, which counts until its last byte has left.
-    fn counted(&mut self, text: String) -> Bytes {
-        match self.held.take() {
-            Some(held) => held.attach(text),
-            None => text.into(),
-        }
+    /// The next message, if all of it is there.
+    fn take(&mut self) -> Option<Bytes> {
+        let end = HEAD_BYTES + self.read.get(1..HEAD_BYTES)?.get_u32() as usize;
+        (self.read.len() >= end).then(|| self.read.split_to(end).slice(HEAD_BYTES..))
     }
 
-    /// The next message, if all of it is there.
-    fn take(&mut self) -> Result<Option<Bytes>, Status> {
-        let Some(mut length) = self.read.get(1..HEAD_BYTES) else { return Ok(None) };
-        let length = length.get_u32() as usize;
-        if length > ANSWER_BYTES_MAX {
+    /// The text is charged until its last byte has left.
+    fn text(&self, message: &[u8], [before, after]: [&str; 2]) -> Result<Bytes, Status> {
+        if message.len() > ANSWER_BYTES_MAX {
             return Err(error::of_service(KvError::AnswerTooLarge));
         }
-        if self.held.is_none() {
-            self.held = memory::admit_answer(&self.account, ANSWER_COPIES * length)
-                .map_err(error::exceeded)?;
-        }
-        if self.read.len() < HEAD_BYTES + length {
-            return Ok(None);
-        }
-        self.read.advance(HEAD_BYTES);
-        Ok(Some(self.read.split_to(length).freeze()))
-    }
-
-    fn as_json(&self, message: &[u8]) -> Result<Value, Status> {
-        const OPTIONS: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
-        let internal = |error: String| Status::internal(format!("roadstead: {error}"));
-        let message = DynamicMessage::decode(self.of.clone(), message)
-            .map_err(|error| internal(error.to_string()))?;
-        message
-            .serialize_with_options(serde_json::value::Serializer, &OPTIONS)
-            .map_err(|error| internal(error.to_string()))
+        let held = memory::admit_answer(&self.account, ANSWER_COPIES * message.len());
+        let held = held.map_err(error::exceeded)?;
+        // Enough for base64, so the buffer of large values never grows.
+        let mut text = Vec::with_capacity(message.len() * 3 / 2);
+        text.extend_from_slice(before.as_bytes());
+        json::write(&mut text, &self.of, message)
+            .map_err(|error| Status::internal(format!("roadstead: {error}")))?;
+        text.extend_from_slice(after.as_bytes());
+        Ok(match held {
+            Some(held) => held.attach(text),
+            None => text.into(),
+        })
     }
 }
 
-/// Each answer as a line, for as long as the client reads.
-fn stream(mut answers: ResponseMessages) -> Response {
+/// Each answer as a line, for as long as the client reads. So long `request` stays charged.
+fn stream(mut answers: ResponseMessages, request: Option<Bytes>) -> Response {
     let (out, lines) = mpsc::channel::<Result<Bytes, Infallible>>(1);
     tokio::spawn(async move {
+        let _request = request;
         loop {
-            let line = tokio::select! {
+            let answer = tokio::select! {
                 () = out.closed() => return,
-                answer = answers.next() => match answer {
-                    None => return,
-                    Some(Ok(answer)) => json!({ "result": answer }),
-                    Some(Err(status)) => json!({ "error": described(&status) }),
-                },
+                answer = answers.next([r#"{"result":"#, "}\n"]) => answer,
             };
-            if out.send(Ok(answers.counted(format!("{line}\n")))).await.is_err()
-                || line.get("error").is_some()
-            {
+            let Some(answer) = answer else { return };
+            let is_last = answer.is_err();
+            let line = answer.unwrap_or_else(|status| {
+                format!("{}\n", json!({ "error": described(&status) })).into()
+            });
+            if out.send(Ok(line)).await.is_err() || is_last {
                 return;
             }
         }

@@ -29,6 +29,7 @@ mod memory;
 mod monitor;
 mod passwords;
 mod permission;
+mod protobuf;
 mod proxy;
 mod queue;
 mod reach;

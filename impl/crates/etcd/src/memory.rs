@@ -28,11 +28,19 @@ pub struct Share {
     pub(super) waiting: Account,
     pub(super) watches: Account,
     pub(super) passwords: Account,
+    /// The largest answer that this request can deliver.
+    pub(super) answer_bytes_max: usize,
     /// Whether this request may do what the admin API's may.
     pub is_admin: bool,
 }
 
 impl Share {
+    /// The largest answer that is worth building now; `None` if the service's own limit decides.
+    pub(super) fn answer_limit(&self) -> Option<usize> {
+        let available = self.calls.available().max(SMALL_ANSWER_BYTES);
+        Some(self.answer_bytes_max.min(available)).filter(|it| *it < roadstead_kv::ANSWER_BYTES_MAX)
+    }
+
     /// The permit for a request that waits.
     ///
     /// # Errors
@@ -58,7 +66,7 @@ impl Call {
         Ok(Self(Arc::new(Mutex::new(admit(account, request).map_err(error::exceeded)?))))
     }
 
-    fn add(&self, bytes: usize) -> Result<(), Status> {
+    pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
         let mut permit = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         permit.add_fairly(bytes).map_err(error::exceeded)
     }

@@ -2,6 +2,7 @@
 
 mod counted;
 mod gzip;
+mod txn;
 
 use self::counted::Counted;
 use super::{
@@ -142,11 +143,14 @@ impl Services {
         name_client(&mut request);
         let account = if WAITING.contains(&method) { &share.waiting } else { &share.calls };
         let call = Call::open(account, &request)?;
-        let answers = STREAMING.contains(&method).then(|| share.calls.clone());
+        let answers = share.calls.clone();
         // Messages of a stream are small, and come for as long as it lives.
         let is_stream = matches!(service, "etcdserverpb.Watch" | "etcdserverpb.Lease");
         let bytes_max = if is_stream { STREAMED_BYTES_MAX } else { error::MESSAGE_BYTES_MAX };
-        let mut request = gzip::inflated(request, &share.calls, bytes_max)?;
+        let mut request = gzip::inflated(request, &share.calls, bytes_max, method == "Txn")?;
+        if method == "Txn" {
+            request = request.map(|body| txn::admitted(body, call.clone()));
+        }
         request.extensions_mut().insert(share);
         let mut response = match service {
             "etcdserverpb.Watch" => watch::serve(self.0.etcd.clone(), request, bytes_max),
@@ -165,10 +169,12 @@ impl Services {
                 self.call_counted(service, request).await?
             }
         };
-        if let Some(account) = answers {
-            response = response.map(|body| memory::streamed(body, account));
-        }
         let answer = response.extensions_mut().remove::<Arc<Permit>>();
+        // These two services charge their own answers, apart from streams of ranges.
+        let is_charged = matches!(service, "etcdserverpb.KV" | "etcdserverpb.Watch");
+        if STREAMING.contains(&method) || !(is_charged || answer.is_some()) {
+            response = response.map(|body| memory::streamed(body, answers));
+        }
         Ok((response, (call, answer)))
     }
 

@@ -108,6 +108,7 @@ impl Shared {
             waiting: self.calls.account(),
             watches: self.watches.account(),
             passwords: self.passwords.account(),
+            answer_bytes_max: kv::ANSWER_BYTES_MAX,
             is_admin: false,
         }
     }
@@ -180,7 +181,7 @@ impl Shared {
             return Ok(answered);
         }
         let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
-        match Box::pin(self.respond(asked, group, exact)).await {
+        match Box::pin(self.respond(asked, group, exact, None)).await {
             // A member may run an earlier release, whose limit holds for all.
             Response::Rejected(Rejection::Malformed(_)) => Ok(answered),
             response => self.answered(asked, group, response),
@@ -220,7 +221,21 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        let response = self.respond(asked, group, operation).await;
+        // The encoded request is a second copy, which may wait long for a leader.
+        let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
+        let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
+        let limit = asked.share.as_ref().and_then(Share::answer_limit);
+        let response = self.respond(asked, group, operation, limit).await;
+        if let Response::Rejected(Rejection::AnswerTooLarge { size }) = response
+            && let Some(share) = &asked.share
+            && limit.is_some_and(|limit| size > limit as u64)
+        {
+            return Err(if size > share.answer_bytes_max as u64 {
+                error::of_service(KvError::AnswerTooLarge)
+            } else {
+                error::too_many_requests()
+            });
+        }
         if matches!(response, Response::Rejected(Rejection::NoSuchGroup)) && self.may_proxy(asked) {
             return Err(error::nowhere(group));
         }
@@ -234,14 +249,20 @@ impl Shared {
     }
 
     /// From this node's member, or from a peer's if there is none here.
-    async fn respond(&self, asked: &Asked, group: GroupId, operation: Operation) -> Response {
-        let what = operation.clone();
+    async fn respond(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        operation: Operation,
+        answer_limit: Option<usize>,
+    ) -> Response {
+        let (what, handle) = (operation.clone(), self.handle.with_answer_limit(answer_limit));
         let response = if asked.asker.as_deref() == Some(&Asker::Node) {
             Box::pin(self.ask_members(asked, group, what, false)).await
         } else if asked.require_leader {
-            self.ask_with_leader(asked, group, what).await
+            Self::ask_with_leader(&handle, asked, group, what).await
         } else {
-            Group::of(self.handle.clone(), group, asked.timeout).request(what).await
+            Group::of(handle, group, asked.timeout).request(what).await
         };
         match response {
             Response::Rejected(Rejection::NoSuchGroup) if self.may_proxy(asked) => {
@@ -256,10 +277,15 @@ impl Shared {
     }
 
     /// Waits for no leader, but repeats a read that is to go to one.
-    async fn ask_with_leader(&self, asked: &Asked, group: GroupId, what: Operation) -> Response {
+    async fn ask_with_leader(
+        handle: &Handle,
+        asked: &Asked,
+        group: GroupId,
+        what: Operation,
+    ) -> Response {
         let deadline = Instant::now() + asked.timeout;
         loop {
-            let response = self.handle.request(group, what.clone(), left(deadline)).await;
+            let response = handle.request(group, what.clone(), left(deadline)).await;
             if !goes_to_leader(&what, &response) || left(deadline) <= PAUSE {
                 return response;
             }

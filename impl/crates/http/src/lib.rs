@@ -8,6 +8,7 @@ mod console;
 pub mod error;
 mod health;
 mod members;
+mod memory;
 pub mod metrics;
 mod nuraft;
 mod old_commands;

@@ -2,7 +2,8 @@
 //! [the access table](roadstead_net::access), which says who may call it.
 
 use super::{
-    backup, cluster, console, error::ApiError, health, members, metrics, nuraft, old_commands,
+    backup, cluster, console, error::ApiError, health, members, memory, metrics, nuraft,
+    old_commands,
 };
 use crate::refusal::Refusal;
 use axum::{
@@ -17,6 +18,7 @@ use roadstead_base::api_types::{
     ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX, Led, LogPage,
     NextLeader, SnapshotTaken, StateDigest, StatusAnswer,
 };
+use roadstead_base::{flow::AtomicQuota, memory::ADMIN_BYTES_MAX};
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, priority};
@@ -55,6 +57,7 @@ pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 /// The routes of the admin API, of probes and of metrics.
 pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
     let health = health::router(admin.handle.clone());
+    let quota = AtomicQuota::new(ADMIN_BYTES_MAX);
     Router::new()
         .route("/v1/status", get(status))
         .route("/v1/groups", get(groups).post(add_group))
@@ -79,6 +82,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         // Paths of interfaces that this build lacks.
         .fallback(|| async { Refusal::NoPath })
         .layer(DefaultBodyLimit::max(body_bytes_max))
+        .layer(middleware::from_fn_with_state((quota, body_bytes_max), memory::charge))
         .layer(middleware::from_fn(in_time))
         .with_state(admin)
         .merge(health)

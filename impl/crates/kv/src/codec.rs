@@ -5,12 +5,15 @@ use roadstead_spec::wire::{
     FEATURE_NUMBERS,
     body::{FEATURE_EXACT_LIMITS, FEATURE_USERS},
 };
-use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
-use std::cell::Cell;
+use serde::{
+    Deserialize, Deserializer, Serialize,
+    de::{Error as _, SeqAccess, Visitor},
+};
+use std::{cell::Cell, fmt, marker::PhantomData};
 
 use super::{
     auth::Asker,
-    command::{Request, TXN_DEPTH_MAX},
+    command::{Request, TXN_DEPTH_MAX, TXN_OPS_MAX},
     cost::Counting,
 };
 
@@ -42,6 +45,13 @@ const USUAL_BYTES: usize = 256;
 /// Encodes a request or an answer.
 pub(super) fn encode<T: Serialize>(message: &T) -> Bytes {
     encode_with(&mut Vec::new(), message)
+}
+
+/// Encodes a message that may be large. A buffer that grew would be copied, and be up to twice as
+/// large as what quotas charge for it.
+pub(super) fn encode_sized<T: Serialize>(message: &T) -> Bytes {
+    let size = postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default());
+    encode_with(&mut Vec::with_capacity(USUAL_BYTES.max(1 + size.unwrap_or(0))), message)
 }
 
 /// Encodes a request and who asks.
@@ -171,6 +181,34 @@ pub(super) fn nested<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     DEPTH.set(DEPTH.get() + 1);
     let _level = Level;
     T::deserialize(from)
+}
+
+/// Deserializes a list of a transaction. Of one that is too long it keeps just enough for
+/// [`Request::check`] to refuse it: four bytes of input take a hundred when decoded.
+pub(super) fn operations<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<Vec<T>, D::Error> {
+    struct List<T>(PhantomData<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for List<T> {
+        type Value = Vec<T>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a sequence")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Vec<T>, A::Error> {
+            let mut kept = Vec::with_capacity(items.size_hint().unwrap_or(0).min(TXN_OPS_MAX + 1));
+            while let Some(item) = items.next_element()? {
+                if kept.len() <= TXN_OPS_MAX {
+                    kept.push(item);
+                }
+            }
+            Ok(kept)
+        }
+    }
+
+    from.deserialize_seq(List(PhantomData))
 }
 
 #[cfg(test)]

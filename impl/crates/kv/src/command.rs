@@ -193,14 +193,18 @@ impl<B> RangeRequest<B> {
     /// Most items that are fetched for the answer. The limit cuts in key order, and one behind it,
     /// before sorting: only if nothing reorders or filters.
     pub(super) fn fetched_max(&self) -> usize {
+        let cuts_early = self.sort_order == SortOrder::None && !self.has_filters();
+        if cuts_early { self.limit_or_all().saturating_add(1) } else { usize::MAX }
+    }
+
+    pub(super) fn has_filters(&self) -> bool {
         let filters = [
             self.min_mod_revision,
             self.max_mod_revision,
             self.min_create_revision,
             self.max_create_revision,
         ];
-        let cuts_early = self.sort_order == SortOrder::None && filters == [0; 4];
-        if cuts_early { self.limit_or_all().saturating_add(1) } else { usize::MAX }
+        filters != [0; 4]
     }
 
     /// Most items of the answer.
@@ -304,12 +308,16 @@ impl DeleteRangeRequest {
 /// transaction; the operations see the writes of the operations before them. A key may be put once
 /// only, and not both put and deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(bound(deserialize = "B: Deserialize<'de>"))]
 pub struct TxnRequest<B = Bytes> {
     /// All must hold; none: holds.
+    #[serde(deserialize_with = "codec::operations")]
     pub compare: Vec<Compare<B>>,
     /// What to do if they hold.
+    #[serde(deserialize_with = "codec::operations")]
     pub success: Vec<RequestOp<B>>,
     /// What to do otherwise.
+    #[serde(deserialize_with = "codec::operations")]
     pub failure: Vec<RequestOp<B>>,
 }
 

@@ -78,6 +78,11 @@ impl Budget {
         if let Request::HashKv(_) = request { Self::HASH } else { Self::QUERY }
     }
 
+    /// The same with a smaller answer.
+    pub(super) fn within(self, bytes: u64) -> Self {
+        Self { bytes: self.bytes.min(bytes), ..self }
+    }
+
     fn work(&mut self, steps: u64) -> Result<(), KvError> {
         self.steps = self.steps.checked_sub(steps).ok_or(KvError::TooManyKeys)?;
         Ok(())

@@ -10,6 +10,7 @@
 //! Watches are made of [`ChangesRequest`]s, by whoever serves them.
 
 mod alarms;
+mod answer_size;
 mod auth;
 mod backup;
 mod changes;

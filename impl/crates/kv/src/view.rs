@@ -105,17 +105,50 @@ impl View<'_> {
             });
         }
         let limit = request.limit_or_all();
-        // Unless they are compared, values that nobody asked for are dropped as they come.
-        let values = !request.keys_only || request.sort_target == SortTarget::Value;
-        let (mut kvs, count) = self.fetch(span, at, request.fetched_max(), values)?;
-        kvs.retain(|kv| passes(request, kv));
-        sort_range(&mut kvs, request.sort_order, request.sort_target);
+        let discards = request.has_filters() || request.fetched_max() > limit.saturating_add(1);
+        let (mut kvs, count) = if discards {
+            (self.select(request, at)?, self.index.count_at(span, at).live)
+        } else {
+            // Unless they are compared, values that nobody asked for are dropped as they come.
+            let values = !request.keys_only || request.sort_target == SortTarget::Value;
+            let (mut kvs, count) = self.fetch(span, at, request.fetched_max(), values)?;
+            sort_range(&mut kvs, request.sort_order, request.sort_target);
+            (kvs, count)
+        };
         let more = kvs.len() > limit;
         kvs.truncate(limit);
+        if discards && !request.keys_only && request.sort_target != SortTarget::Value {
+            let puts = kvs.iter().flat_map(|kv| self.index.puts_at(Span::new(&kv.key, &[]), at));
+            kvs = self.load_all(puts, true)?;
+        }
         if request.keys_only {
             kvs.iter_mut().for_each(|kv| kv.value.clear());
         }
         Ok(RangeResponse { revision: self.current, kvs, more, count: signed(count) })
+    }
+
+    /// Filters and sorts a range in batches, and returns one key more than its limit. So memory
+    /// follows the answer and not the range. Values are kept only if they decide the order.
+    pub(super) fn select(
+        &self,
+        request: &RangeRequest<&[u8]>,
+        at: i64,
+    ) -> Result<Vec<KeyValue>, StateMachineError> {
+        let values = request.sort_target == SortTarget::Value;
+        let batch = if values { 8 } else { 4096 };
+        let wanted = request.limit_or_all().saturating_add(1);
+        let mut puts = self.index.puts_at(Span::new(request.key, request.range_end), at).peekable();
+        let mut kvs = Vec::new();
+        while puts.peek().is_some() {
+            let loaded = self.load_all(puts.by_ref().take(batch), values)?;
+            kvs.extend(loaded.into_iter().filter(|kv| passes(request, kv)));
+            if kvs.len() / 2 >= wanted || puts.peek().is_none() {
+                // The sort is stable and later batches have later keys, so ties stay in key order.
+                sort_range(&mut kvs, request.sort_order, request.sort_target);
+                kvs.truncate(wanted);
+            }
+        }
+        Ok(kvs)
     }
 
     /// All keys of a span with their newest values.
@@ -136,7 +169,17 @@ impl View<'_> {
         max: usize,
         values: bool,
     ) -> Result<(Vec<KeyValue>, usize), StateMachineError> {
-        let mut puts = Vec::from_iter(self.index.puts_at(span, at).take(max).zip(0_usize..));
+        let kvs = self.load_all(self.index.puts_at(span, at).take(max), values)?;
+        let count = if kvs.len() < max { kvs.len() } else { self.index.count_at(span, at).live };
+        Ok((kvs, count))
+    }
+
+    fn load_all(
+        &self,
+        puts: impl Iterator<Item = Revision>,
+        values: bool,
+    ) -> Result<Vec<KeyValue>, StateMachineError> {
+        let mut puts = Vec::from_iter(puts.zip(0_usize..));
         // In the store's order, each of its blocks is read once.
         puts.sort_unstable();
         let mut kvs = vec![KeyValue::default(); puts.len()];
@@ -148,8 +191,7 @@ impl View<'_> {
                 (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), Bytes::new());
             }
         }
-        let count = if kvs.len() < max { kvs.len() } else { self.index.count_at(span, at).live };
-        Ok((kvs, count))
+        Ok(kvs)
     }
 
     pub(super) fn load(&self, revision: Revision) -> Result<KeyValue, StateMachineError> {

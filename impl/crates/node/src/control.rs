@@ -84,8 +84,8 @@ pub(super) enum Change {
 impl EventLoop {
     pub(super) fn command(&mut self, command: Command) {
         match command {
-            Command::Request { group, operation, timeout, reply } => {
-                self.request(group, operation, timeout, reply)
+            Command::Request { group, operation, timeout, answer_bytes_max, reply } => {
+                self.request(group, operation, timeout, answer_bytes_max, reply)
             }
             Command::Batch(all) => all.into_iter().for_each(|command| self.command(command)),
             Command::NuRaft(command) => {
@@ -171,11 +171,15 @@ impl EventLoop {
         group: GroupId,
         operation: Operation,
         timeout: Duration,
+        answer_bytes_max: Option<usize>,
         reply: oneshot::Sender<Response>,
     ) {
         self.next_number += 1;
         let token = self.next_number;
         self.local.insert(token, reply);
+        if let Some(bytes_max) = answer_bytes_max {
+            self.parts.shard.limit_answer(token, bytes_max as u64);
+        }
         let deadline = self.now().plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
         self.inbox.push(Input::Local {
             group,

@@ -37,6 +37,7 @@ pub(crate) enum Command {
         group: GroupId,
         operation: Operation,
         timeout: Duration,
+        answer_bytes_max: Option<usize>,
         reply: oneshot::Sender<Response>,
     },
     Batch(Vec<Self>),
@@ -196,6 +197,7 @@ pub struct Handle {
     pub(super) conditions: Published,
     pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
+    answer_bytes_max: Option<usize>,
 }
 
 impl Handle {
@@ -205,7 +207,16 @@ impl Handle {
             conditions: Published::default(),
             calls: Calls::default(),
             backups: Arc::default(),
+            answer_bytes_max: None,
         }
+    }
+
+    /// A handle whose queries are rejected before they run, if the state machine can tell that the
+    /// answer would be larger.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_answer_limit(&self, answer_bytes_max: Option<usize>) -> Self {
+        Self { answer_bytes_max, ..self.clone() }
     }
 
     pub(super) async fn ask<T>(
@@ -227,8 +238,9 @@ impl Handle {
     ) -> Response {
         let write = !matches!(operation, Operation::Query { .. });
         let (reply, answer) = oneshot::channel();
-        let (request, batching) =
-            (Command::Request { group, operation, timeout, reply }, self.batching());
+        let answer_bytes_max = self.answer_bytes_max.filter(|_| !write);
+        let request = Command::Request { group, operation, timeout, answer_bytes_max, reply };
+        let batching = self.batching();
         if batching.as_ref().unwrap_or(&self.commands).send(request).await.is_err() {
             return Response::Rejected(Rejection::ShuttingDown);
         }

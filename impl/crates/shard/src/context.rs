@@ -327,13 +327,14 @@ impl Context {
     /// Answers a request.
     pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, response: Response) {
         let from = self.options.node;
-        let response = response.unless_closed();
+        let response = response.unless_closed().unless_omitted();
         self.counters.unknown += u64::from(matches!(response, Response::Unknown { .. }));
         let response =
             if let ReplyTo::Local(_) = reply { response } else { response.that_travels() };
         match reply {
             ReplyTo::Local(token) => {
                 self.own_requests.remove(&token);
+                self.queries.limits.remove(&token);
                 self.out.local.push((token, response));
             }
             ReplyTo::Nobody => {}

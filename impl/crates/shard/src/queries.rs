@@ -2,6 +2,7 @@
 //! also when its client has gone: otherwise each client that retries would leave one more behind.
 
 use super::{
+    Shard,
     context::Context,
     io::ReplyTo,
     pending::{PendingQuery, PendingReads},
@@ -9,10 +10,11 @@ use super::{
 };
 use roadstead_applier::{GroupKey, QueryId, Work};
 use roadstead_base::{
+    answer_limit,
     flow::{Quota, Usage},
     response::Rejection,
 };
-use roadstead_spec::Index;
+use roadstead_spec::{Index, wire::ENTRY_BYTES_MAX};
 use roadstead_store::prefix::Local;
 use std::collections::BTreeMap;
 
@@ -31,6 +33,15 @@ pub(crate) struct Asked {
 pub(crate) struct Queries {
     by_id: BTreeMap<QueryId, Asked>,
     quota: Quota<Local>,
+    /// The largest answer that a local caller accepts, by its token.
+    pub(crate) limits: BTreeMap<u64, u64>,
+}
+
+impl Shard {
+    /// Limits the answer to the local query with this token. Call it before submitting the query.
+    pub fn limit_answer(&mut self, token: u64, bytes_max: u64) {
+        self.ctx.queries.limits.insert(token, bytes_max);
+    }
 }
 
 impl Queries {
@@ -68,6 +79,11 @@ impl Context {
         let (id, local) = (QueryId(self.number()), key.local);
         self.queries.quota.charge(local, bytes.len());
         self.queries.by_id.insert(id, Asked { local, bytes: bytes.len(), reply, since });
-        self.out.job(key, Work::Query { id, min_applied: Index(0), query: bytes });
+        let bytes_max = match reply {
+            ReplyTo::Local(token) => self.queries.limits.get(&token).copied(),
+            _ => Some(u64::from(ENTRY_BYTES_MAX)),
+        };
+        let query = answer_limit::attach(bytes_max, bytes);
+        self.out.job(key, Work::Query { id, min_applied: Index(0), query });
     }
 }

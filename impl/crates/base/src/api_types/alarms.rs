@@ -26,6 +26,8 @@ pub struct NamedAlarm {
 impl NamedAlarm {
     /// The members of a group hold different states after the same entry. etcd's CORRUPT.
     pub const CORRUPT: &'static str = "corrupt";
+    /// The node refuses some keys, because it is not settled which group they are routed to.
+    pub const ROUTES: &'static str = "routes";
     /// A database of the node does not get its data from memory into its tables.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A member on the node does not apply what its group has committed.

@@ -66,6 +66,11 @@ impl Account {
         Permit { account: self.clone(), bytes: 0 }
     }
 
+    /// The most that [`Self::acquire`] would grant now.
+    pub fn available(&self) -> usize {
+        self.quota.available().saturating_sub(self.held.load(Relaxed)) / 2
+    }
+
     /// A permit for `bytes`, if [`Permit::add_fairly`] admits them.
     pub fn acquire(&self, bytes: usize) -> Result<Permit, Exceeded> {
         let mut permit = self.permit();

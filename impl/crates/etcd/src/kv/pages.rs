@@ -152,8 +152,11 @@ impl Pages {
         let keys = i64::try_from(self.keys).unwrap_or(i64::MAX);
         let limit = if rest.limit > 0 { keys.min(rest.limit) } else { keys };
         let request = Request::Range(RangeRequest { limit, ..rest.clone() });
-        let answered =
-            self.etcd.0.query(&self.asked, self.group, &request, self.serializable).await?;
+        let mut asked = self.asked.clone();
+        if let Some(share) = asked.share.as_mut().filter(|_| self.can_shrink(rest)) {
+            share.answer_bytes_max = GROWTH * PAGE_BYTES;
+        }
+        let answered = self.etcd.0.query(&asked, self.group, &request, self.serializable).await?;
         let kv::Response::Range(range) = answered.response()? else {
             return Err(answered.foreign());
         };

@@ -24,26 +24,31 @@ const STEP_BYTES: usize = 64 << 10;
 /// Memory of a decoder: its window and its tables.
 const DECODER_BYTES: usize = 64 << 10;
 
-/// The request without compression. No message has more than `bytes_max`, before or after.
+/// The request without compression. No message has more than `bytes_max`, before or after. With
+/// `whole`, each frame is one message even if nothing is compressed.
 pub(super) fn inflated(
     mut request: Request<Body>,
     account: &Account,
     bytes_max: usize,
+    whole: bool,
 ) -> Result<Request<Body>, Status> {
-    match request.headers_mut().remove(ENCODING_KEY) {
-        None => return Ok(request),
-        Some(encoding) if encoding == "identity" => return Ok(request),
-        Some(encoding) if encoding == "gzip" => {}
+    let is_gzip = match request.headers_mut().remove(ENCODING_KEY) {
+        None => false,
+        Some(encoding) if encoding == "identity" => false,
+        Some(encoding) if encoding == "gzip" => true,
         Some(encoding) => {
             let why = format!("roadstead: {ENCODING_KEY} {encoding:?} is not served; use gzip");
             let mut status = Status::unimplemented(why);
             status.metadata_mut().insert(ACCEPTED_KEY, MetadataValue::from_static("gzip"));
             return Err(status);
         }
+    };
+    if !is_gzip && !whole {
+        return Ok(request);
     }
     Ok(request.map(|body| {
         let (arrived, held) = (BytesMut::new(), account.permit());
-        let messages = Messages { body, arrived, held, bytes_max, since_pause: 0 };
+        let messages = Messages { body, arrived, held, bytes_max, is_gzip, since_pause: 0 };
         Body::new(StreamBody::new(stream::try_unfold(messages, |mut messages| async move {
             let next = messages.next().await?;
             Ok::<_, Status>(next.map(|message| (Frame::data(message), messages)))
@@ -57,6 +62,7 @@ struct Messages {
     /// For what has arrived, and for the message that is being inflated.
     held: Permit,
     bytes_max: usize,
+    is_gzip: bool,
     /// Bytes inflated since the thread did something else.
     since_pause: usize,
 }
@@ -81,7 +87,7 @@ impl Messages {
         if self.arrived.is_empty() {
             self.arrived = BytesMut::new(); // a call that waits keeps no buffer
         }
-        if is_compressed {
+        if is_compressed && self.is_gzip {
             message = self.inflate(&message[HEAD_BYTES..]).await?;
         }
         self.held.release(HEAD_BYTES + length);

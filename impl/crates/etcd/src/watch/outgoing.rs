@@ -17,6 +17,8 @@ use tonic::{Status, codegen::tokio_stream::wrappers::ReceiverStream};
 const GATHERED_BYTES: usize = 64 << 10;
 /// Memory that is taken before events are read: one step of a watch, unless a revision is larger.
 const STEP_BYTES: usize = 1 << 20;
+/// The most that a step waits for: an amount that a connection can get.
+const STEP_WAIT_BYTES_MAX: usize = 128 << 20;
 /// How long a stream waits when its connection has no memory left.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -28,6 +30,8 @@ pub(super) struct Outgoing {
     frames: mpsc::Sender<Result<Frame<Bytes>, Status>>,
     gathered: Vec<u8>,
     account: Account,
+    /// Memory that the next step waits for.
+    step_bytes: usize,
 }
 
 /// The connection's end.
@@ -36,7 +40,10 @@ type Frames = StreamBody<ReceiverStream<Result<Frame<Bytes>, Status>>>;
 /// A response whose bytes are charged to `account`.
 pub(super) fn channel(account: Account) -> (Outgoing, Frames) {
     let (frames, body) = mpsc::channel(1);
-    (Outgoing { frames, gathered: Vec::new(), account }, StreamBody::new(body.into()))
+    (
+        Outgoing { frames, gathered: Vec::new(), account, step_bytes: STEP_BYTES },
+        StreamBody::new(body.into()),
+    )
 }
 
 impl Outgoing {
@@ -49,11 +56,28 @@ impl Outgoing {
     pub(super) async fn room(&self) -> Result<Permit, Over> {
         loop {
             drop(self.frames.reserve().await.map_err(|_| Over)?);
-            if let Ok(permit) = self.account.acquire(STEP_BYTES) {
+            if let Ok(permit) = self.account.acquire(self.step_bytes) {
                 return Ok(permit);
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// Takes the memory for events beyond what [`Self::room`] took. If there is none, the caller
+    /// drops them and ends its step, and the next one waits for enough.
+    pub(super) fn reserve(&mut self, events: &[Bytes]) -> Option<Permit> {
+        let bytes = events.iter().map(Bytes::len).sum::<usize>().min(STEP_WAIT_BYTES_MAX);
+        let permit = match bytes.saturating_sub(self.step_bytes) {
+            0 => Some(self.account.permit()),
+            more => self.account.acquire(more).ok(),
+        };
+        self.step_bytes = if permit.is_some() { STEP_BYTES } else { bytes };
+        permit
+    }
+
+    /// Whether the next step needs more memory than usual.
+    pub(super) const fn is_starved(&self) -> bool {
+        self.step_bytes > STEP_BYTES
     }
 
     /// Adds a response. `events` are parts of its message, encoded already.

@@ -272,7 +272,7 @@ impl Stream {
                 }
                 Err(status) => self.cancel(id, 0, status.message()),
             }
-            if self.out.is_full() {
+            if self.out.is_full() || self.out.is_starved() {
                 break;
             }
         }
@@ -286,6 +286,7 @@ impl Stream {
         let mut events = Vec::new();
         let (step, mut users) = (watch.feed.step(watch.cursor, watch.prev_kv), watch.feed.users());
         let scan = watch.scan.take();
+        let _reserved;
         let who = match step {
             Step::Rest => watch.feed.now(),
             Step::Ended(status) => return Err(status),
@@ -304,13 +305,19 @@ impl Stream {
                     self.cancel(id, read.compact_revision, "");
                     return Ok(());
                 }
+                let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
+                read.events.select(watch.prev_kv, wants, &mut events);
+                // Many streams may have been admitted before any of them knew the size.
+                let Some(permit) = self.out.reserve(&events) else {
+                    self.waker.wake(id);
+                    return Ok(());
+                };
+                _reserved = permit;
                 if self.progress_asked {
                     // A watch that is ahead of the window would get no answer.
                     watch.feed.reached(read.through).await;
                 }
                 watch.feed.sent(watch.cursor, read.through);
-                let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
-                read.events.select(watch.prev_kv, wants, &mut events);
                 users = read.users;
                 (read.from, read.revision)
             }

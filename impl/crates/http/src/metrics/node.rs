@@ -133,7 +133,12 @@ pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: 
     let raised = observation.status.alarms.iter().map(|alarm| alarm.kind.name());
     let raised: Vec<&str> = raised.chain(named.iter().map(|alarm| alarm.kind.as_str())).collect();
     let kinds = AlarmKind::ALL.map(AlarmKind::name).into_iter();
-    let named_kinds = [NamedAlarm::CORRUPT, NamedAlarm::FLUSH_STALLED, NamedAlarm::NOT_APPLYING];
+    let named_kinds = [
+        NamedAlarm::CORRUPT,
+        NamedAlarm::FLUSH_STALLED,
+        NamedAlarm::NOT_APPLYING,
+        NamedAlarm::ROUTES,
+    ];
     let kinds: Vec<&str> = kinds.chain(named_kinds).collect();
     many(registry, Kind::Gauge, ("alarm", "1 while the alarm lasts"), &kinds, |kind| {
         (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(raised.contains(kind))))

@@ -8,7 +8,12 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http_body_util::BodyExt;
-use roadstead_base::{api_types::ErrorCode, call::Call, flow::Permit, response::NoAnswer};
+use roadstead_base::{
+    api_types::ErrorCode,
+    call::Call,
+    flow::Permit,
+    response::{NoAnswer, Rejection},
+};
 use roadstead_shard::Operation;
 use roadstead_spec::GroupId;
 use roadstead_spec::wire::body::Consistency;
@@ -110,8 +115,12 @@ impl Group {
         } else {
             Operation::Query { bytes, consistency }
         };
-        let response =
-            self.host.handle.request(self.id, operation, self.host.request_timeout).await;
+        let handle = self.host.handle.with_answer_limit(Some(REQUEST_BYTES_MAX / ANSWERED));
+        let response = handle.request(self.id, operation, self.host.request_timeout).await;
+        if let roadstead_shard::Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
+            *self.spent() = Err(Unserved::TooLarge);
+            return Err(Unserved::TooLarge);
+        }
         let answer = response.answer()?;
         self.spend(answer.len() * ANSWERED)?;
         call.read(&answer).ok_or(Unserved::OtherService)

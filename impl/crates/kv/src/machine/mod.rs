@@ -24,6 +24,7 @@ use super::{
     txn::Plan,
     view::{Failure, View},
 };
+use roadstead_base::answer_limit::AnswerBatch;
 use roadstead_base::state_machine::{
     Command, Describes, Predicate, SizeGauge, StateMachine, StateMachineError, StateRead,
     StateWrite, Timed,
@@ -132,6 +133,7 @@ impl StateMachine for Kv {
         answers: &mut Vec<Bytes>,
     ) -> Result<(), StateMachineError> {
         answers.reserve(commands.len());
+        let mut batch = AnswerBatch::default();
         for command in commands {
             if let Some(request) = NodeRequest::decode(&command.payload) {
                 let answer = self.node_command(request, state, command.id.index.0);
@@ -152,7 +154,7 @@ impl StateMachine for Kv {
             };
             self.compaction.step(command.id.index, &mut self.index, state)?;
             answers.push(if command.awaited {
-                codec::encode_with(&mut self.scratch, &answer)
+                batch.admit(codec::encode_with(&mut self.scratch, &answer))
             } else {
                 Bytes::new()
             });
@@ -174,6 +176,17 @@ impl StateMachine for Kv {
             Err(codec::Malformed) => Err(KvError::Malformed),
         };
         Ok(Response::encode(&answer))
+    }
+
+    fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {
+        let (asker, request) = codec::decode_request(query).ok()?;
+        // One key: by far the most frequent query, and never much work.
+        if matches!(&request, Request::Range(range) if range.range_end.is_empty()) {
+            return None;
+        }
+        // The size is not for a caller who may not read the keys.
+        self.check(asker, &request, Rules::Strict).ok()?;
+        self.view(state).oversized(&request, bytes_max)
     }
 
     fn waits_for_time(&self) -> bool {

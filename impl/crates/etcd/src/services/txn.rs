@@ -1,0 +1,63 @@
+//! Counts the operations of a transaction before it is decoded. Two bytes of a request can take
+//! hundreds as an operation.
+
+use super::HEAD_BYTES;
+use crate::{error, memory::Call, protobuf};
+use futures_util::StreamExt;
+use http_body_util::{BodyStream, StreamBody};
+use roadstead_kv::{KvError, TXN_OPS_MAX};
+use tonic::{Status, body::Body};
+
+/// Memory of an operation, decoded and translated.
+const OPERATION_BYTES: usize = 320;
+/// A shorter request is only charged. Its errors are found later, in etcd's order.
+const CHECKED_BYTES: usize = 16 << 10;
+/// The field `request_txn` of a `RequestOp`.
+const NESTED: u32 = 4;
+
+/// Charges the operations to their call. Each frame of `body` must be one whole message.
+pub(super) fn admitted(body: Body, call: Call) -> Body {
+    Body::new(StreamBody::new(BodyStream::new(body).map(move |frame| {
+        let frame = frame?;
+        if let Some(txn) = frame.data_ref().and_then(|data| data.get(HEAD_BYTES..)) {
+            let count = match operations(txn, TXN_OPS_MAX) {
+                Some(count) => count,
+                None if txn.len() < CHECKED_BYTES => txn.len() / 2,
+                None => return Err(error::of_service(KvError::TooManyOps)),
+            };
+            call.add(count * OPERATION_BYTES)?;
+        }
+        Ok::<_, Status>(frame)
+    })))
+}
+
+/// Compares and operations, nested ones included; `None` if a list is too long. A nested transaction
+/// gets what its parent left, which also bounds the recursion.
+fn operations(txn: &[u8], list_max: usize) -> Option<usize> {
+    let lengths =
+        [1, 2, 3].map(|list| protobuf::fields(txn).filter(|it| it.number == list).count());
+    let left = list_max.checked_sub(lengths.into_iter().max()?)?;
+    protobuf::fields(txn)
+        .filter(|field| matches!(field.number, 2 | 3))
+        .flat_map(|operation| protobuf::fields(operation.content))
+        .filter(|field| field.number == NESTED)
+        .try_fold(lengths.iter().sum(), |sum: usize, it| Some(sum + operations(it.content, left)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use prost_reflect::prost::Message;
+    use roadstead_proto::etcdserverpb::{Compare, RequestOp, TxnRequest, request_op::Request};
+
+    #[test]
+    fn operations_are_counted_without_decoding() {
+        let count = |compares| {
+            let inner =
+                TxnRequest { compare: vec![Compare::default(); compares], ..Default::default() };
+            let failure = vec![RequestOp { request: Some(Request::RequestTxn(inner)) }; 2];
+            operations(&TxnRequest { failure, ..Default::default() }.encode_to_vec(), TXN_OPS_MAX)
+        };
+        assert_eq!([count(126), count(127)], [Some(254), None]);
+    }
+}
