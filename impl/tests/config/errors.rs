@@ -277,7 +277,12 @@ fn routes_must_make_sense() {
     append(
         "[etcd]\ndefault = 5\n",
         "folder/n1.toml:21: etcd.default: unknown key; allowed here: default_group, \
-         history_minutes, progress_seconds",
+         history_minutes, progress_seconds, abandon_keys",
+    );
+    append(
+        "[etcd]\nabandon_keys = [\"/a/\"]\n",
+        "folder/n1.toml:21: etcd.abandon_keys: \"/a/\" is not allowed; allowed: a list of \
+         \"GROUP:PREFIX\", such as [\"1:/orders/\"]",
     );
     append(
         "[etcd]\ndefault_group = -1\n",

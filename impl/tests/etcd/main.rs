@@ -2,6 +2,7 @@
 
 mod accepted;
 mod alarms;
+mod answer_limits;
 mod auth;
 mod backup;
 mod cluster;
@@ -26,6 +27,7 @@ mod proxy;
 mod random;
 mod range_stream;
 mod recorded;
+mod route_changes;
 mod routed;
 #[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]

@@ -34,9 +34,8 @@ async fn start(timeout: Duration, groups: &[(i32, &[u32])], etcd: EtcdConfig) ->
 }
 
 async fn restart(cluster: &mut Cluster, etcd: EtcdConfig) -> Client {
-    cluster.etcd = etcd;
-    cluster.stop_node(ONE).await;
-    cluster.start_node(ONE).await;
+    cluster.roll_out(&NODES, etcd).await;
+    cluster.settled(ONE).await;
     Client::at(cluster, ONE).await
 }
 
@@ -240,6 +239,7 @@ async fn users_come_from_the_default_group_alone() {
 
     // A new default group takes the users over, and does not turn them off.
     cluster.groups.push((5, vec![ONE]));
+    cluster.abandoned = Some((1, ""));
     let nobody = restart(&mut cluster, routes(5, &[("/orders/", 9), ("/old/", 1)])).await;
     let root = root.moved(&cluster, ONE).await;
     for key in ["secret", "/orders/1", "/old/1"] {

@@ -51,6 +51,8 @@ pub(crate) struct Cluster {
     /// The groups, each with its members, and the routes of the nodes that start from now on.
     pub(crate) groups: Vec<(i32, Vec<NodeId>)>,
     pub(crate) etcd: EtcdConfig,
+    /// Their `abandon_keys`.
+    pub(crate) abandoned: Option<(i32, &'static str)>,
 }
 
 impl Cluster {
@@ -91,7 +93,7 @@ impl Cluster {
             ..Timers::fast()
         };
         let nodes = Nodes::new(protocols::nodes(protocol).len());
-        let mut cluster = Self { protocol, timers, nodes, groups, etcd };
+        let mut cluster = Self { protocol, timers, nodes, groups, etcd, abandoned: None };
         for id in cluster.ids() {
             cluster.start_node(id).await;
         }
@@ -113,7 +115,27 @@ impl Cluster {
             etcd: self.etcd.clone(),
             ..self.options(id)
         };
-        self.launch(options).await;
+        let abandoned = self.abandoned;
+        self.launch_with(options, |builder| match abandoned {
+            Some((id, prefix)) => builder.abandon_keys(group(id), prefix),
+            None => builder,
+        })
+        .await;
+    }
+
+    /// Restarts these nodes with other routes, one after the other.
+    pub(crate) async fn roll_out(&mut self, nodes: &[NodeId], etcd: EtcdConfig) {
+        self.etcd = etcd;
+        for node in nodes {
+            self.stop_node(*node).await;
+            self.start_node(*node).await;
+        }
+    }
+
+    /// Waits until a node has no alarm, so that it serves all keys.
+    pub(crate) async fn settled(&self, id: NodeId) {
+        let node = self.node(id).handle();
+        until("no alarm", || async { node.named_alarms().await.is_empty().then_some(()) }).await;
     }
 
     /// Waits until all running nodes answer each other. A request that is passed on while two still

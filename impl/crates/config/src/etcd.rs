@@ -30,7 +30,7 @@ pub struct EtcdConfig {
     pub jwt: Option<Jwt>,
 }
 
-/// Settings of `roadstead etcd` that a configuration has no key for.
+/// Further settings of the etcd API, most of them of `roadstead etcd`.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 #[doc(hidden)]
@@ -44,6 +44,8 @@ pub struct EtcdExtras {
     /// A snapshot of etcd that is loaded before clients are let in, and its plan. Both are
     /// deleted then.
     pub import: Option<[PathBuf; 2]>,
+    /// Keys that a change of routes may leave behind: their group, and their prefix.
+    pub abandon_keys: Vec<(GroupId, String)>,
 }
 
 /// All keys with a prefix belong to a group. The group need not be on this node: requests for it
@@ -71,6 +73,23 @@ impl EtcdConfig {
         let progress = etcd.integer("progress_seconds", 1, 3600)?.map(Duration::from_secs);
         let jwt = jwt::read(top)?;
         Ok(Self { default_group, routes: read_routes(top)?, history, progress, jwt })
+    }
+}
+
+impl EtcdExtras {
+    pub(super) fn read(top: &Section<'_>) -> Result<Self, ConfigError> {
+        let etcd = top.table("etcd", &keys_of("etcd"))?;
+        let allowed = "a list of \"GROUP:PREFIX\", such as [\"1:/orders/\"]";
+        let entries = etcd.strings("abandon_keys", allowed)?.into_iter().map(|text| {
+            let entry = text.split_once(':').and_then(|(group, prefix)| {
+                Some((GroupId::new(group.parse().ok()?)?, prefix.to_owned()))
+            });
+            entry.ok_or_else(|| {
+                let (value, allowed) = (format!("{text:?}"), allowed.to_owned());
+                etcd.refuse("abandon_keys", Problem::OutOfRange { value, allowed })
+            })
+        });
+        Ok(Self { abandon_keys: entries.collect::<Result<_, _>>()?, ..Self::default() })
     }
 }
 

@@ -249,7 +249,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "priority",
         ],
     ),
-    ("etcd", &["default_group", "history_minutes", "progress_seconds"]),
+    ("etcd", &["default_group", "history_minutes", "progress_seconds", "abandon_keys"]),
     ("route", &["prefix", "group"]),
     ("jwt", &["algorithm", "public_key", "private_key", "ttl_seconds"]),
     ("timers", &["profile"]),
@@ -379,7 +379,8 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        Ok((config, Extras { browsers, advertised, backup, priorities, ..resources }))
+        let etcd = EtcdExtras::read(&top)?;
+        Ok((config, Extras { etcd, browsers, advertised, backup, priorities, ..resources }))
     }
 }
 

@@ -59,6 +59,8 @@ impl Etcd {
     pub(super) async fn own_alarms(&self, asked: &Asked) -> Vec<String> {
         let named = self.0.handle.named_alarms().await.into_iter();
         let named = named.filter(|alarm| u64::from(alarm.node) == self.0.member_id);
+        // It concerns some keys only, and a rolling change of routes raises it on node after node.
+        let named = named.filter(|alarm| alarm.kind != NamedAlarm::ROUTES);
         let others = self.alarms_with(asked, BTreeSet::new()).await.into_iter();
         let others = others.map(|alarm| alarm.alarm().as_str_name().to_owned());
         named.map(|alarm| alarm.kind.to_uppercase()).chain(others).collect()

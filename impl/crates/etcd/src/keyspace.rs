@@ -119,18 +119,11 @@ impl Keyspace {
         key: &'a Bytes,
         range_end: &'a Bytes,
     ) -> impl Iterator<Item = (&'a Bytes, Option<GroupId>)> {
-        let first = self
-            .segments
-            .range::<[u8], _>((Bound::Unbounded, Bound::Included(&key[..])))
-            .next_back();
-        let later = self.segments.range::<[u8], _>((Bound::Excluded(&key[..]), Bound::Unbounded));
-        let later = later.take_while(|(start, _)| match &range_end[..] {
-            [] => false,
-            [0] => true,
-            end => &start[..] < end,
-        });
-        let first = first.map(|(_, group)| (key, *group));
-        first.into_iter().chain(later.map(|(start, group)| (start, *group)))
+        overlapping(&self.segments, key, range_end)
+    }
+
+    pub(super) const fn segments(&self) -> &BTreeMap<Bytes, Option<GroupId>> {
+        &self.segments
     }
 
     /// The one group of all these ranges.
@@ -160,6 +153,28 @@ impl Keyspace {
         }
         found.map_or_else(|| self.default_group(), |(_, group)| Ok(group))
     }
+}
+
+/// [`Keyspace::segments_of`] for any values.
+pub(super) fn overlapping<'a, T: Copy>(
+    segments: &'a BTreeMap<Bytes, T>,
+    key: &'a Bytes,
+    range_end: &'a Bytes,
+) -> impl Iterator<Item = (&'a Bytes, T)> {
+    let later = segments.range::<[u8], _>((Bound::Excluded(&key[..]), Bound::Unbounded));
+    let later = later.take_while(|(start, _)| match &range_end[..] {
+        [] => false,
+        [0] => true,
+        end => &start[..] < end,
+    });
+    let first = value_at(segments, key).map(|value| (key, value));
+    first.into_iter().chain(later.map(|(start, value)| (start, *value)))
+}
+
+/// The value of the segment that has this key.
+pub(super) fn value_at<T: Copy>(segments: &BTreeMap<Bytes, T>, key: &[u8]) -> Option<T> {
+    let mut before = segments.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+    before.next_back().map(|(_, value)| *value)
 }
 
 #[cfg(test)]

@@ -15,8 +15,8 @@ impl kv_server::Kv for Etcd {
     async fn range(&self, request: tonic::Request<pb::RangeRequest>) -> Answer<pb::RangeResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
-        let group = self.0.group_of(asked, [(&request.key, &request.range_end)])?;
-        let serializable = request.serializable;
+        let (ranges, serializable) = ([(&request.key, &request.range_end)], request.serializable);
+        let group = self.0.group_of_read(asked, &ranges, serializable).await?;
         let answered = self
             .0
             .query(asked, group, &Request::Range(translate::range(request)?), serializable)
@@ -34,13 +34,13 @@ impl kv_server::Kv for Etcd {
         request: tonic::Request<pb::RangeRequest>,
     ) -> Answer<BoxStream<pb::RangeStreamResponse>> {
         let asked = Asked::of(&request, &self.0.policy)?;
-        pages::stream(self.clone(), asked, request.into_inner()).map(Response::new)
+        pages::stream(self.clone(), asked, request.into_inner()).await.map(Response::new)
     }
 
     async fn put(&self, request: tonic::Request<pb::PutRequest>) -> Answer<pb::PutResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
-        let group = self.0.group_of(asked, [(&request.key, &bytes::Bytes::new())])?;
+        let group = self.0.group_of(asked, &[(&request.key, &bytes::Bytes::new())]).await?;
         let answered =
             self.write_keys(asked, group, &Request::Put(translate::put(request))).await?;
         match answered.response()? {
@@ -57,7 +57,7 @@ impl kv_server::Kv for Etcd {
     ) -> Answer<pb::DeleteRangeResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
-        let group = self.0.group_of(asked, [(&request.key, &request.range_end)])?;
+        let group = self.0.group_of(asked, &[(&request.key, &request.range_end)]).await?;
         let answered = self
             .0
             .write(asked, group, &Request::DeleteRange(translate::delete_range(request)))
@@ -74,7 +74,7 @@ impl kv_server::Kv for Etcd {
     async fn txn(&self, request: tonic::Request<pb::TxnRequest>) -> Answer<pb::TxnResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let (txn, serializable) = translate::txn(request.into_inner())?;
-        let group = self.0.group_of(asked, txn.ranges())?;
+        let group = self.0.group_of_read(asked, &txn.ranges(), serializable).await?;
         let request = Request::Txn(txn);
         let answered = if request.is_read_only() {
             self.0.query(asked, group, &request, serializable).await?
@@ -97,6 +97,7 @@ impl kv_server::Kv for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::CompactionRequest { revision, physical } = request.into_inner();
         let group = self.0.group_without_keys(asked)?;
+        self.0.check_default(asked).await?;
         let compact = Request::Compact(CompactRequest { revision });
         self.may(asked, group, &compact).await?;
         let answered = self.0.write(asked, group, &compact).await?;

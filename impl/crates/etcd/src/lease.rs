@@ -138,7 +138,7 @@ impl lease_server::Lease for Etcd {
         request: tonic::Request<pb::LeaseLeasesRequest>,
     ) -> Answer<pb::LeaseLeasesResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
-        let home = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
+        let home = self.0.lease_group(asked).await?;
         let (answered, lease) = self.read_leases(asked, home, LeaseRequest::List).await?;
         for (group, _) in self.holders(asked, home, &lease.ids, false).await {
             self.may(asked, group, &Request::Lease(LeaseRequest::List)).await?;
@@ -157,7 +157,7 @@ impl Etcd {
         id: i64,
         ttl: i64,
     ) -> Result<pb::LeaseGrantResponse, Status> {
-        let home = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
+        let home = self.0.lease_group(asked).await?;
         let others = if asked.group.is_none() { self.0.other_groups() } else { Vec::new() };
         if id != 0 && !others.is_empty() {
             // Keys of an earlier lease with this id must not pass to the new one.
@@ -252,7 +252,9 @@ impl Etcd {
     /// The group that counts the time of each lease: the first one, or the one that the metadata
     /// names, unless that has borrowed it.
     async fn homes_of(&self, asked: &Asked, ids: &[i64]) -> Result<Vec<GroupId>, Status> {
-        let Some(named) = asked.group else { return Ok(vec![self.0.first_group()?; ids.len()]) };
+        let Some(named) = asked.group else {
+            return Ok(vec![self.0.lease_group(asked).await?; ids.len()]);
+        };
         let request = NodeRequest::Leases(ids.to_vec());
         let held: Vec<HeldLease> = self.0.node_query(asked, named, &request, true).await?;
         let lender = |id| held.iter().find(|it| it.id == id)?.lender.and_then(GroupId::new);

@@ -5,6 +5,7 @@
 //! and handed to the group as any other client's, and the answer is translated back (`answer`,
 //! `error`). All of it happens on the connection's thread; other connections may have other ones.
 
+mod agreement;
 mod alarms;
 mod answer;
 mod asked;
@@ -145,6 +146,7 @@ impl Etcd {
             feeds: watch::Feeds::default(),
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,
+            refusals: tokio::sync::watch::Sender::default(),
             reach: reach::Reach::default(),
             hosts: proxy::Hosts::default(),
             meter: Arc::new(services::meter(extras.quota_bytes)),
@@ -161,6 +163,7 @@ impl Etcd {
             },
         }));
         upkeep::start(&etcd);
+        agreement::start(&etcd, &options.data, extras.abandon_keys.clone());
         flags::start(&etcd, extras);
         if let Some(kept) = options.etcd.history {
             history::keep(&etcd, kept, &options.data);

@@ -11,6 +11,7 @@ use roadstead_base::{
     api_types::GroupStatus,
     response::{Rejection, Response},
 };
+use roadstead_node::Handle;
 use roadstead_shard::{Condition, Operation, Summary, Trouble};
 use roadstead_spec::{
     GroupId, NodeId,
@@ -110,9 +111,9 @@ impl Shared {
             }
             write => write,
         };
-        let deadline = Instant::now() + asked.timeout;
+        let (handle, deadline) = (self.handle_for(asked), Instant::now() + asked.timeout);
         loop {
-            let response = self.proxy_once(group, &what, deadline).await;
+            let response = self.proxy_once(&handle, group, &what, deadline).await;
             let waits = match &response {
                 Response::Rejected(Rejection::NotLeader { leader }) => {
                     !asked.require_leader || leader.is_some()
@@ -127,7 +128,13 @@ impl Shared {
         }
     }
 
-    async fn proxy_once(&self, group: GroupId, what: &Operation, deadline: Instant) -> Response {
+    async fn proxy_once(
+        &self,
+        handle: &Handle,
+        group: GroupId,
+        what: &Operation,
+        deadline: Instant,
+    ) -> Response {
         let (mut next, mut asked) = (self.hosts.lock().get(&group).copied(), Vec::new());
         let (mut peers, mut refusal) = (None, Rejection::NoSuchGroup);
         loop {
@@ -139,7 +146,7 @@ impl Shared {
                 return Response::Rejected(refusal);
             };
             asked.push(peer);
-            let asking = self.ask_host(peer, group, what.clone(), deadline);
+            let asking = self.ask_host(handle, peer, group, what.clone(), deadline);
             match asking.await {
                 Response::Rejected(Rejection::NoSuchGroup) => {}
                 Response::Rejected(why @ Rejection::NotLeader { leader }) => {
@@ -157,6 +164,7 @@ impl Shared {
 
     async fn ask_host(
         &self,
+        handle: &Handle,
         peer: NodeId,
         group: GroupId,
         what: Operation,
@@ -164,10 +172,9 @@ impl Shared {
     ) -> Response {
         if u64::from(peer.0) == self.member_id {
             // The group has come here meanwhile, and this node leads it.
-            return self.handle.request(group, what, left(deadline)).await;
+            return handle.request(group, what, left(deadline)).await;
         }
-        let response =
-            self.handle.ask_peer(peer, RelayKind::Proxy, group, what, left(deadline)).await;
+        let response = handle.ask_peer(peer, RelayKind::Proxy, group, what, left(deadline)).await;
         match response {
             Response::Committed { .. } | Response::Answered { .. } => {
                 self.hosts.lock().insert(group, peer)

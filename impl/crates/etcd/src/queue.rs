@@ -44,15 +44,15 @@ pub(super) struct Waiter {
 
 impl Queue {
     /// The queue of a name.
-    pub(super) fn new(etcd: &Etcd, asked: &Asked, name: &[u8]) -> Result<Self, Status> {
+    pub(super) async fn new(etcd: &Etcd, asked: &Asked, name: &[u8]) -> Result<Self, Status> {
         let prefix: Bytes = [name, b"/"].concat().into();
-        let group = etcd.0.group_of(asked, [(&prefix, &prefix_end(&prefix))])?;
+        let group = etcd.0.group_of(asked, &[(&prefix, &prefix_end(&prefix))]).await?;
         Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix })
     }
 
     /// The queue of a waiter, which names its key.
-    pub(super) fn of_key(etcd: &Etcd, asked: &Asked, key: &Bytes) -> Result<Self, Status> {
-        let group = etcd.0.group_of(asked, [(key, &Bytes::new())])?;
+    pub(super) async fn of_key(etcd: &Etcd, asked: &Asked, key: &Bytes) -> Result<Self, Status> {
+        let group = etcd.0.group_of(asked, &[(key, &Bytes::new())]).await?;
         Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix: Bytes::new() })
     }
 
@@ -110,6 +110,7 @@ impl Queue {
             max_create_revision,
             ..RangeRequest::prefix(self.prefix.clone())
         };
+        self.etcd.0.undisputed(&self.asked, &[(&range.key, &range.range_end)])?;
         let request = Request::Range(range);
         let answered = self.etcd.0.query(&self.asked, self.group, &request, false).await?;
         let kv::Response::Range(range) = answered.response()? else {
@@ -130,7 +131,12 @@ impl Queue {
         &self,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        Monitor::new(&self.etcd.0, &self.asked).guard(&self.etcd.0, self.group, work).await
+        let (shared, end) = (&self.etcd.0, prefix_end(&self.prefix));
+        let ranges = [(&self.prefix, &end)];
+        tokio::select! {
+            done = Monitor::new(shared, &self.asked).guard(shared, self.group, work) => done,
+            status = shared.disputed(&self.asked, &ranges) => Err(status),
+        }
     }
 
     /// Carries a transaction out.

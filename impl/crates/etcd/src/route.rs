@@ -1,6 +1,6 @@
 //! `GET /v1/route` and `/v1/routes`: tell group-aware clients which groups keys are routed to.
 
-use super::{Etcd, keyspace::NoGroup};
+use super::{Etcd, keyspace::NoGroup, reach::SHORT_WAIT};
 use axum::{
     Json,
     extract::{RawQuery, State},
@@ -18,6 +18,7 @@ pub(super) async fn route(
     RawQuery(query): RawQuery,
 ) -> Result<Json<Routed>, ApiError> {
     let ranges = ranges(query.as_deref().unwrap_or_default()).ok_or_else(malformed)?;
+    undisputed(&etcd, &ranges).await?;
     match etcd.0.keyspace.group_of(ranges.iter().map(|(key, end)| (key, end))) {
         Ok(group) => Ok(Json(Routed { group: group.get() })),
         Err(NoGroup::Spans { first, first_group, second, second_group }) => {
@@ -49,12 +50,20 @@ pub(super) async fn routes(
         let error = ApiError::new(ErrorCode::BadRequest, "name exactly one range");
         return Err(error.with_hint("for all keys: /v1/routes?range=00,00"));
     };
+    undisputed(&etcd, &ranges).await?;
     let segments = Vec::from_iter(etcd.0.keyspace.segments_of(key, range_end));
     let ends = segments.iter().skip(1).map(|(start, _)| *start).chain([range_end]);
     let parts = segments.iter().zip(ends).map(|((start, group), end)| {
         RoutedPart::new(hex::encode(start), hex::encode(end), group.map(|group| group.get()))
     });
     Ok(Json(parts.collect()))
+}
+
+/// A new node that has not heard its cluster answers late, so clients take another node's response.
+async fn undisputed(etcd: &Etcd, ranges: &[(Bytes, Bytes)]) -> Result<(), ApiError> {
+    let ranges = Vec::from_iter(ranges.iter().map(|(key, end)| (key, end)));
+    let settled = etcd.0.settled(&ranges, SHORT_WAIT).await;
+    settled.map(drop).map_err(|why| ApiError::new(ErrorCode::Unavailable, why))
 }
 
 fn malformed() -> ApiError {

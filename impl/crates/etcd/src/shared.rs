@@ -1,6 +1,7 @@
 //! State and helpers that the gRPC services share, to submit a request to its group and respond.
 
 use super::{
+    agreement::{Ranges, Refusals},
     answer::Answerer,
     asked::{Asked, Policy},
     counters::Terms,
@@ -43,6 +44,8 @@ pub(super) struct Shared {
     /// Memory of all watches.
     pub(super) watches: AtomicQuota,
     pub(super) keyspace: Keyspace,
+    /// The keys whose routes are not settled.
+    pub(super) refusals: tokio::sync::watch::Sender<Refusals>,
     pub(super) reach: Reach,
     pub(super) hosts: Hosts,
     pub(super) meter: Arc<EtcdMeter>,
@@ -119,6 +122,11 @@ impl Shared {
         share.map_or_else(|| self.passwords.account(), |share| share.passwords.clone())
     }
 
+    /// A handle whose answers are charged to the request's connection.
+    pub(super) fn handle_for(&self, asked: &Asked) -> Handle {
+        self.handle.charging(asked.share.as_ref().map(|share| &share.calls))
+    }
+
     /// The group of a request without keys.
     pub(super) fn group_without_keys(&self, asked: &Asked) -> Result<GroupId, Status> {
         asked
@@ -154,14 +162,25 @@ impl Shared {
     }
 
     /// The group of a request with keys, if this member [admits](Self::admit) it.
-    pub(super) fn group_of<'a>(
+    pub(super) async fn group_of(
         &self,
         asked: &Asked,
-        ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
+        ranges: Ranges<'_>,
     ) -> Result<GroupId, Status> {
-        let group = asked.group.map_or_else(|| self.keyspace.group_of(ranges), Ok);
+        self.group_of_read(asked, ranges, false).await
+    }
+
+    /// The same for a read that may be stale.
+    pub(super) async fn group_of_read(
+        &self,
+        asked: &Asked,
+        ranges: Ranges<'_>,
+        serializable: bool,
+    ) -> Result<GroupId, Status> {
+        let group = asked.group.map_or_else(|| self.keyspace.group_of(ranges.iter().copied()), Ok);
         let group = group.map_err(|why| error::no_group(&why))?;
-        self.admit(asked, group).map(|()| group)
+        self.admit(asked, group)?;
+        self.check_routes(asked, ranges, serializable).await.map(|()| group)
     }
 
     /// Replicates a request.
@@ -256,7 +275,8 @@ impl Shared {
         operation: Operation,
         answer_limit: Option<usize>,
     ) -> Response {
-        let (what, handle) = (operation.clone(), self.handle.with_answer_limit(answer_limit));
+        let (what, handle) =
+            (operation.clone(), self.handle_for(asked).with_answer_limit(answer_limit));
         let response = if asked.asker.as_deref() == Some(&Asker::Node) {
             Box::pin(self.ask_members(asked, group, what, false)).await
         } else if asked.require_leader {

@@ -32,6 +32,7 @@ impl Etcd {
         if request.is_read_only() {
             return answer(&self.0.query_anywhere(asked, first, &request, false).await?);
         }
+        self.0.check_default(asked).await?;
         // A key that is made before this step is replaced later, with all its tokens. What keeps
         // the group from taking the step, the write will say.
         let _ = self.decide(&asked.by_node(), first).await;

@@ -3,4 +3,5 @@
 
 pub mod access;
 pub mod port;
+pub mod side_channel;
 pub mod tls;

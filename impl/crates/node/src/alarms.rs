@@ -33,7 +33,13 @@ impl EventLoop {
     pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
         let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
         let not_applying = self.not_applying.alarm(self.parts.options.node);
-        flushes.into_iter().chain(not_applying).chain(self.parts.shard.corruptions()).collect()
+        let routes = self.parts.surveyed.routes.alarm(self.parts.options.node);
+        flushes
+            .into_iter()
+            .chain(routes)
+            .chain(not_applying)
+            .chain(self.parts.shard.corruptions())
+            .collect()
     }
 }
 

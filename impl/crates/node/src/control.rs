@@ -84,8 +84,8 @@ pub(super) enum Change {
 impl EventLoop {
     pub(super) fn command(&mut self, command: Command) {
         match command {
-            Command::Request { group, operation, timeout, answer_bytes_max, reply } => {
-                self.request(group, operation, timeout, answer_bytes_max, reply)
+            Command::Request { group, operation, timeout, answer_bytes_max, charge, reply } => {
+                self.request(group, operation, timeout, answer_bytes_max, (reply, charge))
             }
             Command::Batch(all) => all.into_iter().for_each(|command| self.command(command)),
             Command::NuRaft(command) => {
@@ -172,7 +172,7 @@ impl EventLoop {
         operation: Operation,
         timeout: Duration,
         answer_bytes_max: Option<usize>,
-        reply: oneshot::Sender<Response>,
+        reply: (oneshot::Sender<Response>, super::allowance::Charge),
     ) {
         self.next_number += 1;
         let token = self.next_number;
@@ -277,6 +277,7 @@ impl EventLoop {
             Some(Change::Peer(peer)) => {
                 let is_up = self.introductions.stored(peer, ticket);
                 self.inbox.extend(is_up.then_some(Input::PeerUp(peer)));
+                self.parts.surveyed.routes.linked.notify_one();
             }
             Some(Change::Forgot) => {
                 let boots = self.parts.registry.boots();

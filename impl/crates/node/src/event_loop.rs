@@ -131,7 +131,7 @@ pub struct EventLoop {
     /// state machine.
     pub(super) unclaimed: BTreeMap<GroupId, OpenedGroup>,
     /// Requests of callers in this process.
-    pub(super) local: BTreeMap<u64, oneshot::Sender<Response>>,
+    pub(super) local: BTreeMap<u64, (oneshot::Sender<Response>, super::allowance::Charge)>,
     /// Bytes of answers that native clients have not taken yet.
     pub(super) client_answers: AtomicQuota,
     /// Who wants to know what groups have applied.

@@ -1,6 +1,7 @@
 //! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
 use super::{
+    allowance::{Allowance, Charge},
     backup::{Backups, View},
     calls::Calls,
     conditions::Published,
@@ -38,6 +39,7 @@ pub(crate) enum Command {
         operation: Operation,
         timeout: Duration,
         answer_bytes_max: Option<usize>,
+        charge: Charge,
         reply: oneshot::Sender<Response>,
     },
     Batch(Vec<Self>),
@@ -197,7 +199,8 @@ pub struct Handle {
     pub(super) conditions: Published,
     pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
-    answer_bytes_max: Option<usize>,
+    pub(super) routes: Arc<super::RouteBoard>,
+    pub(super) allowance: Allowance,
 }
 
 impl Handle {
@@ -207,16 +210,9 @@ impl Handle {
             conditions: Published::default(),
             calls: Calls::default(),
             backups: Arc::default(),
-            answer_bytes_max: None,
+            routes: Arc::default(),
+            allowance: Allowance::default(),
         }
-    }
-
-    /// A handle whose queries are rejected before they run, if the state machine can tell that the
-    /// answer would be larger.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_answer_limit(&self, answer_bytes_max: Option<usize>) -> Self {
-        Self { answer_bytes_max, ..self.clone() }
     }
 
     pub(super) async fn ask<T>(
@@ -238,8 +234,11 @@ impl Handle {
     ) -> Response {
         let write = !matches!(operation, Operation::Query { .. });
         let (reply, answer) = oneshot::channel();
-        let answer_bytes_max = self.answer_bytes_max.filter(|_| !write);
-        let request = Command::Request { group, operation, timeout, answer_bytes_max, reply };
+        let answer_bytes_max = self.allowance.bytes_max.filter(|_| !write);
+        let charge = self.allowance.charge();
+        let _held = charge.clone();
+        let request =
+            Command::Request { group, operation, timeout, answer_bytes_max, charge, reply };
         let batching = self.batching();
         if batching.as_ref().unwrap_or(&self.commands).send(request).await.is_err() {
             return Response::Rejected(Rejection::ShuttingDown);

@@ -80,6 +80,7 @@ impl EventLoop {
                 }
                 if via == Via::Dialled && version == Version::Extended {
                     self.note_peer(format!("connected to node {peer}"));
+                    self.parts.surveyed.routes.linked.notify_one();
                     if self.introductions.linked(peer) {
                         self.inbox.push(Input::PeerUp(peer));
                     }

@@ -5,6 +5,7 @@
 //! a current-thread runtime; it never calls a database on disk and never waits for one.
 
 mod alarms;
+mod allowance;
 mod backup;
 mod batches;
 mod calls;
@@ -30,6 +31,7 @@ mod options;
 mod outputs;
 mod plan;
 mod relay;
+mod routes;
 mod set_aside;
 mod stored_users;
 mod survey;
@@ -57,6 +59,8 @@ pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services
 #[doc(hidden)]
 pub use roadstead_applier::lower_priority;
 pub use roadstead_shard::NotApproved;
+#[doc(hidden)]
+pub use routes::{PeerRoutes, RouteBoard};
 #[doc(hidden)]
 pub use survey::{AlarmReport, MemberReport, NoReport, NodeReport};
 pub use typed::{Typed, TypedGroup, TypedMachine};

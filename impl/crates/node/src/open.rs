@@ -93,6 +93,7 @@ pub async fn open(
     let (port_events, port_inboxes) = port_channels();
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
     let handle = Handle::new(commands_sender);
+    surveyed.routes = handle.routes.clone();
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
         let shrank = internal_sender.clone();

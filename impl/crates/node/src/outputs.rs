@@ -46,8 +46,8 @@ impl EventLoop {
             self.at_once.push(Internal::Checked(checked));
         }
         for (token, response) in outputs.local {
-            if let Some(reply) = self.local.remove(&token) {
-                let _ = reply.send(response);
+            if let Some((reply, charge)) = self.local.remove(&token) {
+                let _ = reply.send(charge.admit(response));
             }
         }
         for (group, index) in outputs.applied {

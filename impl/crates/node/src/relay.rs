@@ -1,6 +1,7 @@
 //! Lets the etcd API use [`roadstead_shard`]'s relay (requests via peers) and gates (on groups).
 
 use super::{
+    allowance::Charge,
     event_loop::EventLoop,
     handle::{Command, Handle},
 };
@@ -17,10 +18,12 @@ pub(crate) enum RelayCommand {
         group: GroupId,
         operation: Operation,
         timeout: Duration,
+        charge: Charge,
         reply: oneshot::Sender<Response>,
     },
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
     CanRelay(oneshot::Sender<bool>),
+    Tls(oneshot::Sender<Option<roadstead_net::tls::NodeTls>>),
     Route(Vec<GroupId>),
     OpenGate(GroupId, u64, oneshot::Sender<()>),
 }
@@ -62,7 +65,10 @@ impl Handle {
             Operation::Query { .. } => Response::Rejected(Rejection::ShuttingDown),
             _ => Response::Unknown { why: "the node has ended".into() },
         };
-        let request = |reply| RelayCommand::Request { via, group, operation, timeout, reply };
+        let charge = self.allowance.charge();
+        let _held = charge.clone();
+        let request =
+            |reply| RelayCommand::Request { via, group, operation, timeout, charge, reply };
         self.ask(|reply| Command::Relay(request(reply))).await.unwrap_or(ended)
     }
 
@@ -97,9 +103,9 @@ impl Handle {
 impl EventLoop {
     pub(super) fn relay(&mut self, command: RelayCommand) {
         match command {
-            RelayCommand::Request { via, group, operation, timeout, reply } => {
+            RelayCommand::Request { via, group, operation, timeout, charge, reply } => {
                 self.next_number += 1;
-                self.local.insert(self.next_number, reply);
+                self.local.insert(self.next_number, (reply, charge));
                 let (now, reply) = (self.now(), ReplyTo::Local(self.next_number));
                 let deadline = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
                 let request = Request { operation, deadline, reply };
@@ -107,6 +113,10 @@ impl EventLoop {
             }
             RelayCommand::PeersMet(reply) => drop(reply.send(self.parts.shard.peers_met())),
             RelayCommand::CanRelay(reply) => _ = reply.send(self.parts.shard.can_relay()),
+            RelayCommand::Tls(reply) => {
+                let first = self.parts.surveyed.certificates.first();
+                let _ = reply.send(first.filter(|_| self.parts.options.tls.is_some()).cloned());
+            }
             RelayCommand::Route(groups) => {
                 let shard = &mut self.parts.shard;
                 groups.first().into_iter().for_each(|first| shard.set_users_group(*first));

@@ -41,6 +41,7 @@ pub(crate) enum Question {
     Node,
     Groups { from: i32 },
     Group(i32),
+    Routes,
 }
 
 /// What a node says of itself.
@@ -144,6 +145,12 @@ impl Handle {
         Err(NoReport::Unanswered)
     }
 
+    pub(super) async fn survey_peer(&self, peer: NodeId, question: Question) -> Response {
+        let bytes = encode(&question).unwrap_or_default();
+        let query = Operation::Query { bytes, consistency: Consistency::Stale };
+        self.ask_peer(peer, RelayKind::Survey, Relay::USERS, query, TIMEOUT).await
+    }
+
     async fn survey<T: DeserializeOwned>(
         &self,
         peer: Option<NodeId>,
@@ -151,15 +158,11 @@ impl Handle {
     ) -> Result<T, NoReport> {
         let answer = match peer {
             None => self.ask(|reply| Command::Survey { question, reply }).await.flatten(),
-            Some(peer) => {
-                let bytes = encode(&question).unwrap_or_default();
-                let query = Operation::Query { bytes, consistency: Consistency::Stale };
-                match self.ask_peer(peer, RelayKind::Survey, Relay::USERS, query, TIMEOUT).await {
-                    Response::Answered { answer, .. } => Some(answer),
-                    Response::Rejected(Rejection::NoSuchGroup) => return Err(NoReport::NotAsked),
-                    _ => None,
-                }
-            }
+            Some(peer) => match self.survey_peer(peer, question).await {
+                Response::Answered { answer, .. } => Some(answer),
+                Response::Rejected(Rejection::NoSuchGroup) => return Err(NoReport::NotAsked),
+                _ => None,
+            },
         };
         answer.and_then(|it| postcard::from_bytes(&it).ok()).ok_or(NoReport::Unanswered)
     }
@@ -169,9 +172,10 @@ impl Handle {
 #[derive(Debug, Default)]
 pub(crate) struct Surveyed {
     pub(crate) zone: Option<String>,
-    /// Of all addresses.
+    /// Of all addresses, that of the peers first.
     pub(crate) certificates: Vec<NodeTls>,
     pub(crate) events: Events,
+    pub(crate) routes: std::sync::Arc<super::RouteBoard>,
     looked: u64,
     /// The histogram of syncs when the last window began, and when this one did.
     sync_marks: [Counts; 2],
@@ -216,6 +220,7 @@ impl EventLoop {
         let shard = &self.parts.shard;
         match question {
             Question::Ping => encode(&()),
+            Question::Routes => Some(self.parts.surveyed.routes.report()),
             Question::Node => encode(&self.report()),
             Question::Groups { from } => {
                 let (page, next) = shard.summaries(GroupId::new(from)?);

@@ -194,6 +194,13 @@ pub struct LauncherBuilder {
 }
 
 impl LauncherBuilder {
+    /// Lets a change of routes take effect although `group` still holds keys with this prefix.
+    /// They stay there, and only requests that name the group find them.
+    pub fn abandon_keys(mut self, group: GroupId, prefix: impl Into<String>) -> Self {
+        self.extras.etcd.abandon_keys.push((group, prefix.into()));
+        self
+    }
+
     /// Serves web pages of these origins, and lets them read the answers. Requests of other pages
     /// are refused on every path, unless the page is the node's own.
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {

@@ -169,9 +169,7 @@ impl At<'_> {
         loop {
             match self.first_answer(&admin, &path).await {
                 Ok(answer) => return Ok(answer),
-                Err(reasons) if Instant::now() + RETRY >= deadline => {
-                    return Err(endpoints.nobody(&reasons));
-                }
+                Err(failure) if Instant::now() + RETRY >= deadline => return Err(failure),
                 Err(_) => tokio::time::sleep(RETRY).await,
             }
         }
@@ -183,24 +181,28 @@ impl At<'_> {
         &self,
         admin: &Admin,
         path: &str,
-    ) -> Result<Result<T, AdminError>, Vec<String>> {
+    ) -> Result<Result<T, AdminError>, Failure> {
         let mut questions = JoinSet::new();
         for endpoint in self.target.endpoints.nodes() {
             let (admin, path) = (admin.clone(), path.to_owned());
             questions.spawn(async move { admin.get::<T>(&endpoint, &path).await });
         }
-        let (mut reasons, mut lacking) = (Vec::new(), None);
+        let (mut reasons, mut lacking, mut disputed) = (Vec::new(), None, None);
         while let Some(answered) = questions.join_next().await {
             match answered {
                 Ok(Ok(answer)) => return Ok(Ok(answer)),
                 Ok(Err(error)) => match error.code() {
                     Some(ErrorCode::NoSuchGroup | ErrorCode::BadRequest) => return Ok(Err(error)),
                     Some(ErrorCode::NotFound) => lacking = Some(error),
+                    Some(ErrorCode::Unavailable) => disputed = Some(error),
                     _ => reasons.push(error.to_string()),
                 },
                 Err(_) => {}
             }
         }
-        lacking.map(Err).ok_or(reasons)
+        match disputed {
+            Some(error) => Err(error.into()),
+            None => lacking.map(Err).ok_or_else(|| self.target.endpoints.nobody(&reasons)),
+        }
     }
 }

@@ -23,13 +23,13 @@ const GROWTH: usize = 4;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The answer to a request.
-pub(super) fn stream(
+pub(super) async fn stream(
     etcd: Etcd,
     asked: Asked,
     request: pb::RangeRequest,
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
-    let group = etcd.0.group_of(&asked, [(&request.key, &request.range_end)])?;
-    let serializable = request.serializable;
+    let (ranges, serializable) = ([(&request.key, &request.range_end)], request.serializable);
+    let group = etcd.0.group_of_read(&asked, &ranges, serializable).await?;
     let rest = streamable(translate::range(request)?)?;
     let pages = Pages {
         etcd,

@@ -169,7 +169,7 @@ impl Stream {
         // Copies: a part of the request would keep all that was read with it.
         let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
         let wanted = Wanted { key, range_end: Bytes::copy_from_slice(&request.range_end) };
-        let group = self.etcd.0.group_of(&self.asked, [(&wanted.key, &wanted.range_end)])?;
+        let group = self.etcd.0.group_of(&self.asked, &[(&wanted.key, &wanted.range_end)]).await?;
         let permitted = self.etcd.0.feeds.users(group);
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
@@ -401,13 +401,21 @@ impl Stream {
         }
     }
 
+    fn undisputed(&self) -> Result<(), Status> {
+        if self.etcd.0.refusals.borrow().is_empty() {
+            return Ok(());
+        }
+        let ranges = self.watches.values().map(|it| (&it.wanted.key, &it.wanted.range_end));
+        self.etcd.0.undisputed(&self.asked, &Vec::from_iter(ranges))
+    }
+
     /// Ends the stream if this node cannot serve it any more. One without watches depends on the
     /// default group.
     async fn look(&mut self) -> Result<(), Over> {
         let idle = self.feeds.is_empty().then(|| self.etcd.0.group_without_keys(&self.asked).ok());
         let fed = self.feeds.iter().filter(|(_, (feed, _))| !feed.is_ending());
         let groups = fed.map(|(group, _)| *group).chain(idle.flatten());
-        match self.monitor.look(&self.etcd.0, groups) {
+        match self.monitor.look(&self.etcd.0, groups).and_then(|()| self.undisputed()) {
             Ok(()) => Ok(()),
             Err(why) => Err(self.out.end(&why).await),
         }

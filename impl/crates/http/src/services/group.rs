@@ -25,9 +25,18 @@ const REQUEST_BYTES_MAX: usize = 64 << 20;
 /// What it takes to wait for an answer.
 pub(super) const WAITING_BYTES: usize = 16 << 10;
 /// Parsed, a byte of a request may take so many.
-pub(super) const PARSED: usize = 32;
+const PARSED: usize = 32;
+/// And an object so many more: a node of a B-tree.
+const PARSED_OBJECT: usize = 512;
 /// A byte of an answer takes so many: decoded, as a value, and as text.
 pub(super) const ANSWERED: usize = 8;
+
+/// The memory that a piece of JSON takes when parsed.
+pub(super) fn parsed_bytes(json: &[u8]) -> usize {
+    // Other braces open nothing, or are in strings.
+    let opens = |pair: &&[u8]| matches!(pair, [b'{', b'"' | b' ' | b'\t' | b'\r' | b'\n']);
+    json.len() * PARSED + json.windows(2).filter(opens).count() * PARSED_OBJECT
+}
 
 /// Why a request gets no answer from its service.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -115,7 +124,8 @@ impl Group {
         } else {
             Operation::Query { bytes, consistency }
         };
-        let handle = self.host.handle.with_answer_limit(Some(REQUEST_BYTES_MAX / ANSWERED));
+        let handle = self.host.handle.charging(Some(&self.visitor.memory));
+        let handle = handle.with_answer_limit(Some(REQUEST_BYTES_MAX / ANSWERED));
         let response = handle.request(self.id, operation, self.host.request_timeout).await;
         if let roadstead_shard::Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
             *self.spent() = Err(Unserved::TooLarge);
@@ -139,7 +149,7 @@ impl Group {
                         "the request is larger than limits.http_body_bytes ({most})"
                     )));
                 }
-                self.spend(data.len() * PARSED)?;
+                self.spend(parsed_bytes(&data))?;
                 bytes.extend_from_slice(&data);
             }
             Ok(bytes)

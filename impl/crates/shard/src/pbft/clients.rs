@@ -196,6 +196,7 @@ impl Clients {
         let receipts = applied.answered.iter_mut().filter(|it| {
             it.command.kind == EntryKind::Numbered
                 && restore::Closure::of_answer(&it.answer).is_none()
+                && roadstead_base::answer_limit::omitted_size(&it.answer).is_none()
         });
         let receipts = receipts.map(|it| (&it.command.payload[..], &mut it.answer));
         signing::sign_receipts(core.signer.secret(), core.group, receipts);

@@ -29,8 +29,9 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn of(Group { host, id, .. }: &Group) -> Self {
-        Self { handle: host.handle.clone(), id: *id, timeout: host.request_timeout, seen: None }
+    pub(super) fn of(Group { host, id, visitor, .. }: &Group) -> Self {
+        let handle = host.handle.charging(Some(&visitor.memory));
+        Self { handle, id: *id, timeout: host.request_timeout, seen: None }
     }
 
     /// It ends when the group or the node stops.

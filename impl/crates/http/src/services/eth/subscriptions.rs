@@ -7,7 +7,7 @@ use super::{
     session::Session,
 };
 use crate::services::{
-    group::PARSED,
+    group::parsed_bytes,
     socket::{Closed, Socket},
 };
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
@@ -79,7 +79,7 @@ impl Session {
             tokio::select! {
                 message = socket.next() => {
                     let message = message?;
-                    self.group.spend(message.len() * PARSED).map_err(|_| (1013, "busy; try again"))?;
+                    self.group.spend(parsed_bytes(message.as_ref())).map_err(|_| (1013, "busy; try again"))?;
                     if let Some(answer) = self.answer(message.as_bytes()).await {
                         socket.send(answer.to_string()).await?;
                     }

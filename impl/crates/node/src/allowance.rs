@@ -1,0 +1,69 @@
+//! Bounds the answers for callers in this process. A caller on a busy thread may take its answer
+//! long after the event loop has sent it, so the answer is charged when it is sent.
+
+use super::Handle;
+use roadstead_base::{
+    flow::{Account, Permit},
+    response::{Rejection, Response},
+};
+use std::sync::{Arc, OnceLock};
+
+/// A waiting call is charged more than this in any case.
+const UNCHARGED_BYTES: usize = 4 << 10;
+
+/// What the answers of a [`Handle`] may take.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Allowance {
+    pub(crate) bytes_max: Option<usize>,
+    account: Option<Account>,
+}
+
+/// The charge for one answer. It lasts until the caller has taken the answer, and drops its clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Charge(Option<Arc<(Account, OnceLock<Permit>)>>);
+
+impl Allowance {
+    pub(crate) fn charge(&self) -> Charge {
+        Charge(self.account.clone().map(|account| Arc::new((account, OnceLock::new()))))
+    }
+}
+
+impl Charge {
+    /// The response, or a refusal if there is no memory for it.
+    pub(crate) fn admit(self, response: Response) -> Response {
+        let bytes = response.answer_bytes();
+        let Some((account, held)) = self.0.as_deref().filter(|_| bytes > UNCHARGED_BYTES) else {
+            return response;
+        };
+        match (account.acquire(bytes), response) {
+            (Ok(permit), response) => {
+                let _ = held.set(permit);
+                response
+            }
+            (Err(_), Response::Committed { .. }) => Response::Unknown {
+                why: "the write is committed, but there is no memory for its answer".to_owned(),
+            },
+            (Err(_), _) => Response::Rejected(Rejection::Busy("there is no memory for the answer")),
+        }
+    }
+}
+
+impl Handle {
+    /// A handle whose queries are rejected before they run, if the state machine can tell that the
+    /// answer would be larger.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_answer_limit(mut self, bytes_max: Option<usize>) -> Self {
+        self.allowance.bytes_max = bytes_max;
+        self
+    }
+
+    /// A handle whose answers are charged to an account until their caller has them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn charging(&self, account: Option<&Account>) -> Self {
+        let mut handle = self.clone();
+        handle.allowance.account = account.cloned();
+        handle
+    }
+}
