@@ -39,6 +39,7 @@ const ROWS: &[(&str, &str)] = &[
     ("message of a range stream", "etcd::CHUNK_BYTES"),
     ("flow-control window of a call", "server::STREAM_WINDOW"),
     ("request as JSON", "etcd::BODY_BYTES_MAX"),
+    ("values in a JSON message", "etcd::JSON_VALUES_MAX"),
     ("answer as JSON", "etcd::ANSWER_BYTES_MAX"),
     ("password, in bytes", "etcd::BYTES_MAX"),
     ("bcrypt cost of an imported hash", "etcd::COST_MAX"),
@@ -74,6 +75,8 @@ const ROWS: &[(&str, &str)] = &[
     ("recent changes kept for watches", "base::WATCH_CACHE_BYTES_MAX"),
     ("older changes kept for watches that resume", "base::WATCH_SCANS_BYTES_MAX"),
     ("JSON-RPC and GraphQL requests and subscriptions", "base::HTTP_SERVICES_BYTES_MAX"),
+    ("admin API requests arriving and responses unsent", "base::ADMIN_BYTES_MAX"),
+    ("answers to one batch of a group's writes", "base::WRITE_ANSWERS_BYTES_MAX"),
     ("filters and waiting transactions", "base::ETH_KEPT_BYTES_MAX"),
 ];
 

@@ -23,6 +23,7 @@ mod launcher;
 mod links;
 mod load;
 mod members;
+mod memory;
 mod meter;
 mod names;
 mod network;
