@@ -61,6 +61,8 @@ impl Etcd {
         let named = named.filter(|alarm| u64::from(alarm.node) == self.0.member_id);
         // That one is about the past: the member serves again.
         let named = named.filter(|alarm| alarm.kind != NamedAlarm::SET_ASIDE);
+        // It concerns some keys only, and a rolling change of routes raises it on node after node.
+        let named = named.filter(|alarm| alarm.kind != NamedAlarm::ROUTES);
         let others = self.alarms_with(asked, BTreeSet::new()).await.into_iter();
         let others = others.map(|alarm| alarm.alarm().as_str_name().to_owned());
         named.map(|alarm| alarm.kind.to_uppercase()).chain(others).collect()

@@ -1,6 +1,7 @@
 //! State and helpers that the gRPC services share, to submit a request to its group and respond.
 
 use super::{
+    agreement::{Ranges, Refusals},
     answer::Answerer,
     asked::{Asked, Policy},
     counters::Terms,
@@ -43,6 +44,8 @@ pub(super) struct Shared {
     /// Memory of all watches.
     pub(super) watches: AtomicQuota,
     pub(super) keyspace: Keyspace,
+    /// The keys whose routes are not settled.
+    pub(super) refusals: tokio::sync::watch::Sender<Refusals>,
     pub(super) reach: Reach,
     pub(super) hosts: Hosts,
     pub(super) meter: Arc<EtcdMeter>,
@@ -108,6 +111,7 @@ impl Shared {
             waiting: self.calls.account(),
             watches: self.watches.account(),
             passwords: self.passwords.account(),
+            answer_bytes_max: kv::ANSWER_BYTES_MAX,
             is_admin: false,
         }
     }
@@ -116,6 +120,11 @@ impl Shared {
     pub(super) fn password_account<T>(&self, request: &tonic::Request<T>) -> Account {
         let share = request.extensions().get::<Share>();
         share.map_or_else(|| self.passwords.account(), |share| share.passwords.clone())
+    }
+
+    /// A handle whose answers are charged to the request's connection.
+    pub(super) fn handle_for(&self, asked: &Asked) -> Handle {
+        self.handle.charging(asked.share.as_ref().map(|share| &share.calls))
     }
 
     /// The group of a request without keys.
@@ -153,14 +162,25 @@ impl Shared {
     }
 
     /// The group of a request with keys, if this member [admits](Self::admit) it.
-    pub(super) fn group_of<'a>(
+    pub(super) async fn group_of(
         &self,
         asked: &Asked,
-        ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
+        ranges: Ranges<'_>,
     ) -> Result<GroupId, Status> {
-        let group = asked.group.map_or_else(|| self.keyspace.group_of(ranges), Ok);
+        self.group_of_read(asked, ranges, false).await
+    }
+
+    /// The same for a read that may be stale.
+    pub(super) async fn group_of_read(
+        &self,
+        asked: &Asked,
+        ranges: Ranges<'_>,
+        serializable: bool,
+    ) -> Result<GroupId, Status> {
+        let group = asked.group.map_or_else(|| self.keyspace.group_of(ranges.iter().copied()), Ok);
         let group = group.map_err(|why| error::no_group(&why))?;
-        self.admit(asked, group).map(|()| group)
+        self.admit(asked, group)?;
+        self.check_routes(asked, ranges, serializable).await.map(|()| group)
     }
 
     /// Replicates a request.
@@ -180,7 +200,7 @@ impl Shared {
             return Ok(answered);
         }
         let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
-        match Box::pin(self.respond(asked, group, exact)).await {
+        match Box::pin(self.respond(asked, group, exact, None)).await {
             // A member may run an earlier release, whose limit holds for all.
             Response::Rejected(Rejection::Malformed(_)) => Ok(answered),
             response => self.answered(asked, group, response),
@@ -220,7 +240,21 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        let response = self.respond(asked, group, operation).await;
+        // The encoded request is a second copy, which may wait long for a leader.
+        let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
+        let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
+        let limit = asked.share.as_ref().and_then(Share::answer_limit);
+        let response = self.respond(asked, group, operation, limit).await;
+        if let Response::Rejected(Rejection::AnswerTooLarge { size }) = response
+            && let Some(share) = &asked.share
+            && limit.is_some_and(|limit| size > limit as u64)
+        {
+            return Err(if size > share.answer_bytes_max as u64 {
+                error::of_service(KvError::AnswerTooLarge)
+            } else {
+                error::too_many_requests()
+            });
+        }
         if matches!(response, Response::Rejected(Rejection::NoSuchGroup)) && self.may_proxy(asked) {
             return Err(error::nowhere(group));
         }
@@ -234,14 +268,21 @@ impl Shared {
     }
 
     /// From this node's member, or from a peer's if there is none here.
-    async fn respond(&self, asked: &Asked, group: GroupId, operation: Operation) -> Response {
-        let what = operation.clone();
+    async fn respond(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        operation: Operation,
+        answer_limit: Option<usize>,
+    ) -> Response {
+        let (what, handle) =
+            (operation.clone(), self.handle_for(asked).with_answer_limit(answer_limit));
         let response = if asked.asker.as_deref() == Some(&Asker::Node) {
             Box::pin(self.ask_members(asked, group, what, false)).await
         } else if asked.require_leader {
-            self.ask_with_leader(asked, group, what).await
+            Self::ask_with_leader(&handle, asked, group, what).await
         } else {
-            Group::of(self.handle.clone(), group, asked.timeout).request(what).await
+            Group::of(handle, group, asked.timeout).request(what).await
         };
         match response {
             Response::Rejected(Rejection::NoSuchGroup) if self.may_proxy(asked) => {
@@ -256,10 +297,15 @@ impl Shared {
     }
 
     /// Waits for no leader, but repeats a read that is to go to one.
-    async fn ask_with_leader(&self, asked: &Asked, group: GroupId, what: Operation) -> Response {
+    async fn ask_with_leader(
+        handle: &Handle,
+        asked: &Asked,
+        group: GroupId,
+        what: Operation,
+    ) -> Response {
         let deadline = Instant::now() + asked.timeout;
         loop {
-            let response = self.handle.request(group, what.clone(), left(deadline)).await;
+            let response = handle.request(group, what.clone(), left(deadline)).await;
             if !goes_to_leader(&what, &response) || left(deadline) <= PAUSE {
                 return response;
             }

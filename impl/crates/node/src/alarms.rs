@@ -34,9 +34,11 @@ impl EventLoop {
         let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
         let set_aside = self.parts.set_aside.list(self.parts.options.node);
         let not_applying = self.not_applying.alarm(self.parts.options.node);
+        let routes = self.parts.surveyed.routes.alarm(self.parts.options.node);
         flushes
             .into_iter()
             .chain(set_aside)
+            .chain(routes)
             .chain(not_applying)
             .chain(self.parts.shard.corruptions())
             .chain(self.parts.shard.falling_behind())

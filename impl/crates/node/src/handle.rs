@@ -1,6 +1,7 @@
 //! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
 use super::{
+    allowance::{Allowance, Charge},
     backup::{Backups, View},
     calls::Calls,
     conditions::Published,
@@ -37,6 +38,8 @@ pub(crate) enum Command {
         group: GroupId,
         operation: Operation,
         timeout: Duration,
+        answer_bytes_max: Option<usize>,
+        charge: Charge,
         reply: oneshot::Sender<Response>,
     },
     Batch(Vec<Self>),
@@ -199,6 +202,8 @@ pub struct Handle {
     pub(super) conditions: Published,
     pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
+    pub(super) routes: Arc<super::RouteBoard>,
+    pub(super) allowance: Allowance,
 }
 
 impl Handle {
@@ -208,6 +213,8 @@ impl Handle {
             conditions: Published::default(),
             calls: Calls::default(),
             backups: Arc::default(),
+            routes: Arc::default(),
+            allowance: Allowance::default(),
         }
     }
 
@@ -230,8 +237,12 @@ impl Handle {
     ) -> Response {
         let write = !matches!(operation, Operation::Query { .. });
         let (reply, answer) = oneshot::channel();
-        let (request, batching) =
-            (Command::Request { group, operation, timeout, reply }, self.batching());
+        let answer_bytes_max = self.allowance.bytes_max.filter(|_| !write);
+        let charge = self.allowance.charge();
+        let _held = charge.clone();
+        let request =
+            Command::Request { group, operation, timeout, answer_bytes_max, charge, reply };
+        let batching = self.batching();
         if batching.as_ref().unwrap_or(&self.commands).send(request).await.is_err() {
             return Response::Rejected(Rejection::ShuttingDown);
         }

@@ -31,6 +31,8 @@ impl NamedAlarm {
     /// A member on the node gave up a history that may hold acknowledged writes. It lasts until an
     /// operator clears it.
     pub const SET_ASIDE: &'static str = "set_aside";
+    /// The node refuses some keys, because it is not settled which group they are routed to.
+    pub const ROUTES: &'static str = "routes";
     /// A database of the node does not get its data from memory into its tables.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A member on the node does not apply what its group has committed.

@@ -23,13 +23,13 @@ const GROWTH: usize = 4;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The answer to a request.
-pub(super) fn stream(
+pub(super) async fn stream(
     etcd: Etcd,
     asked: Asked,
     request: pb::RangeRequest,
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
-    let group = etcd.0.group_of(&asked, [(&request.key, &request.range_end)])?;
-    let serializable = request.serializable;
+    let (ranges, serializable) = ([(&request.key, &request.range_end)], request.serializable);
+    let group = etcd.0.group_of_read(&asked, &ranges, serializable).await?;
     let rest = streamable(translate::range(request)?)?;
     let pages = Pages {
         etcd,
@@ -152,8 +152,11 @@ impl Pages {
         let keys = i64::try_from(self.keys).unwrap_or(i64::MAX);
         let limit = if rest.limit > 0 { keys.min(rest.limit) } else { keys };
         let request = Request::Range(RangeRequest { limit, ..rest.clone() });
-        let answered =
-            self.etcd.0.query(&self.asked, self.group, &request, self.serializable).await?;
+        let mut asked = self.asked.clone();
+        if let Some(share) = asked.share.as_mut().filter(|_| self.can_shrink(rest)) {
+            share.answer_bytes_max = GROWTH * PAGE_BYTES;
+        }
+        let answered = self.etcd.0.query(&asked, self.group, &request, self.serializable).await?;
         let kv::Response::Range(range) = answered.response()? else {
             return Err(answered.foreign());
         };

@@ -169,7 +169,7 @@ impl Stream {
         // Copies: a part of the request would keep all that was read with it.
         let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
         let wanted = Wanted { key, range_end: Bytes::copy_from_slice(&request.range_end) };
-        let group = self.etcd.0.group_of(&self.asked, [(&wanted.key, &wanted.range_end)])?;
+        let group = self.etcd.0.group_of(&self.asked, &[(&wanted.key, &wanted.range_end)]).await?;
         let permitted = self.etcd.0.feeds.users(group);
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
@@ -272,7 +272,7 @@ impl Stream {
                 }
                 Err(status) => self.cancel(id, 0, status.message()),
             }
-            if self.out.is_full() {
+            if self.out.is_full() || self.out.is_starved() {
                 break;
             }
         }
@@ -286,6 +286,7 @@ impl Stream {
         let mut events = Vec::new();
         let (step, mut users) = (watch.feed.step(watch.cursor, watch.prev_kv), watch.feed.users());
         let scan = watch.scan.take();
+        let _reserved;
         let who = match step {
             Step::Rest => watch.feed.now(),
             Step::Ended(status) => return Err(status),
@@ -304,13 +305,19 @@ impl Stream {
                     self.cancel(id, read.compact_revision, "");
                     return Ok(());
                 }
+                let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
+                read.events.select(watch.prev_kv, wants, &mut events);
+                // Many streams may have been admitted before any of them knew the size.
+                let Some(permit) = self.out.reserve(&events) else {
+                    self.waker.wake(id);
+                    return Ok(());
+                };
+                _reserved = permit;
                 if self.progress_asked {
                     // A watch that is ahead of the window would get no answer.
                     watch.feed.reached(read.through).await;
                 }
                 watch.feed.sent(watch.cursor, read.through);
-                let wants = |mark: &Mark| mark.revision >= from && watch.wants(mark);
-                read.events.select(watch.prev_kv, wants, &mut events);
                 users = read.users;
                 (read.from, read.revision)
             }
@@ -394,13 +401,21 @@ impl Stream {
         }
     }
 
+    fn undisputed(&self) -> Result<(), Status> {
+        if self.etcd.0.refusals.borrow().is_empty() {
+            return Ok(());
+        }
+        let ranges = self.watches.values().map(|it| (&it.wanted.key, &it.wanted.range_end));
+        self.etcd.0.undisputed(&self.asked, &Vec::from_iter(ranges))
+    }
+
     /// Ends the stream if this node cannot serve it any more. One without watches depends on the
     /// default group.
     async fn look(&mut self) -> Result<(), Over> {
         let idle = self.feeds.is_empty().then(|| self.etcd.0.group_without_keys(&self.asked).ok());
         let fed = self.feeds.iter().filter(|(_, (feed, _))| !feed.is_ending());
         let groups = fed.map(|(group, _)| *group).chain(idle.flatten());
-        match self.monitor.look(&self.etcd.0, groups) {
+        match self.monitor.look(&self.etcd.0, groups).and_then(|()| self.undisputed()) {
             Ok(()) => Ok(()),
             Err(why) => Err(self.out.end(&why).await),
         }

@@ -139,6 +139,7 @@ pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: 
         NamedAlarm::FLUSH_STALLED,
         NamedAlarm::NOT_APPLYING,
         NamedAlarm::SET_ASIDE,
+        NamedAlarm::ROUTES,
     ];
     let kinds: Vec<&str> = kinds.chain(named_kinds).collect();
     many(registry, Kind::Gauge, ("alarm", "1 while the alarm lasts"), &kinds, |kind| {
