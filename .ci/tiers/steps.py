@@ -205,7 +205,7 @@ ALWAYS = [
     Step(
         "readme",
         "README and tutorial print what they show: model checker, counterexample, trace replay",
-        ".ci/transcript README.md docs/tutorial.md",
+        ".ci/transcript README.md docs/tutorial.md docs/verify/walkthrough.md",
         5,
         BUILT,
     ),
@@ -436,7 +436,8 @@ PARTS = {
         Step(
             "upgrade",
             "clusters of each release are upgraded under load",
-            f"python3 conformance/releases/upgrade.py {DEBUG}/roadstead",
+            f"python3 conformance/releases/upgrade.py {DEBUG}/roadstead; "
+            f"python3 conformance/releases/routes.py {DEBUG}/roadstead",
             35,
             BUILT,
         ),

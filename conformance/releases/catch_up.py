@@ -8,9 +8,11 @@ the link needs, or with a run without a limit if that is slower.
 """
 
 import argparse
+import math
 import re
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -24,6 +26,7 @@ from queue import Queue
 from cluster import HTTP, Cluster, until
 
 VALUE_BYTES = 20_000
+FILL_BYTES_PER_SECOND = 40e6
 LIMIT_SECONDS = 180
 
 
@@ -106,11 +109,11 @@ class Bench:
         until("the groups", partial(cluster.run, *add))
         cluster.settle()
 
-    def load(self, rate: float, seconds: float, value_bytes: int = VALUE_BYTES) -> subprocess.Popen[bytes]:
+    def load(self, rate: float, seconds: int, value_bytes: int = VALUE_BYTES) -> subprocess.Popen[bytes]:
         endpoints = ",".join(self.cluster.addresses[node] for node in self.others)
         words = (
             f"bench --endpoints {endpoints} --groups {self.groups} --warmup 0 --arrivals constant --rate {rate:.0f} "
-            f"--seconds {seconds:.2f} --value-size {value_bytes} --seed {time.monotonic_ns()}"
+            f"--seconds {seconds} --value-size {value_bytes} --seed {time.monotonic_ns()}"
         )
         quiet = subprocess.DEVNULL
         return subprocess.Popen(
@@ -130,7 +133,7 @@ class Bench:
         firsts = [(node, *it) for node in self.others for it in self.indexes(node, "first").items()]
         due = [(node, f"/v1/groups/{group}/snapshot", {}) for node, group, first in firsts if first <= held[group] + 1]
         if due:
-            self.load(max(self.groups, 10), 1.1, 1).wait()
+            self.load(max(self.groups, 10), 2, 1).wait()
             with ThreadPoolExecutor(32) as pool:
                 list(pool.map(lambda it: self.cluster.http(*it), due))
         return not due
@@ -144,7 +147,9 @@ class Bench:
         self.cluster.settle()
         held, before = self.indexes(1, "last"), self.stored() if self.options.log else 0
         while (lacking := payload + before - self.stored()) > payload / 20:
-            self.load(1_000, lacking / VALUE_BYTES / 1_000).wait()
+            seconds = math.ceil(lacking / FILL_BYTES_PER_SECOND)
+            if self.load(lacking / VALUE_BYTES / seconds, seconds).wait() == 2:
+                sys.exit("`roadstead bench` refuses its arguments")
         if not self.options.log:
             until("compaction", partial(self.compact_beyond, held))
         return before

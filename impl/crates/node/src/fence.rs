@@ -56,7 +56,7 @@ impl EventLoop {
         };
         tracing::error!(
             %peer, boot,
-            "{what}; each raft group takes part again when all its other members have answered it"
+            "{what}; each raft group takes part again when it has recovered from its other members"
         );
         self.fence(peer, fence);
     }
@@ -66,8 +66,8 @@ impl EventLoop {
         tracing::error!(
             %group, %leader,
             "this data folder is an older copy, made while the node ran: it lacks entries that it \
-             has acknowledged; each raft group takes part again when all its other members have \
-             answered it"
+             has acknowledged; each raft group takes part again when it has recovered from its \
+             other members"
         );
         if let Some(fence) = self.told.witnesses.accused() {
             self.fence(leader, fence);
