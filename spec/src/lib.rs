@@ -16,6 +16,7 @@
 //! - [`quiet`]: when an idle group stops its timers, and when it wakes.
 //! - [`dispatch`]: which group a frame belongs to.
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
+//! - [`clock`]: which wall-clock time may enter the log.
 //! - [`sessions`]: which commands were executed before.
 //! - [`nuraft`]: what a learner takes from a NuRaft leader, and when its group takes over.
 //! - [`invariants`]: every local invariant as a named function.
@@ -27,6 +28,7 @@
 extern crate alloc;
 
 pub mod balance;
+pub mod clock;
 pub mod corruption;
 pub mod database;
 pub mod dispatch;

@@ -218,8 +218,9 @@ fn time_comes_from_the_log_and_from_nodes_only() {
     assert_eq!(chain.word(now()), 1000);
     assert!(leader.is_for_nodes()(&tick) && !leader.is_for_nodes()(&calls::about().bytes));
     // What PBFT's backups check. The second is 2^35.
-    let ahead = leader.timed().unwrap().seconds_ahead;
-    assert!(ahead(&tick) == 0 && ahead(b"C\0\x80\x80\x80\x80\x80\x01") > 1 << 34);
+    let time = leader.timed().unwrap().time;
+    assert!(time(&tick) > Some(1_700_000_000) && time(&calls::about().bytes).is_none());
+    assert_eq!(time(b"C\0\x80\x80\x80\x80\x80\x01"), Some(1 << 35));
     chain.apply(tick);
     // From a leader whose clock says 5.
     chain.apply(b"C\0\x05"[..].into());

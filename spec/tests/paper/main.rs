@@ -2,6 +2,7 @@
 //! mutants of every rule.
 
 mod catch_up;
+mod clocks;
 mod cluster;
 mod election;
 mod invariants_can_break;

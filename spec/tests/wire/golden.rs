@@ -339,6 +339,10 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
             "quiet, asleep",
             frame!(QuietBody, quiet(Some(quiet::Message::Asleep(REST))), encode, there),
         ),
+        (
+            "quiet, heartbeat with a clock",
+            frame!(QuietBody, QuietBody { clock: Some(1_000), ..quiet(None) }, encode, there),
+        ),
         ("quiet, wake", frame!(QuietBody, quiet(Some(quiet::Message::Wake)), encode, there)),
         ("alive", encoded(|out| encode_alive(NodeId(1), NodeId(2), out).unwrap())),
         (
@@ -411,7 +415,7 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
 const REST: quiet::Rest = quiet::Rest { leader: NodeId(1), term: Term(7), last: Index(300) };
 
 fn quiet(message: Option<quiet::Message>) -> QuietBody {
-    QuietBody { epoch: quiet::Epoch { boot: 5, withdrawals: 2 }, message }
+    QuietBody { epoch: quiet::Epoch { boot: 5, withdrawals: 2 }, message, clock: None }
 }
 
 fn digest_request() -> DigestRequest {

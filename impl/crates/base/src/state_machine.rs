@@ -104,8 +104,8 @@ pub type Expiry = (i64, u64);
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Timed {
-    /// How far a command sets the time ahead of this machine's clock.
-    pub seconds_ahead: fn(&[u8]) -> u64,
+    /// The time that a command sets, in seconds since 1970.
+    pub time: fn(&[u8]) -> Option<u64>,
     /// What a command ends because its time has run out.
     pub expiries: fn(&[u8]) -> Vec<Expiry>,
     /// The command that ends these.
@@ -114,7 +114,7 @@ pub struct Timed {
 
 impl Default for Timed {
     fn default() -> Self {
-        Self { seconds_ahead: |_| 0, expiries: |_| Vec::new(), expire: |_| Bytes::new() }
+        Self { time: |_| None, expiries: |_| Vec::new(), expire: |_| Bytes::new() }
     }
 }
 
@@ -238,11 +238,11 @@ pub trait StateMachine: Send + 'static {
         |_| 0
     }
 
-    /// For the built-in services: makes a command that has the time. A member that takes a write
+    /// For the built-in services: makes a command that has this time. A member that takes a write
     /// into the log puts it first, unless it is the same as the last. So an idle group needs no
     /// entries to keep its time.
     #[doc(hidden)]
-    fn clock(&self) -> Option<fn() -> Bytes> {
+    fn clock(&self) -> Option<fn(u64) -> Bytes> {
         None
     }
 

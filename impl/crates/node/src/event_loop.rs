@@ -367,6 +367,7 @@ impl EventLoop {
                 shard.set_has_calls(calls.are_under_way());
             }
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
+            shard.set_wall_clock(now, crate::wall_clock::read());
             let outputs = shard.turn(now, backlog, &mut self.inbox);
             port.set_busy(shard.busy_groups());
             self.publish_conditions(now);

@@ -37,6 +37,7 @@ mod survey;
 mod tests;
 mod threads;
 mod typed;
+mod wall_clock;
 mod watch;
 mod workers;
 

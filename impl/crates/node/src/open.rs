@@ -397,6 +397,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_USERS
                 | wire::body::FEATURE_RESTORE
                 | wire::body::FEATURE_CONTRACTS
+                | wire::body::FEATURE_CLOCKS
+                | wire::body::FEATURE_DUPLICATES
                 | wire::body::FEATURE_EPOCHS
                 | wire::body::FEATURE_QUIET
                 | wire::body::FEATURE_DISCOVERY,

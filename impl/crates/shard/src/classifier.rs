@@ -15,7 +15,7 @@ pub(crate) struct Classifier {
     is_renewal: Predicate,
     is_for_nodes: Predicate,
     required_features: fn(&[u8]) -> u64,
-    pub(crate) clock: Option<fn() -> bytes::Bytes>,
+    pub(crate) clock: Option<fn(u64) -> bytes::Bytes>,
     pub(crate) timed: Option<Timed>,
 }
 
@@ -39,6 +39,11 @@ impl Classifier {
     /// Whether a command keeps something alive that time would end.
     pub(crate) fn is_renewal(self, command: &[u8]) -> bool {
         ask(self.is_renewal, command).unwrap_or(false)
+    }
+
+    /// The time that a command sets, in seconds since 1970.
+    pub(crate) fn time(self, command: &[u8]) -> Option<u64> {
+        (self.timed?.time)(command)
     }
 
     /// Whether only nodes may ask this.

@@ -55,8 +55,8 @@ pub(crate) struct Intake {
     pub(crate) written: Meter,
     /// Queries that were answered here.
     pub(crate) read: Meter,
-    /// The last command of the state machine's clock.
-    time: Bytes,
+    /// The last time that was queued for the state machine's clock.
+    time: Option<u64>,
 }
 
 impl Intake {
@@ -74,7 +74,7 @@ impl Intake {
             outage,
             written,
             read,
-            time: Bytes::new(),
+            time: None,
         }
     }
 
@@ -143,6 +143,28 @@ impl Intake {
         ctx.too_many_reads(self.key.local, &self.reads, bytes)
     }
 
+    /// The last step before a request is admitted. If the state machine keeps a clock, queues the
+    /// group's `time` ahead of a client's write, or rejects the write while that is unknown: it
+    /// would run at the time of the last one, however long ago that was.
+    pub(crate) fn stamp(
+        &mut self,
+        ctx: &mut Context,
+        request: &mut Request,
+        time: impl FnOnce(&Context) -> Option<u64>,
+    ) -> Option<Rejection> {
+        let is_write = !matches!(request.operation, Operation::Query { .. });
+        let clock = self.classifier.clock.filter(|_| is_write)?;
+        let Some(time) = time(ctx) else { return Some(Rejection::NotLeader { leader: None }) };
+        let is_machines = matches!(request.reply, ReplyTo::Nobody);
+        if is_machines && self.classifier.time(request.operation.for_machine()).is_some() {
+            // The state machine knows only this node's clock.
+            request.operation = Operation::Write(clock(time));
+        } else if !is_machines && self.time.replace(time) != Some(time) {
+            self.admit(ctx, machine_request(ctx, clock(time)), None);
+        }
+        None
+    }
+
     /// Queues a request, or answers it with `rejection` if there is one. A stale read runs as soon
     /// as it will see all that this member has acknowledged.
     pub(crate) fn admit(
@@ -182,12 +204,6 @@ impl Intake {
                 (Consistency::Stale, Some(floor)) => self.reads.wait_for(floor, query),
                 (Consistency::Stale, None) => ctx.run_query(self.key, query),
             };
-        }
-        if let Some(clock) = self.classifier.clock
-            && !matches!(request.reply, ReplyTo::Nobody)
-            && std::mem::replace(&mut self.time, clock()) != self.time
-        {
-            self.admit(ctx, machine_request(ctx, self.time.clone()), None);
         }
         self.write_bytes += request.bytes();
         if LargeWrites::is_large(request.bytes()) {

@@ -13,6 +13,7 @@ mod approvals;
 mod certified;
 mod checkpoints;
 mod classifier;
+mod clocks;
 mod comparisons;
 mod completions;
 mod condition;
@@ -358,6 +359,7 @@ impl Shard {
             Input::PeerDown(peer) => {
                 self.ctx.links.remove(&peer);
                 self.ctx.targets.down(peer);
+                self.ctx.clocks.forget(peer);
                 self.peer_down(peer);
             }
             Input::AnswersLost(peer) => self.ctx.abandon_forwarded(|asked| asked.to == peer),

@@ -59,7 +59,8 @@ impl Context {
 
     pub(crate) fn send_quiet(&mut self, route: &Route, message: Option<Message>) {
         if self.links.contains(&route.to) && self.features.has(route.to, FEATURE_QUIET) {
-            let body = QuietBody { epoch: self.nodes.liveness.epoch(), message };
+            let clock = self.clock_for(route.to).filter(|_| message.is_none());
+            let body = QuietBody { epoch: self.nodes.liveness.epoch(), message, clock };
             encoded(body.encode(route, self.out.peer(route.to, Lane::Control)));
         }
     }

@@ -159,12 +159,14 @@ impl Shard {
     }
 
     pub(super) fn quiet_frame(&mut self, from: NodeId, header: &ExtendedHeader, body: &[u8]) {
-        let Ok((incarnation, QuietBody { epoch, message })) = QuietBody::decode(header, body)
+        let Ok((incarnation, QuietBody { epoch, message, clock })) =
+            QuietBody::decode(header, body)
         else {
             self.ctx.counters.malformed += 1;
             return;
         };
         self.ctx.nodes.hear(from, epoch);
+        self.ctx.clocks.report(from, clock, self.ctx.now);
         let Some(message) = message else { return };
         if let Ok(&local) = self.registry.route(header.group, incarnation, self.ctx.now.0) {
             self.ctx.counters.frames_received += 1;

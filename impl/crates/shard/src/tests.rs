@@ -3,6 +3,7 @@
 //! see `group`.
 
 mod checks;
+mod clocks;
 mod comparisons;
 mod copies;
 mod disks;

@@ -19,8 +19,8 @@ mod relay;
 mod snapshot;
 
 pub use client::{
-    ClientRequest, ClientResponse, Consistency, FEATURE_CONTRACTS, FEATURE_EXACT_LIMITS,
-    FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
+    ClientRequest, ClientResponse, Consistency, FEATURE_CONTRACTS, FEATURE_DUPLICATES,
+    FEATURE_EXACT_LIMITS, FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
 };
 pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
 pub use epochs::{
@@ -34,7 +34,7 @@ pub use pbft::{
     Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Proposal, Signature, Signed,
     Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,
 };
-pub use quiet::{FEATURE_QUIET, QuietBody};
+pub use quiet::{FEATURE_CLOCKS, FEATURE_QUIET, QuietBody};
 pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Feature bit of a hello: this end knows [`MessageType::Quiet`].
 pub const FEATURE_QUIET: u64 = 4096;
+/// Feature bit of a hello: this end sends and reads [`QuietBody::clock`].
+pub const FEATURE_CLOCKS: u64 = 1 << 28;
 
 /// The body of a [`MessageType::Quiet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,16 +21,27 @@ pub struct QuietBody {
     pub epoch: Epoch,
     /// For the frame's group. Without one the frame is the node's heartbeat.
     pub message: Option<Message>,
+    /// The sender's [wall clock](crate::clock), in milliseconds since 1970. It follows the other
+    /// fields, and an older release refuses it.
+    #[serde(skip)]
+    pub clock: Option<u64>,
 }
 
 impl QuietBody {
     /// Appends a whole frame.
     pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
-        encode_group(route.header(MessageType::Quiet, 0, 0, false), route.incarnation, self, out)
+        let header = route.header(MessageType::Quiet, 0, 0, false);
+        match self.clock {
+            Some(clock) => encode_group(header, route.incarnation, &(self, clock), out),
+            None => encode_group(header, route.incarnation, self, out),
+        }
     }
 
     /// Reads a body.
     pub fn decode(header: &ExtendedHeader, body: &[u8]) -> Result<(Incarnation, Self), WireError> {
-        decode_group(header, MessageType::Quiet, body)
+        match decode_group(header, MessageType::Quiet, body) {
+            Ok((incarnation, (it, clock))) => Ok((incarnation, Self { clock: Some(clock), ..it })),
+            Err(_) => decode_group(header, MessageType::Quiet, body),
+        }
     }
 }

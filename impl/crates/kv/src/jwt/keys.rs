@@ -4,7 +4,7 @@ use super::JwtError;
 use crate::Asker;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use serde::{Deserialize, Serialize};
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, ops::Range, sync::Arc, time::Duration};
 
 /// Longer tokens are refused before they are parsed.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
@@ -28,7 +28,14 @@ struct Claims {
     revision: u64,
     /// Seconds since 1970.
     exp: u64,
+    /// Without it, a token that was signed while the clock was a year ahead would last for a year.
+    /// [`Validation`] checks it.
+    #[serde(skip_deserializing)]
+    nbf: u64,
 }
+
+/// How far a node's clock may be behind that of the node that signs a token.
+const SKEW_SECONDS_MAX: u64 = 5 * 60;
 
 impl Jwt {
     /// Keys as PEM, for one of [`super::ALGORITHMS`]. A token that is signed here holds for `ttl`.
@@ -59,7 +66,7 @@ impl Jwt {
         (validation.leeway, validation.validate_nbf, validation.validate_aud) = (0, true, false);
         let jwt = Self(Arc::new(Keys { algorithm, public, private, validation, ttl }));
         if jwt.0.private.is_some() {
-            let trial = jwt.sign_until(String::new(), 0, u32::MAX.into());
+            let trial = jwt.sign_for(String::new(), 0, 0..u32::MAX.into());
             jwt.check(&trial.ok_or(JwtError::PrivateKey)?).ok_or(JwtError::NoPair)?;
         }
         Ok(jwt)
@@ -68,12 +75,17 @@ impl Jwt {
     /// A token for a user who has shown the password of this revision of users and roles. `None`
     /// without a private key.
     pub fn sign(&self, user: String, revision: u64) -> Option<String> {
-        let now = jsonwebtoken::get_current_timestamp();
-        self.sign_until(user, revision, now.saturating_add(self.0.ttl.as_secs()))
+        self.sign_at(user, revision, jsonwebtoken::get_current_timestamp())
     }
 
-    fn sign_until(&self, username: String, revision: u64, exp: u64) -> Option<String> {
-        let (header, claims) = (Header::new(self.0.algorithm), Claims { username, revision, exp });
+    fn sign_at(&self, user: String, revision: u64, now: u64) -> Option<String> {
+        let from = now.saturating_sub(SKEW_SECONDS_MAX);
+        self.sign_for(user, revision, from..now.saturating_add(self.0.ttl.as_secs()))
+    }
+
+    fn sign_for(&self, username: String, revision: u64, valid: Range<u64>) -> Option<String> {
+        let header = Header::new(self.0.algorithm);
+        let claims = Claims { username, revision, exp: valid.end, nbf: valid.start };
         jsonwebtoken::encode(&header, &claims, self.0.private.as_ref()?).ok()
     }
 
@@ -124,13 +136,14 @@ mod tests {
             assert_eq!(jwt.check(&token), Some(Asker::Jwt { user: "ann".to_owned(), revision: 7 }));
 
             let past = jsonwebtoken::get_current_timestamp() - 1;
-            let claims = Claims { username: "root".to_owned(), revision: 7, exp: u32::MAX.into() };
+            let claims =
+                Claims { username: "root".to_owned(), revision: 7, exp: u32::MAX.into(), nbf: 0 };
             let public_as_secret = EncodingKey::from_secret(pairs[0].public_key_raw());
             // `{"alg":"none"}`
             let unsigned = format!("eyJhbGciOiJub25lIn0.{}.", token.split('.').nth(1).unwrap());
             for refused in [
                 other.sign("ann".to_owned(), 7).unwrap(),
-                jwt.sign_until("ann".to_owned(), 7, past).unwrap(),
+                jwt.sign_for("ann".to_owned(), 7, 0..past).unwrap(),
                 jwt.sign("a".repeat(TOKEN_BYTES_MAX), 7).unwrap(),
                 jsonwebtoken::encode(&Header::default(), &claims, &public_as_secret).unwrap(),
                 unsigned,
@@ -138,6 +151,15 @@ mod tests {
                 assert_eq!(jwt.check(&refused), None, "{refused}");
             }
         }
+    }
+
+    #[test]
+    fn a_token_from_a_clock_that_was_far_ahead_is_refused() {
+        let pair = KeyPair::generate_for(&PKCS_ED25519).unwrap();
+        let (jwt, now) =
+            (keys("EdDSA", &pair, &pair).unwrap(), jsonwebtoken::get_current_timestamp());
+        let tokens = [60, 86_400].map(|ahead| jwt.sign_at("ann".to_owned(), 7, now + ahead));
+        assert_eq!(tokens.map(|it| jwt.check(&it.unwrap()).is_some()), [true, false]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// A member's clock, in seconds since 1970.
+    /// The time that a quorum's clocks have reached, in seconds since 1970.
     Time(u64),
     Send(Data),
     About,

@@ -7,7 +7,7 @@ use super::{
     bundles::{Answered, PendingBundle, PendingBundles, Waiter},
     core::Core,
     send::retransmit_to,
-    time::Expiries,
+    time::{self, Expiries},
 };
 use crate::{
     context::Context,
@@ -23,6 +23,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     EntryId, Index, NodeId,
+    pbft::time::Duty,
     raft::ReadId,
     wire::{
         Lane,
@@ -86,10 +87,10 @@ impl Clients {
     pub(super) fn admit(
         &mut self,
         ctx: &mut Context,
-        request: Request,
+        core: &Core,
+        mut request: Request,
         apply: &Progress,
-        is_cut_off: bool,
-        is_congested: bool,
+        (is_cut_off, is_congested): (bool, bool),
     ) {
         let (intake, operation) = (&self.intake, &request.operation);
         let is_stale =
@@ -122,6 +123,8 @@ impl Clients {
                 intake.write_backpressure(ctx, apply, self.bundles.len(), &request, is_congested)
             }
         });
+        let time = |ctx: &Context| time::of_quorum(ctx, core);
+        let rejection = rejection.or_else(|| self.intake.stamp(ctx, &mut request, time));
         self.intake.admit(ctx, request, rejection);
     }
 
@@ -222,6 +225,24 @@ impl Clients {
             self.intake.refuse(ctx, &request, Rejection::DeadlineExceeded);
         }
         self.intake.expire(ctx);
+    }
+
+    /// Drops the times that were queued before the clocks were set back. No primary would order
+    /// their bundles, and those would occupy this node's in-flight slots until that time has come.
+    pub(super) fn drop_future_times(&mut self, ctx: &mut Context, core: &Core) {
+        if self.intake.classifier.clock.is_none() {
+            return;
+        }
+        let is_future = |command: &[u8]| !time::is_plausible(ctx, core, Duty::Relay, command);
+        let has_future = |bundle: &[Entry]| bundle.iter().skip(1).map(time::command).any(is_future);
+        let is_blocked = self.bundles.unlogged().any(has_future);
+        let queued = self.intake.arrived.extract_if(.., |it| is_future(it.operation.for_machine()));
+        for request in Vec::from_iter(queued) {
+            self.intake.refuse(ctx, &request, Rejection::DeadlineExceeded);
+        }
+        if is_blocked {
+            self.abandon_bundles(ctx, "the clock was set back; the write may still be committed");
+        }
     }
 
     /// The outcome of the writes in bundles cannot be learned any more. Reads get a new bundle.

@@ -34,7 +34,7 @@ impl Member for Replica {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
         let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
-        self.clients.admit(ctx, request, &self.apply, is_cut_off, is_congested);
+        self.clients.admit(ctx, &self.core, request, &self.apply, (is_cut_off, is_congested));
     }
 
     fn intake(&mut self) -> &mut Intake {
@@ -187,6 +187,7 @@ impl Member for Replica {
             self.multicast_standing(ctx);
         }
         self.clients.expire(ctx);
+        self.clients.drop_future_times(ctx, core);
         self.clients.flush(ctx, core, &mut self.batcher);
 
         let needs_state = !self.is_removed()

@@ -29,7 +29,7 @@ const CONFIRMATION: BundleId = (0, 0);
 const CONFIRMATIONS_MAX: usize = 64;
 const CONFIRMATION_BYTES_MAX: usize = 32 << 10;
 
-fn command(entry: &Entry) -> &[u8] {
+pub(super) fn command(entry: &Entry) -> &[u8] {
     match entry.kind {
         EntryKind::Numbered => Numbered::from_bytes(&entry.payload).map_or(&[], |it| it.command),
         _ => &entry.payload,
@@ -45,6 +45,24 @@ fn is_old(ctx: &Context, core: &Core, node: NodeId) -> bool {
     core.epoch().number == 0 && ctx.features.lacks(node, FEATURE_EPOCHS)
 }
 
+/// The group's time, in seconds since 1970.
+pub(super) fn of_quorum(ctx: &Context, core: &Core) -> Option<u64> {
+    let members = || core.params.members().iter();
+    ctx.quorum_time(core.group, members(), |has| {
+        members().filter(|it| has(*it)).count() >= core.quorum()
+    })
+}
+
+/// Whether a command sets no time, or a plausible one. A correct clock has reached the quorum's
+/// time, so a member whose own clock is behind goes by that.
+pub(super) fn is_plausible(ctx: &Context, core: &Core, duty: Duty, command: &[u8]) -> bool {
+    core.timed.and_then(|it| (it.time)(command)).is_none_or(|proposed| {
+        let own = ctx.clock_of(core.state.id).map(|ms| ms / 1_000);
+        let now = own.max(of_quorum(ctx, core)).unwrap_or_default();
+        time::is_plausible(duty, proposed.saturating_sub(now))
+    })
+}
+
 /// Whether this member relays, orders or prepares these bundles, whose signatures are checked.
 pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry]) -> bool {
     let Some(timed) = core.timed else { return true };
@@ -52,7 +70,7 @@ pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry])
     for (header, commands) in bundles(entries) {
         let is_executed = (header.boot, header.number) != CONFIRMATION;
         for command in commands.iter().map(command) {
-            if is_executed && !time::is_plausible(duty, (timed.seconds_ahead)(command)) {
+            if is_executed && !is_plausible(ctx, core, duty, command) {
                 let (group, member) = (core.group, header.by);
                 tracing::warn!(%group, %member, "a time is too far ahead; check both clocks");
                 return false;

@@ -38,7 +38,7 @@ pub(super) struct Admission<'a> {
 
 impl Admission<'_> {
     /// Everything that waits is bounded here; what is in the log already is never rejected.
-    pub(super) fn request(self, ctx: &mut Context, origin: Origin, request: Request) {
+    pub(super) fn request(self, ctx: &mut Context, origin: Origin, mut request: Request) {
         let Self { intake, core, apply, .. } = self;
         let is_stale =
             matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });
@@ -89,6 +89,10 @@ impl Admission<'_> {
                     )
                 }),
         };
+        let time = |ctx: &Context| {
+            ctx.quorum_time(core.group, core.config().voters(), |has| core.config().is_quorum(has))
+        };
+        let rejection = rejection.or_else(|| intake.stamp(ctx, &mut request, time));
         if is_about_itself && matches!(self.lag, Level::Behind(_)) {
             intake.admit_as_is(ctx, request, rejection);
         } else {

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// Keeps every command, and answers with their number. Some commands mean more: `panic` does that,
 /// `free` makes room, `wind` has the machine propose `ring` two seconds later, which clients may
 /// not, and counts as a renewal. `differ` is not deterministic. `echo` and what follows it is its
-/// own answer. `ahead 7` is a time so many seconds ahead.
+/// own answer. `ahead 7` is a time so many seconds ahead of a shard without a wall clock.
 #[derive(Default)]
 pub(super) struct Diary {
     rings_in: Option<Duration>,
@@ -19,6 +19,10 @@ const WOUND: Duration = Duration::from_secs(2);
 
 pub(super) fn count_of(answer: &[u8]) -> u64 {
     answer.try_into().map_or(0, u64::from_be_bytes)
+}
+
+pub(super) fn time_of(command: &[u8]) -> Option<u64> {
+    str::from_utf8(command.strip_prefix(b"ahead ")?).ok()?.parse().ok()
 }
 
 impl StateMachine for Diary {
@@ -68,10 +72,7 @@ impl StateMachine for Diary {
 
     fn timed(&self) -> Option<Timed> {
         Some(Timed {
-            seconds_ahead: |it| {
-                it.strip_prefix(b"ahead ")
-                    .map_or(0, |it| str::from_utf8(it).unwrap().parse().unwrap())
-            },
+            time: time_of,
             expiries: |command| Vec::from_iter((command == b"ring").then_some((1, 1))),
             expire: |_| "ring".into(),
         })

@@ -142,15 +142,15 @@ impl StateMachine for Contracts {
     }
 
     fn timed(&self) -> Option<Timed> {
-        let seconds_ahead = |bytes: &[u8]| match short(bytes) {
-            Some(Request::Time(time)) => time.saturating_sub(now()),
-            _ => 0,
+        let time = |bytes: &[u8]| match short(bytes)? {
+            Request::Time(time) => Some(time),
+            _ => None,
         };
-        Some(Timed { seconds_ahead, ..Timed::default() })
+        Some(Timed { time, ..Timed::default() })
     }
 
-    fn clock(&self) -> Option<fn() -> Bytes> {
-        Some(|| encode(FORMAT, &Request::Time(now())))
+    fn clock(&self) -> Option<fn(u64) -> Bytes> {
+        Some(|time| encode(FORMAT, &Request::Time(time)))
     }
 
     fn apply(
@@ -233,7 +233,9 @@ impl StateMachine for Contracts {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "contracts ask for the date; it never goes back")]
+/// This node's clock, for queries and to notice that a time is due. The shard replaces a proposed
+/// time with that of a quorum.
+#[expect(clippy::disallowed_methods, reason = "it never reaches the log")]
 fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }

@@ -1,0 +1,74 @@
+//! The wall clocks of this node and of its peers, which report theirs with each node heartbeat.
+//! [`roadstead_spec::clock`] derives a group's time from them.
+
+use crate::{Shard, context::Context, timers::Millis};
+use roadstead_spec::{
+    GroupId, NodeId,
+    clock::{self, JumpFilter, Reading, SETTLE_MS},
+    wire::body::FEATURE_CLOCKS,
+};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub(crate) struct Clocks {
+    filter: JumpFilter,
+    /// Each node's last time, and when it arrived. Delay only makes a clock seem earlier.
+    reported: BTreeMap<NodeId, (u64, Millis)>,
+}
+
+impl Clocks {
+    pub(crate) fn report(&mut self, node: NodeId, time: Option<u64>, now: Millis) {
+        self.reported.extend(time.map(|time| (node, (time, now))));
+    }
+
+    pub(crate) fn forget(&mut self, node: NodeId) {
+        self.reported.remove(&node);
+    }
+}
+
+impl Shard {
+    /// Passes in the machine's clocks, before a turn. Groups that keep a time, as contract groups
+    /// do, need it to accept writes.
+    pub fn set_wall_clock(&mut self, now: Millis, reading: Reading) {
+        let clocks = &mut self.ctx.clocks;
+        let had_jumped = clocks.filter.has_jumped();
+        let time = clocks.filter.time(reading);
+        if !had_jumped && time < reading.wall {
+            tracing::warn!(
+                seconds = (reading.wall - time) / 1_000,
+                "the wall clock jumped ahead; block times ignore that for {} minutes, or until \
+                 this node restarts",
+                SETTLE_MS / 60_000
+            );
+        }
+        clocks.report(self.ctx.options.node, Some(time), now);
+    }
+}
+
+impl Context {
+    /// A node's clock, in milliseconds since 1970.
+    pub(crate) fn clock_of(&self, node: NodeId) -> Option<u64> {
+        let (time, arrived) = self.clocks.reported.get(&node)?;
+        Some(time.saturating_add(self.now.since(*arrived)))
+    }
+
+    /// What this node's heartbeat reports to a peer.
+    pub(crate) fn clock_for(&self, peer: NodeId) -> Option<u64> {
+        self.clock_of(self.options.node).filter(|_| self.features.has(peer, FEATURE_CLOCKS))
+    }
+
+    /// A group's time, in seconds since 1970. `None` until a quorum has been heard.
+    pub(crate) fn quorum_time(
+        &self,
+        group: GroupId,
+        voters: impl Iterator<Item = NodeId>,
+        is_quorum: impl Fn(&dyn Fn(NodeId) -> bool) -> bool,
+    ) -> Option<u64> {
+        let clocks = voters.filter_map(|node| Some((node, self.clock_of(node)?))).collect();
+        let cannot_report = |node| {
+            self.legacy.carries(group, node)
+                || (self.links.contains(&node) && !self.features.has(node, FEATURE_CLOCKS))
+        };
+        Some(clock::quorum_time(&clocks, cannot_report, is_quorum)? / 1_000)
+    }
+}
