@@ -2,6 +2,7 @@
 //! so on a schedule, and begins a restore for an operator.
 
 mod restore;
+mod retention;
 mod save;
 mod schedule;
 
@@ -12,7 +13,7 @@ pub use schedule::keep_schedule;
 
 use std::{
     sync::Mutex,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 use tokio::sync::Semaphore;
 
@@ -23,17 +24,12 @@ const SAVINGS_MAX: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Backups {
     savings: std::sync::Arc<Semaphore>,
-    /// When the schedule last made a good backup, or else began; since 1970.
-    last: Mutex<Option<Duration>>,
+    /// A moment, and the age that the schedule's last good backup had then.
+    last: Mutex<Option<(Instant, Duration)>>,
 }
 
 impl Default for Backups {
     fn default() -> Self {
         Self { savings: Semaphore::new(SAVINGS_MAX).into(), last: Mutex::default() }
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "a backup outlasts the process, so it has a date")]
-fn since_1970() -> Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

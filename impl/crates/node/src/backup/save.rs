@@ -1,10 +1,11 @@
 //! Reads all data of a group as it is at one moment.
 
-use super::since_1970;
+use super::retention::Position;
 use crate::{
     event_loop::EventLoop,
     handle::{Command, Handle},
     open,
+    wall_clock::since_1970,
 };
 use roadstead_applier::database::Export;
 use roadstead_backup::{
@@ -43,6 +44,8 @@ const REST: u32 = 3;
 pub(crate) struct View {
     header: Header,
     items: Items,
+    /// The current incarnation, where the header has the first; and the local number.
+    replica: (u64, u32),
 }
 
 enum Items {
@@ -145,10 +148,11 @@ impl EventLoop {
             applied: 0,
             saved_at: since_1970().as_secs(),
         };
+        let replica = (record.incarnation.0, record.local.0);
         if let Some(mut export) = export {
             header.applied = export.applied.0;
             header.origin = export.origin.take().unwrap_or(header.origin);
-            return drop(reply.send(Ok(View { header, items: Items::Exported(export) })));
+            return drop(reply.send(Ok(View { header, items: Items::Exported(export), replica })));
         }
         let has_database = self.parts.shard.with_database(group).is_some();
         let (local, state) = (record.local, self.state_of(record));
@@ -162,7 +166,8 @@ impl EventLoop {
             }
             header.applied = standing.applied.0;
             header.origin = standing.origin.unwrap_or(header.origin);
-            Ok(View { header, items: Items::Stored(database, prefix::state_data(local, epoch.0)) })
+            let items = Items::Stored(database, prefix::state_data(local, epoch.0));
+            Ok(View { header, items, replica })
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
         let _ = self.parts.background.run(move || drop(reply.send(view())));
@@ -170,13 +175,18 @@ impl EventLoop {
 }
 
 impl Saving {
+    pub(super) const fn position(&self) -> Position {
+        let (incarnation, local) = self.view.replica;
+        Position { incarnation, local, applied: self.view.header.applied }
+    }
+
     /// Adds the group to a backup, or a gap if it cannot be read. Says whether it is whole. It
     /// blocks for long, so it needs a thread of its own.
     ///
     /// # Errors
     /// Those of `to`.
     pub fn write_to(self, to: &mut Writer<impl Write>) -> io::Result<bool> {
-        let View { header, items } = self.view;
+        let View { header, items, .. } = self.view;
         let (group, mut rested) = (header.group, computed());
         to.record(&Record::Group(header))?;
         let read = items.scan(|key, value| {

@@ -1,9 +1,10 @@
 //! Saves all groups of a node into a folder again and again, and deletes old backups.
 
-use super::since_1970;
+use super::retention::{Backup, Position, Retention};
 use crate::{
     handle::Handle,
-    options::{NodeOptions, StartError},
+    options::{Data, NodeOptions, StartError},
+    wall_clock::since_1970,
 };
 use roadstead_backup::{
     Destination,
@@ -12,11 +13,12 @@ use roadstead_backup::{
 use roadstead_config::BackupSchedule;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{
+    collections::BTreeMap,
     fs, io,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::PoisonError,
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 use tokio::time::timeout;
 
@@ -25,14 +27,20 @@ const START_PAUSE: Duration = Duration::from_secs(10);
 /// Time from a failure to the next attempt, unless the interval is shorter.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 const GOOD: &str = ".backup";
+const INCOMPLETE: &str = ".backup.incomplete";
+const PART: &str = ".backup.part";
 
-/// A file, and when it was begun.
+/// A file, and the time in its name.
 type Dated = (Duration, PathBuf);
 
 struct Schedule {
     plan: BackupSchedule,
     /// How the names of this node's files begin. Nodes and clusters may share the folder.
     prefix: String,
+    data: Data,
+    retention: Retention,
+    /// Backups that retention leaves alone, as last logged.
+    preserved: usize,
 }
 
 /// Makes the folder. What is returned starts the thread, which ends with the node.
@@ -51,15 +59,15 @@ pub fn keep_schedule(
         what: "the folder of [backup]",
         source: named(error),
     })?;
-    let schedule =
-        Schedule { plan, prefix: format!("{:08x}-node{}-", options.cluster as u32, options.node) };
+    let prefix = format!("{:08x}-node{}-", options.cluster as u32, options.node);
+    let data = options.data.clone();
     Ok(move |node: Handle| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        node.set_last_backup(since_1970());
+        node.set_backup_age(Duration::ZERO);
         let span = tracing::Span::current();
         let run = move || {
             crate::lower_priority();
-            span.in_scope(|| runtime.block_on(schedule.run(&node)))
+            span.in_scope(|| runtime.block_on(Schedule::new(plan, prefix, data).run(&node)))
         };
         std::thread::Builder::new().name("backups".to_owned()).spawn(run).map(drop)
     })
@@ -71,30 +79,41 @@ impl Handle {
     #[doc(hidden)]
     pub fn backup_age(&self) -> Option<Duration> {
         let last = *self.backups.last.lock().unwrap_or_else(PoisonError::into_inner);
-        last.map(|at| since_1970().saturating_sub(at))
+        last.map(|(at, age)| age + at.elapsed())
     }
 
-    fn set_last_backup(&self, at: Duration) {
-        *self.backups.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(at);
+    fn set_backup_age(&self, age: Duration) {
+        *self.backups.last.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some((Instant::now(), age));
     }
 }
 
 impl Schedule {
-    async fn run(&self, node: &Handle) {
+    fn new(plan: BackupSchedule, prefix: String, data: Data) -> Self {
+        let retention = match &data {
+            Data::Folder(directory) => Retention::load(directory),
+            Data::Memory => Retention::default(),
+        };
+        Self { plan, prefix, data, retention, preserved: 0 }
+    }
+
+    /// The age of the newest good backup. A name in the future proves no recent backup.
+    fn age(&self, now: Duration) -> Option<Duration> {
+        self.files(GOOD).ok()?.iter().filter_map(|(at, _)| now.checked_sub(*at)).min()
+    }
+
+    async fn run(mut self, node: &Handle) {
         let interval = self.plan.interval;
-        let newest = self.files().ok().and_then(|(good, _)| Some(good.last()?.0));
-        newest.inspect(|at| node.set_last_backup(*at));
-        let due = newest.map(|at| interval.saturating_sub(since_1970().saturating_sub(at)));
+        let age = self.age(since_1970()).inspect(|age| node.set_backup_age(*age));
+        let due = age.map(|age| interval.saturating_sub(age));
         let mut pause = due.unwrap_or_default().max(START_PAUSE.min(interval));
         while timeout(pause, node.commands.closed()).await.is_err() {
-            let begun = since_1970();
-            pause = match self.save(node, begun).await {
+            let begun = Instant::now();
+            pause = match self.save(node, since_1970()).await {
                 Ok(file) => {
                     tracing::info!(file = %file.display(), "a backup is made");
-                    node.set_last_backup(begun);
-                    interval
-                        .saturating_sub(since_1970().saturating_sub(begun))
-                        .max(Duration::from_secs(1))
+                    node.set_backup_age(begun.elapsed());
+                    interval.saturating_sub(begun.elapsed()).max(Duration::from_secs(1))
                 }
                 Err(_) if node.commands.is_closed() => return,
                 Err(error) => {
@@ -106,17 +125,32 @@ impl Schedule {
         }
     }
 
-    async fn save(&self, node: &Handle, now: Duration) -> io::Result<PathBuf> {
-        let time =
-            humantime::format_rfc3339_seconds(UNIX_EPOCH + now).to_string().replace([':', '-'], "");
-        let file = self.plan.folder.join(format!("{}{time}{GOOD}", self.prefix));
+    /// A name without its suffix. A clock that was set back repeats times, whose files must stay.
+    fn unused_name(&self, mut now: Duration) -> String {
+        loop {
+            let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + now).to_string();
+            let name = format!("{}{}", self.prefix, time.replace([':', '-'], ""));
+            let exists = |suffix| self.plan.folder.join(format!("{name}{suffix}")).exists();
+            if !exists(GOOD) && !exists(INCOMPLETE) {
+                return name;
+            }
+            now += Duration::from_secs(1);
+        }
+    }
+
+    async fn save(&mut self, node: &Handle, now: Duration) -> io::Result<PathBuf> {
+        let name = self.unused_name(now);
+        let file = self.plan.folder.join(format!("{name}{GOOD}"));
         let mut writer = Writer::new(Destination::create(&file)?)?;
-        let (mut gaps, mut is_used) = (Vec::new(), false);
+        let (mut saved, mut gaps, mut is_used) = (BTreeMap::new(), Vec::new(), false);
         for group in node.groups().await.iter().filter_map(|it| GroupId::new(it.id)) {
             match node.save(group, Consistency::Linearizable).await {
                 Ok(saving) => {
                     is_used |= saving.is_used;
-                    if !saving.write_to(&mut writer)? {
+                    let position = saving.position();
+                    if saving.write_to(&mut writer)? {
+                        saved.insert(group.get(), position);
+                    } else {
                         gaps.push(format!("group {group} cannot be read"));
                     }
                 }
@@ -126,44 +160,62 @@ impl Schedule {
                 }
             }
         }
-        let (destination, (good, others)) = (writer.finish()?, self.files()?);
-        // After a disaster, empty groups must not push out the backups that they wait for.
-        if !is_used && gaps.is_empty() && !good.is_empty() {
+        let destination = writer.finish()?;
+        // After a disaster, the newest backup should be the one to restore.
+        if !is_used && gaps.is_empty() && !self.files(GOOD)?.is_empty() {
             return Err(io::Error::other("all groups are empty, so the earlier backups stay"));
         }
         if let Some(first) = gaps.first() {
             destination.keep_incomplete()?;
-            remove(&others, &file);
+            self.prune(Backup { name: name + INCOMPLETE, is_complete: false }, &saved)?;
             return Err(io::Error::other(format!(
                 "{} of the groups are missing; {first}",
                 gaps.len()
             )));
         }
         destination.keep()?;
-        let too_many = (good.len() + 1).saturating_sub(self.plan.keep.get());
-        remove(good.iter().map(|(_, file)| file).take(too_many).chain(&others), &file);
+        self.prune(Backup { name: name + GOOD, is_complete: true }, &saved)?;
         Ok(file)
     }
 
-    /// This node's good backups with their times, oldest first; and those that are not whole.
-    fn files(&self) -> io::Result<(Vec<Dated>, Vec<PathBuf>)> {
-        let (mut good, mut others) = (Vec::new(), Vec::new());
+    /// Deletes what a new backup has made obsolete.
+    fn prune(&mut self, new: Backup, groups: &BTreeMap<i32, Position>) -> io::Result<()> {
+        let folder = &self.plan.folder;
+        let exists =
+            |name: &str| *name != new.name && folder.join(name).try_exists().unwrap_or(true);
+        self.retention.retain(exists);
+        self.retention.add(new, groups);
+        if let Data::Folder(directory) = &self.data
+            && let Err(error) = self.retention.store(directory)
+        {
+            tracing::warn!(%error, "cannot store the list of backups; a restart leaves old ones");
+        }
+        let all = self.files(GOOD)?.len() + self.files(INCOMPLETE)?.len();
+        let preserved = all.saturating_sub(self.retention.len());
+        if std::mem::replace(&mut self.preserved, preserved) < preserved {
+            tracing::warn!(
+                folder = %folder.display(),
+                files = preserved,
+                "some backups may hold data that this node no longer has, so `keep` does not apply \
+                 to them; delete them when you no longer need them"
+            );
+        }
+        self.retention.expired(self.plan.keep).for_each(|name| remove(&folder.join(name)));
+        self.files(PART)?.iter().for_each(|(_, interrupted)| remove(interrupted));
+        Ok(())
+    }
+
+    /// The files with this node's prefix and this suffix, sorted by name.
+    fn files(&self, suffix: &str) -> io::Result<Vec<Dated>> {
+        let mut files = Vec::new();
         for entry in fs::read_dir(&self.plan.folder)? {
             let entry = entry?;
             let name = entry.file_name().into_string().unwrap_or_default();
-            let Some((time, suffix)) =
-                name.strip_prefix(&self.prefix).and_then(|it| it.split_once(GOOD))
-            else {
-                continue;
-            };
-            match (time_of(time), suffix) {
-                (Some(time), "") => good.push((time, entry.path())),
-                (Some(_), ".part" | ".incomplete") => others.push(entry.path()),
-                _ => {}
-            }
+            let time = name.strip_prefix(&self.prefix).and_then(|it| it.strip_suffix(suffix));
+            files.extend(time.and_then(time_of).map(|time| (time, entry.path())));
         }
-        good.sort();
-        Ok((good, others))
+        files.sort();
+        Ok(files)
     }
 }
 
@@ -180,12 +232,9 @@ fn time_of(name: &str) -> Option<Duration> {
         .ok()
 }
 
-/// Deletes files but those of the backup that was just made.
-fn remove<'a>(files: impl IntoIterator<Item = &'a PathBuf>, made: &Path) {
-    for file in files.into_iter().filter(|file| *file != made && file.with_extension("") != made) {
-        if let Err(error) = fs::remove_file(file) {
-            tracing::warn!(file = %file.display(), %error, "an old backup cannot be deleted");
-        }
+fn remove(file: &Path) {
+    if let Err(error) = fs::remove_file(file) {
+        tracing::warn!(file = %file.display(), %error, "an old backup cannot be deleted");
     }
 }
 

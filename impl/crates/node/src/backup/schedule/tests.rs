@@ -1,5 +1,5 @@
 use super::*;
-use crate::tests::{DEADLINE, assert_says, member, options, raft, run, start, until};
+use crate::tests::{DEADLINE, assert_says, member, on_disk, options, raft, run, start, until};
 
 fn plan(dir: &Path, interval: Duration) -> BackupSchedule {
     let mut plan = BackupSchedule::new(dir, interval, 2.try_into().unwrap());
@@ -7,22 +7,74 @@ fn plan(dir: &Path, interval: Duration) -> BackupSchedule {
     plan
 }
 
+fn schedule(dir: &Path, data: Data) -> Schedule {
+    Schedule::new(plan(dir, DEADLINE), "n-".to_owned(), data)
+}
+
+/// The times of the good backups, and the number of incomplete ones.
+fn kept(dir: &Path) -> (Vec<u64>, usize) {
+    let files = |suffix| schedule(dir, Data::Memory).files(suffix).unwrap();
+    (
+        files(GOOD).iter().map(|it| it.0.as_secs()).collect(),
+        files(INCOMPLETE).len() + files(PART).len(),
+    )
+}
+
+#[test]
+fn backups_of_a_lost_data_directory_stay() {
+    run(async {
+        let [dir, lost, new] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        for (data, seconds) in [(&lost, 1..=3), (&new, 4..=7)] {
+            let options = on_disk(data.path(), &[raft(1, "text", &[1])]);
+            let (data, node) = (options.data.clone(), start(options).await);
+            member(&node, 1).write("a").await.answer().unwrap();
+            if let Ok(left_over) = fs::read(lost.path().join("scheduled-backups")) {
+                fs::write(new.path().join("scheduled-backups"), left_over).unwrap();
+            }
+            for second in seconds {
+                let mut restarted = schedule(dir.path(), data.clone());
+                restarted.save(&node, Duration::from_secs(second)).await.unwrap();
+            }
+            node.shutdown(DEADLINE).await;
+        }
+        assert_eq!(kept(dir.path()).0, [2, 3, 6, 7]);
+    });
+}
+
+#[test]
+fn a_clock_that_jumps_does_not_decide_which_backups_stay() {
+    run(async {
+        let dir = tempfile::tempdir().unwrap();
+        let mut schedule = schedule(dir.path(), Data::Memory);
+        let node = start(options(&[raft(1, "text", &[1])])).await;
+        member(&node, 1).write("a").await.answer().unwrap();
+        for (second, expected, age_at_60) in [
+            (900, &[900][..], None),
+            (50, &[50, 900], Some(10)),
+            (50, &[50, 51], Some(9)),
+            (1, &[1, 51], Some(9)),
+            (52, &[1, 52], Some(8)),
+        ] {
+            schedule.save(&node, Duration::from_secs(second)).await.unwrap();
+            assert_eq!(kept(dir.path()).0, expected);
+            assert_eq!(schedule.age(Duration::from_secs(60)), age_at_60.map(Duration::from_secs));
+        }
+    });
+}
+
 #[test]
 fn only_a_complete_backup_with_data_replaces_older_ones() {
     run(async {
         let dir = tempfile::tempdir().unwrap();
-        let schedule = Schedule { plan: plan(dir.path(), DEADLINE), prefix: "n-".to_owned() };
+        let mut schedule = schedule(dir.path(), Data::Memory);
         let node = start(options(&[raft(1, "text", &[1]), raft(2, "text", &[1])])).await;
         for group in [1, 2] {
             member(&node, group).barrier().await.unwrap();
         }
         let foreign = dir.path().join("m-19700101T000000Z.backup");
         fs::write(&foreign, "").unwrap();
-        let save = |second| schedule.save(&node, Duration::from_secs(second));
-        let kept = || {
-            let (good, incomplete) = schedule.files().unwrap();
-            (Vec::from_iter(good.iter().map(|it| it.0.as_secs())), incomplete.len())
-        };
+        let mut save = async |second| schedule.save(&node, Duration::from_secs(second)).await;
+        let kept = || kept(dir.path());
         assert_eq!(save(1).await.unwrap(), dir.path().join("n-19700101T000001Z.backup"));
         assert_says(save(2).await.unwrap_err(), "all groups are empty");
         assert_eq!(kept(), (vec![1], 0));
