@@ -26,6 +26,8 @@ const samples = (() => {
       it.stale ? [NaN, NaN, NaN] : [it.writes_per_second ?? 0, it.reads_per_second ?? 0, it.latency_seconds || NaN],
     );
     const ids = Int32Array.from(kept, (it) => it.id);
+    // Plots need ascending times, and the clock may have been set back.
+    while (polls.length > 0 && polls[polls.length - 1].seconds > seconds) polls.pop();
     polls.push({ seconds, interval: overview.interval_seconds, ids, values: Float32Array.from(values), isComplete });
     if (polls.length > POLLS_MAX) polls.shift();
   }
