@@ -111,6 +111,26 @@ async function confirmations(t, chain) {
   return [receipt.status, receipt.gasUsed];
 }
 
+/** ethers caches a nonce for 250 ms, so some of these payments are the same transaction. */
+async function equalPayments(t, chain) {
+  const provider = new JsonRpcProvider(chain.url);
+  t.after(() => provider.destroy());
+  const { client, key } = await user(t, chain);
+  const [wallet, to] = [new Wallet(key, provider), Wallet.createRandom().address];
+  const confirmed = [];
+  for (const _ of upTo(12)) {
+    const sent = await wallet.sendTransaction({ to, value: 1 }).catch((error) => assert.equal(error.code, "NONCE_EXPIRED"));
+    if (sent) confirmed.push(await outcome(client, sent.hash));
+  }
+  assert.equal(await client.getBalance({ address: to }), BigInt(confirmed.length));
+
+  const nonce = confirmed.length;
+  const signed = await wallet.signTransaction(await wallet.populateTransaction({ to, nonce }));
+  await outcome(client, (await provider.broadcastTransaction(signed)).hash);
+  const again = provider.send("eth_sendRawTransaction", [signed]);
+  return again.then(assert.fail, (error) => error.code);
+}
+
 async function events(t, chain) {
   const { client } = await user(t, chain);
   const counter = await deployCounter(client);
@@ -145,6 +165,7 @@ export const scenarios = [
   ["viem sends 30 transactions at once", burst],
   ["viem reads with a batch of 1,000 calls, and with multicall", reads],
   ["ethers gets three confirmations on an idle chain", confirmations],
+  ["ethers has each confirmed payment paid, and gets an error for a duplicate", equalPayments],
   // The last one, since the member stays dead.
   ["ethers and web3.py get each event once and in order while the leader is killed", events],
 ];

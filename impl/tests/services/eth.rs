@@ -145,6 +145,8 @@ fn early_nonces_wait_for_their_turn() {
         (1..20).rev().fold(Value::Null, |_, nonce| post(send(nonce, to(BOB, [])))["result"].take());
     let waiting = &post(request("eth_getTransactionByHash", json!([hash])))["result"];
     assert_eq!((&waiting["nonce"], &waiting["blockHash"]), (&json!("0x1"), &Value::Null));
+    assert_eq!(post(send(1, to(BOB, [])))["error"]["message"], "already known");
+    node.post("contract", &json!({"duplicates": "hash"})).unwrap();
     assert_eq!(post(send(1, to(BOB, [])))["result"], hash);
     says(post(send(1, to(BOB, [1]))), "replacement transaction underpriced");
     says(post(send(1_000_000, to(BOB, []))), "nonce too high: next nonce 0");

@@ -3,6 +3,7 @@
 mod contract;
 mod contract_upgraded;
 mod eth;
+mod eth_duplicates;
 mod eth_feeds;
 mod genesis;
 mod graphql;

@@ -1,12 +1,21 @@
 //! `roadstead contract`. Transactions are signed here: no secret leaves this process.
 
-use super::{block_on, failure::Failure, output::Output, service::Target};
+use super::{
+    admin::Admin,
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    nodes::{addresses, pick},
+    output::Output,
+    service::Target,
+};
 use alloy_json_abi::Function;
 use clap::Subcommand;
+use roadstead_base::api_types::GroupStatus;
 use roadstead_client::ServiceClient;
 use roadstead_command::abi;
 use roadstead_services::contract::{Address, B256, Data, Message, Receipt, U256, Wallet, calls};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -65,6 +74,18 @@ pub(crate) enum Command {
         #[command(flatten)]
         target: Target,
     },
+    /// Show or set the response of JSON-RPC to a transaction that is sent again
+    #[command(after_help = "Example:\n  roadstead contract duplicates error --group 2")]
+    Duplicates {
+        /// An error, as from geth; or the hash, so that two equal payments may both seem paid
+        #[arg(value_parser = ["error", "hash"])]
+        response: Option<String>,
+        /// The group
+        #[arg(long, default_value = "1", value_parser = clap::value_parser!(i32).range(0..))]
+        group: i32,
+        #[command(flatten)]
+        writer: Writer,
+    },
     /// Print the address of a secret
     #[command(after_help = "Example:\n  roadstead contract keys carol.key --new")]
     Keys {
@@ -118,11 +139,49 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             let (block, receipt) = block_on(async { receipt(&target.client()?, *hash).await })?;
             output.value(&json!({"block": block, "receipt": receipt}), |_| text(block, &receipt))
         }
+        Command::Duplicates { response, group, writer } => {
+            block_on(duplicates(writer, *group, response.as_deref(), output))
+        }
         Command::Keys { file, new } => {
             let wallet = if *new { Wallet::create(file) } else { Wallet::load(file) }?;
             output.value(&wallet.address().to_string(), String::clone)
         }
     }
+}
+
+/// Each member has the setting for itself. One that fails does not keep the others from changing.
+async fn duplicates(
+    writer: &Writer,
+    group: i32,
+    response: Option<&str>,
+    output: Output,
+) -> Result<(), Failure> {
+    let (admin, path) = (Admin::writer(writer)?, format!("/v1/groups/{group}"));
+    let (_, status): (_, GroupStatus) = admin.get_any(&writer.endpoints, &path).await?;
+    let members = pick(&addresses(&admin, &writer.endpoints).await?, &status.everybody())?;
+    let (path, mut rows, mut errors) = (path + "/contract", Vec::new(), Vec::new());
+    for (node, address) in members {
+        let settings: Result<Value, _> = match response {
+            Some(it) => admin.post(&address, &path, &json!({"duplicates": it})).await,
+            None => admin.get(&address, &path).await,
+        };
+        match settings {
+            Ok(it) => rows.push(json!({"node": node, "duplicates": it["duplicates"]})),
+            Err(error) => errors.push((node, error)),
+        }
+    }
+    if rows.is_empty()
+        && let Some((_, error)) = errors.pop()
+    {
+        return Err(error.into());
+    }
+    output.value(&rows, |rows| {
+        let setting = |row: &Value| plain(row["duplicates"].as_str().unwrap_or_default());
+        rows.iter().map(|row| format!("node {}: {}\n", row["node"], setting(row))).collect()
+    })?;
+    let errors = Vec::from_iter(errors.iter().map(|(node, error)| format!("node {node}: {error}")));
+    let hint = "start or upgrade these members, and run the command again";
+    if errors.is_empty() { Ok(()) } else { Err(Failure::unavailable(errors.join("; "), hint)) }
 }
 
 impl Sender {
@@ -136,8 +195,8 @@ impl Sender {
         }
         let nonce = client.call(calls::account(message.from, None)).await?.nonce;
         let created = to.is_none().then(|| message.from.create(nonce));
-        let (hash, succeeded) =
-            client.call(calls::send(wallet.sign(&about, nonce, message))).await?;
+        let signed = wallet.sign_unique(&about, nonce, message)?;
+        let (hash, succeeded) = client.call(calls::send(signed)).await?;
         if !succeeded {
             let why = receipt(&client, hash).await.ok().and_then(|(_, receipt)| receipt.failure);
             return Err(Failure::refused(format!(

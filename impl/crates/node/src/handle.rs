@@ -196,6 +196,7 @@ pub struct Handle {
     pub(super) conditions: Published,
     pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
+    pub(super) duplicates: Arc<crate::duplicates::Settings>,
 }
 
 impl Handle {
@@ -205,6 +206,7 @@ impl Handle {
             conditions: Published::default(),
             calls: Calls::default(),
             backups: Arc::default(),
+            duplicates: Arc::default(),
         }
     }
 

@@ -12,6 +12,7 @@ mod changes;
 mod conditions;
 mod control;
 mod dumps;
+mod duplicates;
 mod event_loop;
 mod events;
 mod export;

@@ -87,12 +87,13 @@ pub async fn open(
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
+    let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
     let planned = plan::plan_groups(&options, &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
-    let handle = Handle::new(commands_sender);
+    let handle = Handle { duplicates: Arc::new(duplicates), ..Handle::new(commands_sender) };
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
         let shrank = internal_sender.clone();
@@ -398,7 +399,6 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_RESTORE
                 | wire::body::FEATURE_CONTRACTS
                 | wire::body::FEATURE_CLOCKS
-                | wire::body::FEATURE_DUPLICATES
                 | wire::body::FEATURE_EPOCHS
                 | wire::body::FEATURE_QUIET
                 | wire::body::FEATURE_DISCOVERY,

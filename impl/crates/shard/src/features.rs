@@ -10,8 +10,7 @@ use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,
     wire::body::{
-        FEATURE_CONTRACTS, FEATURE_DUPLICATES, FEATURE_EPOCHS, FEATURE_EXACT_LIMITS,
-        FEATURE_RESTORE, Numbered,
+        FEATURE_CONTRACTS, FEATURE_EPOCHS, FEATURE_EXACT_LIMITS, FEATURE_RESTORE, Numbered,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,8 +69,7 @@ impl Intake {
         }
         // A member that was not met may run release 0.2. No client depends on these features, so
         // that is reason enough to do without them.
-        let optional = required
-            & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE | FEATURE_CONTRACTS | FEATURE_DUPLICATES);
+        let optional = required & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE | FEATURE_CONTRACTS);
         let is_doubtful = |member| optional != 0 && !ctx.features.has(member, optional);
         let old = members
             .filter(|member| *member != ctx.options.node)

@@ -244,6 +244,7 @@ fn contract(session: &mut Session) -> Option<()> {
     let sent = run("send", &format!("{token} transfer(address,uint256) {owner} 1 {from}"))?;
     run("receipt", text(&deployed["hash"]));
     run("receipt", text(&sent["hash"]));
+    run("duplicates", "");
     run("call", &format!("{token} balanceOf(address)(uint256) {owner}")).map(drop)
 }
 

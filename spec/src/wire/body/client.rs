@@ -18,8 +18,6 @@ pub const FEATURE_EXACT_LIMITS: u64 = 1024;
 pub const FEATURE_RESTORE: u64 = 2048;
 /// Feature bit of a hello: this node knows the command that upgrades a contract group.
 pub const FEATURE_CONTRACTS: u64 = 16384;
-/// Feature bit of a hello: this end knows the setting `duplicates` of contract groups.
-pub const FEATURE_DUPLICATES: u64 = 1 << 29;
 
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,8 +19,8 @@ mod relay;
 mod snapshot;
 
 pub use client::{
-    ClientRequest, ClientResponse, Consistency, FEATURE_CONTRACTS, FEATURE_DUPLICATES,
-    FEATURE_EXACT_LIMITS, FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
+    ClientRequest, ClientResponse, Consistency, FEATURE_CONTRACTS, FEATURE_EXACT_LIMITS,
+    FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
 };
 pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
 pub use epochs::{

@@ -79,7 +79,11 @@ struct Host {
 pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router {
     let router = Router::new();
     #[cfg(feature = "evm")]
-    let router = router.route("/v1/groups/{id}/eth", axum::routing::post(eth::post).get(eth::get));
+    let router =
+        router.route("/v1/groups/{id}/eth", axum::routing::post(eth::post).get(eth::get)).route(
+            "/v1/groups/{id}/contract",
+            axum::routing::get(eth::settings::get).post(eth::settings::post),
+        );
     #[cfg(feature = "graphql")]
     let router = router
         .route("/v1/groups/{id}/graphql", axum::routing::post(graphql::post).get(graphql::get));

@@ -56,6 +56,8 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/version", Rule::Client),
     ("GET", "/v1/route", Rule::Client),
     ("GET", "/v1/routes", Rule::Client),
+    ("GET", "/v1/groups/{id}/contract", Rule::Status),
+    ("POST", "/v1/groups/{id}/contract", Rule::Operator),
     ("GET", "/v1/groups/{id}/eth", Rule::Client),
     ("POST", "/v1/groups/{id}/eth", Rule::Client),
     ("GET", "/v1/groups/{id}/graphql", Rule::Client),

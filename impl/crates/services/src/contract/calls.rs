@@ -163,7 +163,7 @@ impl Block {
 }
 
 /// Executes a signed transaction; the answer is its hash, and whether it has succeeded. Sent again,
-/// it gets the same answer.
+/// it gets the same answer; [`super::Wallet::sign_unique`] keeps equal payments apart.
 pub fn send(transaction: Data) -> Call<(B256, bool), Refusal> {
     of(&Request::Send(transaction))
 }

@@ -6,6 +6,7 @@
 
 pub mod calls;
 mod chain;
+mod duplicates;
 mod events;
 mod evm;
 mod genesis;

@@ -6,6 +6,7 @@ use super::{
     calls::{Request, of},
 };
 use roadstead_base::call::Call;
+use roadstead_spec::Index;
 use serde::{Deserialize, Serialize};
 
 pub use super::signed::sender;
@@ -20,6 +21,7 @@ pub(super) enum Query {
     Estimate(Unsigned, At),
     AccessList(Unsigned, At),
     Trace { block: u64, only_top_call: bool, with_log: bool },
+    IsDuplicate(Index),
 }
 
 /// The block in which something runs.
@@ -89,6 +91,11 @@ pub struct Page {
 /// Turns on what release 0.2 lacks. It is refused while a member may run that release.
 pub fn upgrade() -> Call<(), Refusal> {
     of(&Request::Upgrade)
+}
+
+/// Whether the transaction in this applied entry had been executed before, if the member knows.
+pub fn is_duplicate(entry: Index) -> Call<Option<bool>, Refusal> {
+    of(&Request::Rpc(Query::IsDuplicate(entry)))
 }
 
 /// Adds the empty blocks that are due, and returns the number of the latest.

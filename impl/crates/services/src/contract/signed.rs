@@ -83,6 +83,31 @@ impl Wallet {
 
     /// A transaction of type 2 that pays the least price.
     pub fn sign(&self, group: &About, nonce: u64, message: Message) -> Data {
+        self.sign_with(group, nonce, message, None)
+    }
+
+    /// The same with a randomized signature, so that each result has a hash of its own. If two
+    /// programs make equal payments with one nonce, one of them is refused. With [`Self::sign`] they
+    /// would send the same transaction, and both would see it succeed.
+    ///
+    /// # Errors
+    /// When the system gives no random numbers.
+    pub fn sign_unique(
+        &self,
+        group: &About,
+        nonce: u64,
+        message: Message,
+    ) -> Result<Data, KeyError> {
+        Ok(self.sign_with(group, nonce, message, Some(keys::random()?)))
+    }
+
+    fn sign_with(
+        &self,
+        group: &About,
+        nonce: u64,
+        message: Message,
+        entropy: Option<[u8; 32]>,
+    ) -> Data {
         let transaction = TxEip1559 {
             chain_id: group.chain_id,
             nonce,
@@ -94,7 +119,11 @@ impl Wallet {
             ..TxEip1559::default()
         };
         let hash = secp256k1::Message::from_digest(transaction.signature_hash().0);
-        let (parity, bytes) = SECP256K1.sign_ecdsa_recoverable(hash, &self.0).serialize_compact();
+        let signature = match &entropy {
+            Some(it) => SECP256K1.sign_ecdsa_recoverable_with_noncedata(hash, &self.0, it),
+            None => SECP256K1.sign_ecdsa_recoverable(hash, &self.0),
+        };
+        let (parity, bytes) = signature.serialize_compact();
         let signature = Signature::from_bytes_and_parity(&bytes, parity == RecoveryId::One);
         TxEnvelope::from(transaction.into_signed(signature)).encoded_2718().into()
     }

@@ -5,10 +5,11 @@ use roadstead_base::{
     flow::{Account, AtomicQuota},
     memory::ETH_KEPT_BYTES_MAX,
 };
+use roadstead_services::contract::B256;
 use roadstead_spec::GroupId;
 use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
 use tokio::{sync::Semaphore, time::Instant};
@@ -29,10 +30,15 @@ pub(in crate::services) struct Chains {
 }
 
 pub(super) struct Chain {
+    pub(super) generation: u64,
     pub(super) memory: Account,
     pub(super) feeds: Arc<Semaphore>,
     pub(super) filters: Filters,
     pub(super) pool: Pool,
+    /// The transactions that requests are sending.
+    pub(super) in_flight: Mutex<BTreeSet<B256>>,
+    /// Numbers them. Requests share it, so that they need few sessions of the client table.
+    pub(super) writer: OnceLock<roadstead_node::Group>,
     /// Whether the group is known to be upgraded.
     pub(super) is_upgraded: AtomicBool,
 }
@@ -44,16 +50,25 @@ impl Chains {
         Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), memory, sockets }
     }
 
-    pub(super) fn get(&self, group: GroupId, incarnation: String) -> Arc<Chain> {
+    pub(super) fn get(&self, group: GroupId, incarnation: String, generation: u64) -> Arc<Chain> {
         let (mut all, mut swept) = (lock(&self.all), lock(&self.swept));
         if swept.elapsed() >= SWEEP {
             *swept = Instant::now();
             all.retain(|_, chain| chain.filters.expire(*swept) > 0 || Arc::strong_count(chain) > 1);
         }
         Arc::clone(all.entry((group, incarnation)).or_insert_with(|| {
-            let (filters, pool, is_upgraded) = Default::default();
+            let (filters, pool, in_flight, writer, is_upgraded) = Default::default();
             let (memory, feeds) = (self.memory.account(), Arc::new(Semaphore::new(FEEDS_MAX)));
-            Arc::new(Chain { memory, feeds, filters, pool, is_upgraded })
+            Arc::new(Chain {
+                generation,
+                memory,
+                feeds,
+                filters,
+                pool,
+                in_flight,
+                writer,
+                is_upgraded,
+            })
         }))
     }
 }

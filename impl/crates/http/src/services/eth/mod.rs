@@ -9,7 +9,9 @@ mod methods;
 mod objects;
 mod params;
 mod pool;
+mod send;
 mod session;
+pub(super) mod settings;
 mod subscriptions;
 
 pub(super) use chains::Chains;
@@ -36,9 +38,11 @@ async fn find(
     id: &str,
     visitor: Visitor,
 ) -> Result<(Group, Arc<chains::Chain>), ApiError> {
-    let choose = |it: &GroupStatus| (it.service == "contract").then(|| it.incarnation.clone());
-    let (group, incarnation) = host.group(id, visitor, choose).await?;
-    let chain = host.chains.get(group.id, incarnation);
+    let choose = |it: &GroupStatus| {
+        (it.service == "contract").then(|| (it.incarnation.clone(), it.generation))
+    };
+    let (group, (incarnation, generation)) = host.group(id, visitor, choose).await?;
+    let chain = host.chains.get(group.id, incarnation, generation);
     Ok((group, chain))
 }
 

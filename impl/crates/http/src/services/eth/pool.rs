@@ -122,12 +122,8 @@ async fn drain(chain: Arc<Chain>, mut member: Member) {
 }
 
 impl Session {
-    pub(super) async fn send(&mut self, bytes: Data) -> Result<B256, Error> {
-        // The group checks signature, fees and gas before the nonce.
-        let next = match self.try_ask(calls::send(bytes.clone())).await? {
-            Err(Refusal::NonceHigh(next)) => next,
-            other => return Ok(other?.0),
-        };
+    /// Puts a transaction whose nonce is above `next` into the pool.
+    pub(super) async fn queue(&mut self, bytes: Data, next: u64) -> Result<B256, Error> {
         let signed = envelope(&bytes)?;
         if signed.nonce() > next.saturating_add(NONCES_AHEAD_MAX) {
             return Err(Error::refused(format!(

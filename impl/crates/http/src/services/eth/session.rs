@@ -102,16 +102,32 @@ impl Session {
         &mut self,
         call: Call<T, Refusal>,
     ) -> Result<Result<T, Refusal>, Unserved> {
+        let begun = self.begin_call().await?;
+        let called = self.member.call(call).await;
+        let (answer, bytes) = self.end_call(begun, called)?;
+        self.group.spend(bytes * ANSWERED).map(|()| answer)
+    }
+
+    /// Comes before each call to the group. Returns when the call began.
+    pub(super) async fn begin_call(&mut self) -> Result<Instant, Unserved> {
         self.failure.clone().map_or_else(|| self.group.spend(0), Err)?;
         let begun = Instant::now();
-        let called = async {
-            self.upgrade().await?;
-            self.member.call(call).await
-        };
-        let called = called.await;
+        if self.member.seen.is_none() && !self.chain.is_upgraded.load(Relaxed) {
+            let is_upgraded = self.member.upgrade().await;
+            let is_upgraded = self.end_call(begun, is_upgraded)?;
+            self.chain.is_upgraded.store(is_upgraded, Relaxed);
+        }
+        Ok(begun)
+    }
+
+    /// Remembers a [slow failure](SLOW_FAILURE).
+    pub(super) fn end_call<T>(
+        &mut self,
+        begun: Instant,
+        called: Result<T, Unserved>,
+    ) -> Result<T, Unserved> {
         self.failure = called.as_ref().err().filter(|_| begun.elapsed() >= SLOW_FAILURE).cloned();
-        let (answer, bytes) = called?;
-        self.group.spend(bytes * ANSWERED).map(|()| answer)
+        called
     }
 
     pub(super) async fn ask<T: DeserializeOwned>(
@@ -119,17 +135,6 @@ impl Session {
         call: Call<T, Refusal>,
     ) -> Result<T, Error> {
         Ok(self.try_ask(call).await??)
-    }
-
-    /// The leader upgrades a new group by itself, but its first client may be faster.
-    async fn upgrade(&mut self) -> Result<(), Unserved> {
-        if self.member.seen.is_none() && !self.chain.is_upgraded.load(Relaxed) {
-            let is_upgraded =
-                self.member.call(rpc::status()).await?.0.is_ok_and(|it| it.is_upgraded)
-                    || self.member.call(rpc::upgrade()).await.is_ok();
-            self.chain.is_upgraded.store(is_upgraded, Relaxed);
-        }
-        Ok(())
     }
 
     /// What never changes; its `latest` may be old.

@@ -7,6 +7,7 @@ use super::{
     B256, BYTES_MAX, Block, Data, FORMAT, Receipt, Refusal,
     calls::Request,
     chain::{self, Chain, Head},
+    duplicates::Recent,
     events,
     evm::Place,
     genesis::Rules,
@@ -43,6 +44,7 @@ pub struct Contracts {
     /// The latest block.
     latest: Place,
     history: History,
+    recent: Recent,
 }
 
 impl Contracts {
@@ -126,6 +128,7 @@ impl StateMachine for Contracts {
         self.head = chain.head()?;
         self.latest = chain.block(self.head.number)?.as_ref().map(Place::of).unwrap_or_default();
         self.history = History::load(state)?;
+        self.recent = Recent::default();
         Ok(())
     }
 
@@ -162,7 +165,11 @@ impl StateMachine for Contracts {
         self.initial.write_once(state);
         for command in commands {
             answers.push(match request(&command.payload) {
-                Ok(Request::Send(transaction)) => answer(self.send(&transaction, state))?,
+                Ok(Request::Send(transaction)) => {
+                    let (before, sent) = (self.head.number, self.send(&transaction, state));
+                    self.recent.note(command.id.index, sent.is_ok() && self.head.number == before);
+                    answer(sent)?
+                }
                 Ok(Request::Time(now)) => {
                     self.head.time = self.head.time.max(now);
                     chain::put_head(state, self.head);

@@ -136,6 +136,7 @@ impl<'a> View<'a> {
                 })?;
                 answer(Ok(blocks))
             }
+            Query::IsDuplicate(entry) => answer(Ok(self.machine.recent.is_duplicate(entry))),
             Query::Search(filter) => answer(Ok(self.search(&filter)?)),
             Query::Nonces(accounts) => {
                 let nonces = accounts.into_iter().map(|it| Ok(chain.account(it)?.nonce));

@@ -1,0 +1,103 @@
+//! Stores for which contract groups this node's JSON-RPC returns the hash of a duplicate
+//! transaction, as release 0.3 did, and no error.
+//!
+//! The setting is not replicated: release 0.3 would skip its entry, and compute another state.
+
+use crate::{handle::Handle, options::Data};
+use roadstead_spec::GroupId;
+use roadstead_store::{GroupRecord, format::sync_folder, record};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{self, Write},
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+use tokio::sync::oneshot;
+
+/// In the data directory. Releases that do not know the file ignore it.
+const FILE: &str = "contract-duplicates";
+
+/// A group and its generation.
+type Key = (GroupId, u64);
+
+#[derive(Debug, Default)]
+pub(crate) struct Settings {
+    directory: Option<PathBuf>,
+    accepting: Mutex<BTreeSet<Key>>,
+    /// Held during a write, so that readers do not wait for the disk.
+    writing: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Settings {
+    /// To be called before any group is created: without the file, `existing` are the groups of an
+    /// earlier release.
+    pub(crate) fn open<'a>(data: &Data, existing: impl Iterator<Item = &'a GroupRecord>) -> Self {
+        let Data::Folder(directory) = data else { return Self::default() };
+        let settings = Self { directory: Some(directory.clone()), ..Self::default() };
+        let opened = match fs::read(directory.join(FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let contracts = existing.filter(|it| it.service == "contract");
+                settings.accepting().extend(contracts.map(|it| (it.group, it.generation)));
+                settings.store(&settings.accepting())
+            }
+            read => read
+                .and_then(|it| record::decode(FILE.as_bytes(), &it).map_err(io::Error::other))
+                .map(|groups| *settings.accepting() = groups),
+        };
+        if let Err(error) = opened {
+            tracing::warn!(
+                %error,
+                "cannot use the file {FILE}; set `roadstead contract duplicates` again for each \
+                 contract group"
+            );
+        }
+        settings
+    }
+
+    fn accepting(&self) -> MutexGuard<'_, BTreeSet<Key>> {
+        self.accepting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn store(&self, groups: &BTreeSet<Key>) -> io::Result<()> {
+        let Some(directory) = &self.directory else { return Ok(()) };
+        let new = directory.join(FILE).with_extension("new");
+        let mut file = fs::File::create(&new)?;
+        file.write_all(&record::encode(FILE.as_bytes(), groups).map_err(io::Error::other)?)?;
+        file.sync_all()?;
+        fs::rename(new, directory.join(FILE))?;
+        sync_folder(directory).map_err(io::Error::other)
+    }
+
+    fn set(&self, group: Key, refuses: bool) -> io::Result<()> {
+        let mut groups = self.accepting().clone();
+        groups.retain(|it| it.0 != group.0);
+        groups.extend((!refuses).then_some(group));
+        self.store(&groups).map(|()| *self.accepting() = groups)
+    }
+}
+
+impl Handle {
+    /// Whether a transaction that is sent again to this generation of a group gets an error.
+    #[doc(hidden)]
+    pub fn refuses_duplicates(&self, group: GroupId, generation: u64) -> bool {
+        !self.duplicates.accepting().contains(&(group, generation))
+    }
+
+    /// Changes that, durably.
+    #[doc(hidden)]
+    pub async fn set_refuses_duplicates(
+        &self,
+        group: GroupId,
+        generation: u64,
+        refuses: bool,
+    ) -> io::Result<()> {
+        let (settings, (reply, done)) = (Arc::clone(&self.duplicates), oneshot::channel());
+        let writing = Arc::clone(&settings.writing).lock_owned().await;
+        std::thread::Builder::new().name("settings".to_owned()).spawn(move || {
+            drop(reply.send(settings.set((group, generation), refuses)));
+            drop(writing);
+        })?;
+        done.await.map_err(io::Error::other)?
+    }
+}
