@@ -204,6 +204,7 @@ pub struct Handle {
     pub(super) backups: Arc<Backups>,
     pub(super) routes: Arc<super::RouteBoard>,
     pub(super) allowance: Allowance,
+    pub(super) duplicates: Arc<crate::duplicates::Settings>,
 }
 
 impl Handle {
@@ -215,6 +216,7 @@ impl Handle {
             backups: Arc::default(),
             routes: Arc::default(),
             allowance: Allowance::default(),
+            duplicates: Arc::default(),
         }
     }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// A member's clock, in seconds since 1970.
+    /// The time that a quorum's clocks have reached, in seconds since 1970.
     Time(u64),
     Send(Data),
     About,
@@ -163,7 +163,7 @@ impl Block {
 }
 
 /// Executes a signed transaction; the answer is its hash, and whether it has succeeded. Sent again,
-/// it gets the same answer.
+/// it gets the same answer; [`super::Wallet::sign_unique`] keeps equal payments apart.
 pub fn send(transaction: Data) -> Call<(B256, bool), Refusal> {
     of(&Request::Send(transaction))
 }
