@@ -10,7 +10,7 @@ use super::{
 use roadstead_base::close::CloseReason;
 use roadstead_spec::{
     NodeId,
-    wire::{FEATURE_LANES, Lane, Start, StoreId, negotiation::Known},
+    wire::{FEATURE_LANES, Lane, Start, StoreId, Version, negotiation::Known},
 };
 use std::{
     cell::{Cell, RefCell},
@@ -110,7 +110,9 @@ impl Peer {
     }
 
     fn takes_bulk(&self) -> bool {
-        self.identity.get().is_some_and(|identity| identity.features & FEATURE_LANES != 0)
+        // The legacy header has no hello, so the identity is that of an earlier connection.
+        self.control.state.get() != (LinkState::Connected { version: Version::Legacy })
+            && self.identity.get().is_some_and(|identity| identity.features & FEATURE_LANES != 0)
     }
 
     /// Waits until this lane is to be dialled: the one for bulk data only while the other one
