@@ -74,7 +74,7 @@ pub const SLOW_THREADS: usize = 4;
 pub use roadstead_base::settings::CHUNK_BYTES_MAX;
 /// Views of snapshots that are held at once, over all groups: each keeps old data from being
 /// reclaimed. One more is refused, unless its receiver has none: a slow peer, or one that lies,
-/// would else keep all others waiting. This node's checkpoints get as many again.
+/// would else keep all others waiting. This node's checkpoints are counted apart.
 pub const VIEWS_MAX: usize = 8;
 /// A view that nobody has read for so long is given back.
 pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);

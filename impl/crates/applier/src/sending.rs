@@ -33,6 +33,10 @@ pub(super) type Name = (Local, TransferId);
 /// Time between two looks for a chunk that a database is writing.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
+/// Views for the digests of this node's checkpoints. Each state transfer between any two members of
+/// its groups needs one.
+const CHECKPOINT_VIEWS_MAX: usize = 8 * VIEWS_MAX;
+
 struct View {
     to: NodeId,
     source: Source,
@@ -110,7 +114,8 @@ impl Views {
         let is_own = |to| to == name.1.sender;
         let alike = self.views.values().filter(|view| is_own(view.to) == is_own(to)).count();
         let has_one = self.views.values().any(|view| view.to == to);
-        if has_one && alike >= VIEWS_MAX && !self.views.contains_key(&name) {
+        let most = if is_own(to) { CHECKPOINT_VIEWS_MAX } else { VIEWS_MAX };
+        if has_one && alike >= most && !self.views.contains_key(&name) {
             return Err(Gone::TooMany);
         }
         let mut source = source()?;

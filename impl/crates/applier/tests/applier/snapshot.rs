@@ -279,7 +279,7 @@ fn views_are_bounded_in_number_and_time() {
         Err(Gone::Unknown),
         "given back by a turn's end"
     );
-    while from.now + VIEW_IDLE_MAX < VIEW_AGE_MAX {
+    while from.now + VIEW_IDLE_MAX <= VIEW_AGE_MAX {
         from.now += VIEW_IDLE_MAX - Duration::from_secs(1);
         read_chunk(&mut from, transfer(1), sequence).unwrap();
         sequence += 1;
