@@ -47,8 +47,9 @@ pub fn metric(endpoint: &str, name: &str) -> io::Result<f64> {
 
 fn ask(endpoint: &str, method: &str, path: &str, headers: &str, body: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(endpoint)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
     let length = body.len();
+    // A large batch is seconds of work for a debug build, and its silence no sign of a dead node.
+    stream.set_read_timeout(Some(PATIENCE * (1 + length as u32 / 8_192).min(12)))?;
     let head = format!(
         "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: \
          application/json\r\n{headers}"
