@@ -196,7 +196,7 @@ fn values_must_be_of_their_type_and_in_range() {
     );
     append(
         "[storage]\nthreads = 2\n",
-        "folder/n1.toml:21: storage.threads: unknown key; allowed here: reserve_bytes; `threads` \
+        "folder/n1.toml:21: storage.threads: unknown key; allowed here: id, reserve_bytes; `threads` \
          goes at the top of the file, before the first table",
     );
     append(

@@ -64,6 +64,7 @@ fn groups() -> Lines {
     session.run("kv restore", "backup --group 2");
     session.run("group remove", "2 --yes");
     session.run("group digest", "1");
+    session.run("node clear-alarm", "1");
     // These print only leaders that move, and the nodes move some by themselves.
     for command in ["group balance", "node drain"] {
         let mut nodes = [1, 2].into_iter().cycle();

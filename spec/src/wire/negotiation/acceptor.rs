@@ -31,6 +31,10 @@ pub enum Acceptor {
 }
 
 /// What the first frame is.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "it is returned once per connection, and never stored"
+)]
 enum Opening {
     /// An ordinary version 0 request: the session's, from its first byte.
     Ordinary,
