@@ -250,9 +250,7 @@ impl Shard {
         if now >= self.next_tick {
             self.tick();
         }
-        while let Some(transfers::Id { peer, local }) = self.ctx.next_transfer() {
-            self.with(local, |member, ctx| member.resume_transfer(ctx, peer));
-        }
+        self.run_transfers();
         if now >= self.announcement_due || self.ctx.counted.len() > self.announced {
             self.announce_to_all();
         }

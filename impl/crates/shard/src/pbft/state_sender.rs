@@ -180,7 +180,10 @@ impl StateSender {
     /// The connection to `peer` broke. Release 0.3 would not respond to a probe.
     pub(super) fn on_disconnect(&mut self, ctx: &mut Context, peer: NodeId) {
         let streams = self.0.iter_mut().filter(|it| it.to == peer).flat_map(|it| &mut it.stream);
-        streams.for_each(|stream| stream.rewind(ctx));
+        for stream in streams {
+            stream.rewind(ctx);
+            stream.on_disconnect();
+        }
     }
 
     /// The applier has read a chunk.

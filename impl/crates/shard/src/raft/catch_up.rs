@@ -4,7 +4,8 @@
 use super::{Replica, core::Core};
 use crate::{
     context::Context,
-    transfers::{Id, Margin},
+    timers::Millis,
+    transfers::{Id, Margin, STALLED_TIMEOUTS},
 };
 use roadstead_spec::{Index, NodeId, raft::Flow};
 
@@ -22,6 +23,32 @@ pub(super) fn margin(ctx: &Context, core: &Core, of: NodeId) -> Margin {
     Margin::new(healthy.count(), config.voters().count() / 2 + 1)
 }
 
+/// Detects a follower that takes entries, but more slowly than they are committed.
+#[derive(Debug, Default)]
+pub(super) struct LagDetector {
+    /// A commit index that it has yet to reach, and since when.
+    target: (Index, Millis),
+    /// What it has acknowledged, and since when that has been too little.
+    matched: (Index, Millis),
+    pub(super) is_lagging: bool,
+}
+
+impl LagDetector {
+    fn update(&mut self, ctx: &Context, matched: Index, commit: Index) {
+        if matched > self.matched.0 || matched >= self.target.0 {
+            self.matched = (matched, ctx.now);
+        }
+        let is_late = ctx.now.since(self.target.1) >= ctx.election_ms();
+        if matched >= self.target.0 {
+            self.is_lagging &= is_late && matched < commit;
+            self.target = (commit, ctx.now);
+        } else {
+            self.is_lagging |= is_late;
+        }
+        self.is_lagging &= ctx.now.since(self.matched.1) < STALLED_TIMEOUTS * ctx.election_ms();
+    }
+}
+
 impl Replica {
     /// Ends the transfers of followers that have caught up, and retains the log for the others.
     pub(super) fn track_catch_up(&mut self, ctx: &mut Context) {
@@ -29,13 +56,24 @@ impl Replica {
         let (mut needed, mut state_bytes) = (None::<Index>, 0);
         for (peer, progress) in core.state.as_leader().into_iter().flat_map(|it| it.peers.iter()) {
             let id = id(core, peer);
+            let detector = replication.lag(peer);
+            detector.update(ctx, progress.matched, core.state.commit);
+            detector.is_lagging &= matches!(progress.flow, Flow::Replicate { .. });
+            let is_lagging = detector.is_lagging;
+            if is_lagging && !ctx.transfers.contains(id) {
+                let margin = margin(ctx, core, peer);
+                ctx.transfers.follow_log(ctx.now, id, margin, 0);
+            }
             let after = match progress.flow {
                 _ if !ctx.transfers.contains(id) => continue,
-                Flow::Replicate { .. } if !replication.has_backlog(peer, progress.matched) => {
+                Flow::Replicate { .. }
+                    if !is_lagging && !replication.has_backlog(peer, progress.matched) =>
+                {
                     ctx.transfers.end(id);
                     continue;
                 }
-                Flow::Replicate { .. } => Some(progress.matched),
+                // Entries that are in flight may have been compacted already.
+                Flow::Replicate { .. } => Some(progress.matched.max(core.state.log.base().index)),
                 Flow::Probe { .. } => Some(progress.next.prev()),
                 Flow::Snapshot { .. } => sending.covered(core, peer),
             };

@@ -212,6 +212,7 @@ impl Member for Replica {
     }
 
     fn unreachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.sending.on_disconnect(peer);
         self.replication.forget(ctx, &self.core, peer);
         if self.leads() {
             self.step(ctx, Event::Unreachable { peer });
@@ -219,6 +220,7 @@ impl Member for Replica {
     }
 
     fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.sending.on_disconnect(peer);
         if self.replication.has_bulk(peer) {
             self.unreachable(ctx, peer);
         }

@@ -2,11 +2,11 @@
 //! waits here until their bytes are in memory and the window to the peer has room, and is split to
 //! fit. Entries that come from the disk have their terms checked again.
 //!
-//! Entries that are committed before they are sent are a *backlog*: the follower is catching up, and
-//! they also wait for the window that all [transfers](crate::transfers) to its node share.
+//! Entries that are committed before they are sent are a *backlog*, as are all for a lagging
+//! follower. They also wait for the window that all [transfers](crate::transfers) to its node share.
 
 use super::{
-    catch_up::{id, margin},
+    catch_up::{LagDetector, id, margin},
     copies::{Allowance, Copies, ENTRY_COST},
     core::Core,
     histories::Histories,
@@ -56,10 +56,6 @@ impl Waiting {
         self.slice.prev.index.next()
     }
 
-    fn is_backlog(&self, core: &Core) -> bool {
-        self.first() <= core.state.commit
-    }
-
     /// Cuts off what follows `last`.
     fn split(self, last: Index) -> (Self, Option<Self>) {
         let Some((now, later)) = self.slice.split(last) else { return (self, None) };
@@ -81,9 +77,14 @@ struct Appends {
     charged: usize,
     /// When entries were last sent or acknowledged.
     active: Millis,
+    lag: LagDetector,
 }
 
 impl Appends {
+    fn is_backlog(&self, core: &Core, append: &Waiting) -> bool {
+        append.first() <= core.state.commit || self.lag.is_lagging
+    }
+
     /// The entries of `append` leave now, on this lane.
     fn send(
         &mut self,
@@ -94,7 +95,7 @@ impl Appends {
         bytes: usize,
     ) -> Lane {
         let mut others = 0;
-        if append.is_backlog(core) {
+        if self.is_backlog(core, append) {
             self.backlog_through = append.slice.last;
             others = ctx.transfers.in_flight(to).saturating_sub(self.charged);
         }
@@ -152,6 +153,10 @@ impl Replication {
     /// Whether entries for `peer` are on the bulk lane.
     pub(super) fn has_bulk(&self, peer: NodeId) -> bool {
         self.0.iter().any(|(to, appends)| *to == peer && appends.inflights.lane() == Lane::Bulk)
+    }
+
+    pub(super) fn lag(&mut self, peer: NodeId) -> &mut LagDetector {
+        &mut self.to(peer).lag
     }
 
     /// Whether entries for `peer` wait, or a backlog beyond `matched` is in flight.
@@ -230,7 +235,8 @@ impl Sender<'_> {
         let lane = appends.waiting.is_empty().then(|| appends.inflights.lane());
         let is_silent = appends.inflights.last().is_some()
             && ctx.now.since(appends.active) >= ctx.election_ms();
-        if is_silent || appends.waiting.front().is_some_and(|it| !it.is_backlog(self.core)) {
+        if is_silent || appends.waiting.front().is_some_and(|it| !appends.is_backlog(self.core, it))
+        {
             self.send_next(ctx, to, &mut appends, 0);
         }
         *self.replication.to(to) = appends;
@@ -287,11 +293,11 @@ impl Sender<'_> {
         let Some(append) = appends.waiting.front() else { return false };
         if appends.inflights.is_full(window) || appends.reading.is_some() {
             return false;
-        } else if !append.is_backlog(self.core) {
+        } else if !appends.is_backlog(self.core, append) {
             return true;
         }
         let (id, margin) = (id(self.core, to), margin(ctx, self.core, to));
-        let entries = self.core.state.commit.0 - append.slice.prev.index.0;
+        let entries = self.core.state.commit.0.saturating_sub(append.slice.prev.index.0);
         ctx.transfers.follow_log(ctx.now, id, margin, entries);
         appends.charge(ctx, id);
         ctx.may_transfer(id)
@@ -322,7 +328,7 @@ impl Sender<'_> {
         };
         // The shared window is asked for each frame of a backlog.
         let frame_bytes = ctx.options.limits.max_frame_bytes.min(window);
-        let window = if append.is_backlog(self.core) {
+        let window = if appends.is_backlog(self.core, &append) {
             window.min(appends.inflights.bytes() + frame_bytes)
         } else {
             window

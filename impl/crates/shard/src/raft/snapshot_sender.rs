@@ -97,6 +97,11 @@ impl SnapshotSender {
         None
     }
 
+    pub(super) fn on_disconnect(&mut self, peer: NodeId) {
+        let streams = self.0.iter_mut().filter(|it| it.to == peer).flat_map(|it| &mut it.stream);
+        streams.for_each(Stream::on_disconnect);
+    }
+
     /// The applier has read a chunk.
     pub(super) fn on_chunk(&mut self, ctx: &mut Context, transfer: TransferId, chunk: Chunk) {
         if let Some(Outgoing { stream: Some(stream), completed: None, .. }) = self.find(transfer) {

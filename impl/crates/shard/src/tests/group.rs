@@ -76,6 +76,8 @@ pub(super) struct Group {
     under_way: VecDeque<(Millis, NodeId, Input)>,
     /// The bandwidth of the bulk lanes to the third member, in bytes per millisecond.
     pub(super) bulk_rate: Option<u64>,
+    /// How long their frames wait behind those of other groups.
+    pub(super) bulk_queue_ms: u64,
     /// Frames on those lanes, each with the microsecond of its arrival.
     slow_link: VecDeque<(u64, Input)>,
     away: BTreeSet<NodeId>,
@@ -108,6 +110,7 @@ impl Group {
             delay_ms: 0,
             under_way: VecDeque::new(),
             bulk_rate: None,
+            bulk_queue_ms: 0,
             slow_link: VecDeque::new(),
             away: nodes.iter().copied().collect(),
             is_lost: Box::new(|_| false),
@@ -319,7 +322,11 @@ impl Group {
                 continue;
             };
             for frame in frames {
-                let free = self.slow_link.back().map_or(0, |(at, _)| *at).max(due.0 * 1_000);
+                let free = self
+                    .slow_link
+                    .back()
+                    .map_or(0, |(at, _)| *at)
+                    .max(due.plus(self.bulk_queue_ms).0 * 1_000);
                 let arrival = free + frame.body.len() as u64 * 1_000 / rate;
                 self.slow_link
                     .push_back((arrival, Input::PeerFrames { peer, frames: vec![frame] }));

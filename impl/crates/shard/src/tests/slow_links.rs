@@ -5,6 +5,7 @@ use roadstead_base::{api_types::NamedAlarm, settings::Limits};
 
 on! {
     delay_causes_no_resend: Raft Pbft;
+    the_refusal_of_an_earlier_probe_causes_no_resend: Raft Pbft;
     a_long_round_trip_does_not_limit_a_snapshot: Raft Pbft;
     a_transfer_survives_a_reconnect: Raft Pbft;
     one_snapshot_suffices_under_writes: Raft Pbft;
@@ -61,6 +62,27 @@ fn delay_causes_no_resend(kind: Kind) {
         assert_eq!(alarms(&group), []);
         group.rests_with(20);
     }
+}
+
+fn the_refusal_of_an_earlier_probe_causes_no_resend(kind: Kind) {
+    let limits = Limits { snapshot_window_bytes: 128 << 10, ..short_logs() };
+    let mut group = left_behind(kind, limits, 20, 100_000);
+    group.bulk_queue_ms = 3_500;
+    group.level(40_000);
+    assert!(group.sent("Probe").len() > 5);
+    assert_eq!(carried(&group), 20);
+}
+
+#[test]
+fn a_follower_that_falls_behind_needs_no_snapshot_and_fills_no_queue() {
+    let mut group = Group::with(Kind::Raft, short_logs());
+    group.bulk_rate = Some(200);
+    write_steadily(&mut group, 120, 100);
+    // 24 writes have arrived.
+    between(24, carried(&group), 40);
+    group.bulk_rate = Some(100_000);
+    group.level(10_000);
+    assert_eq!((group.hosts[&group.third].asked("StageBegin"), carried(&group)), (0, 120));
 }
 
 #[test]

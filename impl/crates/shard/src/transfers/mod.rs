@@ -11,7 +11,7 @@ mod status;
 pub(crate) mod stream;
 mod window;
 
-use crate::{context::Context, timers::Millis};
+use crate::{Shard, context::Context, timers::Millis};
 use roadstead_applier::VIEWS_MAX;
 use roadstead_spec::NodeId;
 use roadstead_store::prefix::Local;
@@ -77,6 +77,8 @@ struct Transfer {
     active: Millis,
     /// Acknowledged bytes of its snapshot.
     snapshot_bytes: u64,
+    /// The size of the state when the snapshot began, if its machine reports that.
+    estimate: Option<u64>,
     /// Bytes of the log that remain to be sent, once known.
     log_bytes: Option<u64>,
 }
@@ -99,7 +101,15 @@ impl Peer {
     fn set(&mut self, now: Millis, phase: Phase, rank: Rank) -> &mut Transfer {
         self.dequeue(rank.2);
         let (started, active) = (now, now);
-        let new = Transfer { phase, rank, started, active, snapshot_bytes: 0, log_bytes: None };
+        let new = Transfer {
+            phase,
+            rank,
+            started,
+            active,
+            snapshot_bytes: 0,
+            estimate: None,
+            log_bytes: None,
+        };
         let transfer = self.transfers.entry(rank.2).or_insert(new);
         (transfer.phase, transfer.rank) = (phase, rank);
         transfer
@@ -161,7 +171,7 @@ impl Transfers {
         let size = queued.map_or(Size::Snapshot { ticket: self.tickets }, |it| it.rank.1);
         let (peer, rank) = (self.peers.entry(id.peer).or_default(), (margin, size, id.local));
         let transfer = peer.set(now, Phase::Queued, rank);
-        (transfer.snapshot_bytes, transfer.log_bytes) = (0, None);
+        (transfer.snapshot_bytes, transfer.estimate, transfer.log_bytes) = (0, None, None);
         peer.window.release(id.local, usize::MAX);
         peer.queued.insert(rank);
     }
@@ -222,6 +232,20 @@ impl Transfers {
 
     pub(crate) fn end_group(&mut self, local: Local) {
         self.peers.values_mut().for_each(|peer| peer.end(local));
+    }
+}
+
+impl Shard {
+    /// Calls the groups whose turn has come.
+    pub(crate) fn run_transfers(&mut self) {
+        while let Some(Id { peer, local }) = self.ctx.next_transfer() {
+            let size = self.slot_at(local).and_then(|slot| Some(slot.size.as_ref()?.bytes()));
+            let of_peer = self.ctx.transfers.peers.get_mut(&peer);
+            if let Some(transfer) = of_peer.and_then(|it| it.transfers.get_mut(&local)) {
+                transfer.estimate = transfer.estimate.or(size);
+            }
+            self.with(local, |member, ctx| member.resume_transfer(ctx, peer));
+        }
     }
 }
 

@@ -50,8 +50,8 @@ impl Trend {
 
 fn explain(peer: NodeId, bytes_per_second: u64) -> String {
     format!(
-        "node {peer} cannot catch up: its link or its disk is slower than the writes, by {:.2} \
-         MB/s; reduce the write rate, or give the node a faster link or disk",
+        "node {peer} cannot catch up: its link or its disk is slower than the writes, by at least \
+         {:.2} MB/s; reduce the write rate, or give the node a faster link or disk",
         bytes_per_second as f64 / 1e6
     )
 }
@@ -98,7 +98,8 @@ impl Shard {
 
     fn describe(&self, to: NodeId, transfer: &Transfer) -> Option<TransferStatus> {
         let slot = self.slot_at(transfer.rank.2)?;
-        let estimate = slot.size.as_ref().map(|size| size.bytes().max(transfer.snapshot_bytes));
+        let estimate = transfer.estimate.or_else(|| Some(slot.size.as_ref()?.bytes()));
+        let estimate = estimate.map(|bytes| bytes.max(transfer.snapshot_bytes));
         let (phase, snapshot_bytes) = match transfer.phase {
             Phase::Queued => (TransferStatus::QUEUED, estimate),
             Phase::Snapshot => (TransferStatus::SNAPSHOT, estimate),

@@ -17,6 +17,9 @@ pub(crate) const PROBE: u64 = u64::MAX;
 /// What is read from the view before the window has room for it.
 const READ_AHEAD_BYTES: usize = 1 << 20;
 const READ_AHEAD_CHUNKS_MAX: usize = 8;
+/// Refusals that are ignored after a resend. If they never come, each delays the detection of a
+/// further loss by one probe, and that must stay well below the time after which a stream stalls.
+const SURPLUS_MAX: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Stream {
@@ -35,8 +38,16 @@ pub(crate) struct Stream {
     progressed: Millis,
     /// The last acknowledgement or probe, or when something was first in flight after it.
     silent_since: Millis,
-    /// A probe has followed the first chunk in flight.
-    is_probed: bool,
+    /// Frames that the receiver may yet refuse, in order. A refusal does not name its frame.
+    refusable: VecDeque<Refusable>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Refusable {
+    /// The first chunk that was not sent before it.
+    before: u64,
+    /// Otherwise it is from before a resend, or part of one, and its refusal proves no loss.
+    is_probe: bool,
 }
 
 impl Stream {
@@ -53,7 +64,7 @@ impl Stream {
             is_read: false,
             progressed: now,
             silent_since: now,
-            is_probed: false,
+            refusable: VecDeque::new(),
         }
     }
 
@@ -116,7 +127,8 @@ impl Stream {
         while let Some(chunk) = self.chunks.pop_front_if(|chunk| chunk.sequence < next) {
             ctx.transfers.acknowledged(ctx.now, self.id, chunk.items.len());
             (self.acknowledged, self.sent) = (chunk.sequence + 1, self.sent.saturating_sub(1));
-            (self.progressed, self.silent_since, self.is_probed) = (ctx.now, ctx.now, false);
+            (self.progressed, self.silent_since) = (ctx.now, ctx.now);
+            self.refusable.retain(|it| it.before > chunk.sequence);
         }
         self.acknowledged > before
     }
@@ -124,7 +136,9 @@ impl Stream {
     /// The probe to send, after an election timeout of silence.
     pub(crate) fn probe(&mut self, ctx: &Context) -> Option<Chunk> {
         (self.sent > 0 && ctx.now.since(self.silent_since) > ctx.election_ms()).then(|| {
-            (self.silent_since, self.is_probed) = (ctx.now, true);
+            self.silent_since = ctx.now;
+            let before = self.acknowledged + self.sent as u64;
+            self.refusable.push_back(Refusable { before, is_probe: true });
             Chunk::new(self.view, PROBE, Bytes::new(), false)
         })
     }
@@ -132,7 +146,13 @@ impl Stream {
     /// The receiver has refused a frame, and expects `next`. Returns whether the stream can go on.
     /// The refusal of an earlier probe says nothing about what is in flight now.
     pub(crate) fn on_refusal(&mut self, ctx: &mut Context, next: u64) -> bool {
-        !self.is_probed || self.resume_at(ctx, next)
+        let is_lost = self.refusable.pop_front().is_some_and(|it| it.is_probe && next < it.before);
+        !is_lost || self.resume_at(ctx, next)
+    }
+
+    /// The connection broke, so earlier frames will not be refused any more.
+    pub(crate) fn on_disconnect(&mut self) {
+        self.refusable.clear();
     }
 
     /// Returns whether that is possible: a receiver that has restarted needs chunks that are gone.
@@ -143,7 +163,9 @@ impl Stream {
 
     /// What is in flight will be sent again.
     pub(crate) fn rewind(&mut self, ctx: &mut Context) {
-        (self.sent, self.is_probed) = (0, false);
+        let surplus = Refusable { before: self.acknowledged + self.sent as u64, is_probe: false };
+        let count = (self.refusable.len() + self.sent).min(SURPLUS_MAX);
+        (self.sent, self.refusable) = (0, vec![surplus; count].into());
         ctx.transfers.release(self.id, usize::MAX);
     }
 }
