@@ -496,24 +496,29 @@ fn a_sole_founder_that_lost_its_data_waits_for_those_that_came_later() {
     assert!(cluster.does("kv get kept --group 1").contains("yes"));
 }
 
-/// Method: node 4 is invited, and gets nothing: it waits for an answer of node 3, which is dead.
+/// Method: node 4 is invited, and gets nothing: until its first election timeout it waits for
+/// node 3, which is dead.
 #[test]
 #[ignore = "step slow-tests"]
 fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.grow("[etcd]\ndefault_group = 1");
     cluster.node(4).kill();
+    let file = cluster.node(4).config();
+    let usual = std::fs::read_to_string(&file).unwrap();
+    let slow = usual.replace("[timers]\n", "[timers]\nelection_timeout_ms = 600000\n");
+    std::fs::write(&file, slow).unwrap();
     crate::copies::replace_disk(cluster.node(4));
     cluster.node(3).kill();
-    cluster.refuses("node replace 3 4", "start node 3;");
+    cluster.refuses("node replace 3 4", "start node 3");
     let read = json!({ "key": "YQ==", "serializable": true });
     let refused = admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).unwrap_err();
     assert!(refused.to_string().contains("has not caught up; ask another"), "{refused}");
 
-    // The advice.
-    for step in ["cancel", "remove 3", "add 4"] {
-        cluster.does(&format!("group members 1 {step} --wait"));
-    }
+    cluster.node(4).kill();
+    std::fs::write(&file, usual).unwrap();
+    cluster.node(4).start();
+    assert!(cluster.shows("group members 1 --wait").ends_with(": 1, 2, 4\n"));
     until("a read", || admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).ok());
 }
 
