@@ -505,9 +505,9 @@ fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     cluster.grow("[etcd]\ndefault_group = 1");
     cluster.node(4).kill();
     let file = cluster.node(4).config();
-    let usual = std::fs::read_to_string(&file).unwrap();
+    let usual = fs::read_to_string(&file).unwrap();
     let slow = usual.replace("[timers]\n", "[timers]\nelection_timeout_ms = 600000\n");
-    std::fs::write(&file, slow).unwrap();
+    fs::write(&file, slow).unwrap();
     crate::copies::replace_disk(cluster.node(4));
     cluster.node(3).kill();
     cluster.refuses("node replace 3 4", "start node 3");
@@ -516,7 +516,7 @@ fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     assert!(refused.to_string().contains("has not caught up; ask another"), "{refused}");
 
     cluster.node(4).kill();
-    std::fs::write(&file, usual).unwrap();
+    fs::write(&file, usual).unwrap();
     cluster.node(4).start();
     assert!(cluster.shows("group members 1 --wait").ends_with(": 1, 2, 4\n"));
     until("a read", || admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).ok());

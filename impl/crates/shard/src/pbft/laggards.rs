@@ -10,7 +10,7 @@ use super::{
 use crate::{
     context::Context,
     timers::Millis,
-    transfers::{Id, Margin, STALLED_TIMEOUTS},
+    transfers::{Id, Margin, grace_ms},
 };
 use roadstead_spec::{Index, NodeId, wire::body::Fetch};
 use std::collections::BTreeMap;
@@ -24,6 +24,7 @@ struct Laggard {
     committed: Index,
     /// The checkpoint whose state it receives.
     checkpoint: Index,
+    since: Millis,
     heard: Millis,
 }
 
@@ -39,7 +40,8 @@ pub(super) struct Laggards {
 impl Laggards {
     pub(super) fn on_committed(&mut self, now: Millis, by: NodeId, committed: Index) {
         if committed < self.settled {
-            let laggard = self.all.entry(by).or_default();
+            let laggard =
+                self.all.entry(by).or_insert(Laggard { since: now, ..Laggard::default() });
             (laggard.committed, laggard.heard) = (committed, now);
         } else {
             self.all.remove(&by);
@@ -49,7 +51,8 @@ impl Laggards {
     /// Learners send no status messages, but their fetches say as much.
     pub(super) fn on_fetch(&mut self, now: Millis, by: NodeId, fetch: Fetch) {
         if fetch.wanted.is_some_and(|wanted| fetch.signature_only && wanted.index == fetch.after) {
-            let laggard = self.all.entry(by).or_default();
+            let laggard =
+                self.all.entry(by).or_insert(Laggard { since: now, ..Laggard::default() });
             (laggard.checkpoint, laggard.heard) = (fetch.after, now);
         } else {
             self.on_committed(now, by, fetch.after);
@@ -85,8 +88,9 @@ impl Replica {
         }
         let nodes = || core.others().chain(core.learners.iter().copied());
         laggards.all.retain(|node, it| {
-            ctx.now.since(it.heard) < STALLED_TIMEOUTS * timeout_ms(ctx)
-                && nodes().any(|it| it == *node)
+            let grace =
+                grace_ms(timeout_ms(ctx), ctx.links.contains(node), it.heard.since(it.since));
+            ctx.now.since(it.heard) < grace && nodes().any(|it| it == *node)
         });
         let needs = |it: &Laggard| it.committed.max(it.checkpoint);
         for node in nodes() {

@@ -15,7 +15,9 @@ const URGENT: Margin = Margin::new(2, 2);
 const FRAME_BYTES: usize = 128 << 10;
 
 fn context() -> Context {
-    Shard::new(options(NodeId(1)), 0).ctx
+    let mut ctx = Shard::new(options(NodeId(1)), 0).ctx;
+    ctx.links.insert(id(0).peer);
+    ctx
 }
 
 const fn id(group: u32) -> Id {
@@ -69,6 +71,7 @@ fn a_replica_that_does_not_respond_blocks_no_other() {
     ctx.now = ctx.now.plus(10_001);
     ctx.tick_transfers();
     assert_eq!(ctx.transfers.in_flight(NodeId(2)), 0);
+    assert_eq!(due(ctx), [1, 2]);
     ctx.now = ctx.now.plus(50_000);
     ctx.tick_transfers();
     assert!(!ctx.transfers.contains(id(1)));

@@ -7,6 +7,7 @@ on! {
     delay_causes_no_resend: Raft Pbft;
     the_refusal_of_an_earlier_probe_causes_no_resend: Raft Pbft;
     a_long_round_trip_does_not_limit_a_snapshot: Raft Pbft;
+    a_member_that_dies_after_a_short_transfer_retains_no_log: Raft Pbft;
     a_transfer_survives_a_reconnect: Raft Pbft;
     one_snapshot_suffices_under_writes: Raft Pbft;
     writes_faster_than_the_link_raise_an_alarm: Raft Pbft;
@@ -119,6 +120,14 @@ fn a_transfer_survives_a_reconnect(kind: Kind) {
     assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1);
     group.pass(1_000);
     assert!(group.hosts.values().all(|host| host.shard.transfers().is_empty()));
+}
+
+fn a_member_that_dies_after_a_short_transfer_retains_no_log(kind: Kind) {
+    let mut group = left_behind(kind, short_logs(), 2, 100);
+    group.pass(300);
+    group.disconnect(group.third);
+    write_steadily(&mut group, 20, 200);
+    assert!(group.status(group.leader).first > 10);
 }
 
 /// The writes take half of the link, and the log would be compacted many times meanwhile.

@@ -28,6 +28,12 @@ const SILENT_TIMEOUTS: u64 = 10;
 /// With more transfers, the heartbeats of waiting groups would take much of a slow link.
 const MANY: usize = 32;
 
+/// How long a log is retained for a silent replica. A short transfer is not worth keeping for a node
+/// that may be dead.
+pub(crate) fn grace_ms(timeout: u64, is_connected: bool, ran_ms: u64) -> u64 {
+    (STALLED_TIMEOUTS * timeout).min(if is_connected { u64::MAX } else { ran_ms })
+}
+
 /// A group's transfer to a peer. With this node as the peer: what a PBFT group fetches.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Id {
@@ -289,13 +295,17 @@ impl Context {
     pub(crate) fn tick_transfers(&mut self) {
         let (now, timeout) = (self.now, self.election_ms());
         for (node, peer) in &mut self.transfers.peers {
-            let is_connected = self.links.contains(node);
+            let is_connected = self.links.contains(node)
+                || self.legacy.speaks_legacy(*node)
+                || *node == self.options.node;
             let mut stalled = Vec::new();
             for (local, it) in peer.transfers.iter_mut().filter(|(_, it)| it.phase == Phase::Log) {
                 let waits = peer.waiting.contains(&it.rank) && !peer.window.has_sender(*local);
                 if waits && is_connected {
                     it.active = now;
-                } else if now.since(it.active) > STALLED_TIMEOUTS * timeout {
+                } else if now.since(it.active)
+                    > grace_ms(timeout, is_connected, it.active.since(it.started))
+                {
                     stalled.push(*local);
                 } else if now.since(it.active) > SILENT_TIMEOUTS * timeout {
                     peer.window.release(*local, usize::MAX);
