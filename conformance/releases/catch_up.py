@@ -131,11 +131,11 @@ class Bench:
     def compact_beyond(self, held: dict[int, int]) -> bool:
         """Whether no log has what the last node needs; if not, works towards it."""
         firsts = [(node, *it) for node in self.others for it in self.indexes(node, "first").items()]
-        due = [(node, f"/v1/groups/{group}/snapshot", {}) for node, group, first in firsts if first <= held[group] + 1]
+        due = [(node, f"/v1/groups/{group}/snapshot") for node, group, first in firsts if first <= held[group] + 1]
         if due:
             self.load(max(self.groups, 10), 2, 1).wait()
             with ThreadPoolExecutor(32) as pool:
-                list(pool.map(lambda it: self.cluster.http(*it), due))
+                list(pool.map(lambda it: self.cluster.http(*it, {}), due))
         return not due
 
     def resident(self) -> int:

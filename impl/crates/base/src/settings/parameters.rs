@@ -210,7 +210,7 @@ parameters! {
         snapshot_chunk_bytes: usize = "snapshot_chunk_bytes",
             128 * KIB, fast 128 * KIB, 4 * KIB => 8 * MIB;
         /// Initial window of all catch-up traffic to one peer. It grows with the link's rate, up to
-        /// half of `peer_queue_bytes`.
+        /// `peer_queue_bytes`.
         snapshot_window_bytes: usize = "snapshot_window_bytes",
             MIB, fast MIB, 16 * KIB => 256 * MIB;
         /// Connections that the port keeps open; further ones are closed at once and counted.

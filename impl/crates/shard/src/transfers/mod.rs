@@ -258,17 +258,17 @@ impl Shard {
 impl Context {
     /// Whether a transfer may send a frame now. If not, [`Self::next_transfer`] names it later.
     pub(crate) fn may_transfer(&mut self, id: Id) -> bool {
-        let is_writable = self.has_bulk_room(id.peer);
+        let queue_room = self.bulk_room_left(id.peer);
         let Some(peer) = self.transfers.peers.get_mut(&id.peer) else { return false };
         let Some(&Transfer { phase, rank, .. }) = peer.transfers.get(&id.local) else {
             return false;
         };
-        let is_next = peer.window.has_room(&self.options.limits)
+        let is_next = peer.window.has_room(&self.options.limits, queue_room)
             && peer.waiting.first().is_none_or(|first| rank <= *first);
         // A snapshot that has begun keeps moving, or its view and its receiver would time out.
         let is_guaranteed = !peer.window.has_sender(id.local)
             && (phase == Phase::Snapshot || peer.window.senders() < PARALLEL);
-        let may_send = is_writable && (is_next || is_guaranteed);
+        let may_send = queue_room > 0 && (is_next || is_guaranteed);
         if may_send {
             peer.waiting.remove(&rank);
         } else {
@@ -283,8 +283,9 @@ impl Context {
         let has_view = peers.values().map(|peer| peer.reading.len()).sum::<usize>() < VIEWS_MAX;
         let writable = Vec::from_iter(peers.keys().copied().filter(|it| self.has_bulk_room(*it)));
         writable.into_iter().find_map(|node| {
+            let queue_room = self.bulk_room_left(node);
             let peer = self.transfers.peers.get_mut(&node)?;
-            let has_room = peer.window.has_room(&self.options.limits);
+            let has_room = peer.window.has_room(&self.options.limits, queue_room);
             let resumed = has_room.then(|| peer.waiting.pop_first()).flatten().map(|rank| rank.2);
             let local = resumed.or_else(|| peer.admit(has_room, has_view))?;
             Some(Id { peer: node, local })

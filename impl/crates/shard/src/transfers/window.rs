@@ -20,9 +20,12 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn has_room(&self, limits: &Limits) -> bool {
+    /// `queue_room`: free bytes of the queue to the peer. Transfers leave half of that queue to other
+    /// traffic, but bytes that are on the wire take none of it.
+    pub(super) fn has_room(&self, limits: &Limits, queue_room: usize) -> bool {
         let size = limits.snapshot_window_bytes + self.recent;
-        self.in_flight < size.min(limits.peer_queue_bytes / 2)
+        self.in_flight
+            < size.min(queue_room.clamp(limits.peer_queue_bytes / 2, limits.peer_queue_bytes))
     }
 
     pub(super) const fn in_flight(&self) -> usize {
