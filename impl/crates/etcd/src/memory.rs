@@ -88,7 +88,8 @@ pub(super) fn counted(
     StreamBody::new(BodyStream::new(body).map(move |frame| {
         let frame = frame.map_err(Into::into)?;
         if let Some(data) = frame.data_ref() {
-            call.add(data.len())?;
+            // The allocator rounds the buffer of a large message up by as much as a quarter.
+            call.add(data.len() + data.len() / 1024 * 256)?;
         }
         Ok(frame)
     }))
