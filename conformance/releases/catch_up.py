@@ -203,6 +203,8 @@ def main() -> None:
             bench = Bench(cluster, groups, options)
             for rate in sorted(options.rates):
                 payload = min(rate * options.seconds, options.payload_max) * 1e6
+                # Each timed run then has as much old data to open and to replace.
+                bench.run(payload, float("inf"), 0, 0)
                 unlimited = bench.run(payload, float("inf"), 0, 0).seconds
                 for round_trip in options.round_trips:
                     it = bench.run(payload, rate * 1e6, round_trip / 1e3, options.writes)
