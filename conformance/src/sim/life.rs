@@ -102,6 +102,8 @@ pub(super) struct Life {
     /// Peers that can be sent to, once that is durable and the roll call is complete.
     pub(super) held_up: BTreeSet<NodeId>,
     pub(super) roll_call: RollCall,
+    /// Like a liar, a twin shows no watermark and holds no roll call. Both would silence it.
+    pub(super) is_twin: bool,
     pub(super) roll_call_ends: Micros,
     /// Since when watermarks wait for a round of the disk.
     pub(super) idle_since: Micros,
@@ -182,6 +184,7 @@ impl Life {
             unsettled: BTreeMap::new(),
             held_up: BTreeSet::new(),
             roll_call: RollCall::default(),
+            is_twin: plan.twin.is_some() && plan.lies(birth.node),
             roll_call_ends: birth.now,
             idle_since: birth.now,
             awaited: BTreeMap::new(),
@@ -284,7 +287,11 @@ impl Life {
     /// Who this node tells a peer that it is.
     pub(super) fn local_for(&self, peer: NodeId) -> Greeting {
         let watermarks = self.storage.watermarks().lock().pair(peer);
-        Greeting::new(self.local, Some(watermarks), self.shown.get(&peer).copied())
+        Greeting::new(
+            self.local,
+            (!self.is_twin).then_some(watermarks),
+            self.shown.get(&peer).copied(),
+        )
     }
 
     /// What it knows of a node that introduces itself.

@@ -32,7 +32,7 @@ pub(super) struct Knowledge {
 impl Life {
     /// Tells the shard of connections that wait neither for the disk nor for the roll call.
     pub(super) fn release_peers(&mut self) {
-        if self.roll_call.is_complete() {
+        if self.roll_call.is_complete() || self.is_twin {
             let ready = self.held_up.extract_if(.., |peer| !self.unsettled.contains_key(peer));
             self.inbox.extend(ready.map(Input::PeerUp));
         }
