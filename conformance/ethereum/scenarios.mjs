@@ -118,7 +118,7 @@ async function equalPayments(t, chain) {
   const { client, key } = await user(t, chain);
   const [wallet, to] = [new Wallet(key, provider), Wallet.createRandom().address];
   const confirmed = [];
-  for (const _ of upTo(12)) {
+  for (let payment = 0; payment < 12; payment++) {
     const sent = await wallet.sendTransaction({ to, value: 1 }).catch((error) => assert.equal(error.code, "NONCE_EXPIRED"));
     if (sent) confirmed.push(await outcome(client, sent.hash));
   }

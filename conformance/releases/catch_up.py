@@ -135,7 +135,7 @@ class Bench:
         if due:
             self.load(max(self.groups, 10), 2, 1).wait()
             with ThreadPoolExecutor(32) as pool:
-                list(pool.map(lambda it: self.cluster.http(*it, {}), due))
+                list(pool.map(lambda it: self.cluster.http(it[0], it[1], {}), due))
         return not due
 
     def resident(self) -> int:
