@@ -200,14 +200,12 @@ impl Replica {
         self.peers.standings.insert(from, standing);
         self.laggards.on_committed(ctx.now, from, standing.committed);
         self.state_sender.on_committed(ctx, &self.core, from, standing.committed);
-        // A laggard fetches what f + 1 have committed without proof. It reports with each heartbeat,
-        // so proofs for many groups that wait for their turn would fill its link.
-        let is_spared =
-            |at| self.is_dispensable(ctx, from) && self.peers.committed(&self.core) >= at;
         if let Some((at, commits)) = self.votes.committed(self.core.quorum())
             && standing.committed < at.index
             && self.timer.is_stalled()
-            && !is_spared(at.index)
+            && (!self.is_dispensable(ctx, from)
+                || self.peers.committed(&self.core) < at.index
+                || self.laggards.is_proof_due(from, at.index))
         {
             commits.into_iter().for_each(|commit| forward(ctx, &self.core, from, commit));
         }

@@ -87,6 +87,14 @@ fn a_follower_that_falls_behind_needs_no_snapshot_and_fills_no_queue() {
 }
 
 #[test]
+fn a_pbft_member_that_hears_only_one_other_catches_up() {
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 2, 100_000);
+    let (third, heard) = (group.third, group.follower);
+    group.lose(move |sent| sent.to == third && sent.from != heard);
+    group.level(8_000);
+}
+
+#[test]
 fn the_entries_of_a_successful_probe_are_sent_once() {
     let mut group = left_behind(Kind::Raft, Limits::default(), 10, 1_000);
     group.disconnect(group.third);
