@@ -28,6 +28,7 @@
 extern crate alloc;
 
 pub mod balance;
+pub mod census;
 pub mod clock;
 pub mod corruption;
 pub mod database;

@@ -326,6 +326,40 @@ fn a_new_group_needs_nobody_to_remember_it() {
     done(&cluster, &["kv", "put", "hello", "nine", "--group", "9"]);
 }
 
+/// Replaces disks one after the other, then adds group 9 to the files with a rolling restart.
+fn add_to_the_files_after_losses(mut cluster: Cluster, lost: &[u32], protocol: &str) {
+    cluster.start_all();
+    for &id in lost {
+        cluster.wait_until_connected();
+        let node = cluster.node(id);
+        node.kill();
+        replace_disk(node);
+        until("the census", || node.log().contains("are accounted for").then_some(()));
+    }
+    let members = Vec::from_iter(1..=cluster.nodes.len());
+    let group = format!("id = 9\nmembers = {members:?}\nconsensus_protocol = {protocol:?}\n");
+    for node in &mut cluster.nodes {
+        node.terminate();
+        let text = fs::read_to_string(node.config()).unwrap();
+        fs::write(node.config(), format!("{text}[[group]]\n{group}")).unwrap();
+        node.start();
+        node.wait_until_up();
+        assert_eq!(node.group(9).unwrap()["state"], "running");
+    }
+    cluster.leader(9);
+    done(&cluster, &["kv", "put", "hello", "nine", "--group", "9"]);
+}
+
+#[test]
+fn a_group_in_the_files_starts_after_every_disk_was_replaced() {
+    add_to_the_files_after_losses(Cluster::new(&[], ""), &[1, 2, 3], "raft");
+}
+
+#[test]
+fn a_pbft_group_in_the_files_needs_no_new_key_for_a_disk_replaced_earlier() {
+    add_to_the_files_after_losses(Cluster::pbft(&[], ""), &[3, 4], "pbft");
+}
+
 /// Goal: two of three members that forgot at the same time do not decide what was acknowledged; the
 /// status says so, and what it advises brings back what the third one has. Method: two disks are
 /// lost at once.

@@ -134,6 +134,7 @@ impl EventLoop {
             Command::Remembered { reply } => drop(reply.send(self.remembered())),
             Command::Follow { group, reply } => self.follow(group, reply),
             Command::Relay(command) => self.relay(command),
+            Command::Census(command) => self.take_census(command),
             Command::Survey { question, reply } => drop(reply.send(self.answer(question))),
             Command::Observe { groups, reply } => drop(reply.send(self.observe(groups))),
             Command::Shutdown { deadline, reply } => self.shutdown(deadline, reply),
@@ -279,6 +280,7 @@ impl EventLoop {
                 let is_up = self.introductions.stored(peer, ticket);
                 self.inbox.extend(is_up.then_some(Input::PeerUp(peer)));
                 self.parts.surveyed.routes.linked.notify_one();
+                self.census.due.notify_one();
             }
             Some(Change::Forgot) => {
                 let boots = self.parts.registry.boots();

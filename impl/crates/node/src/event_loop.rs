@@ -3,6 +3,7 @@
 
 use super::{
     calls::Calls,
+    census::Census,
     conditions::{NotApplying, Published},
     control::Waiting,
     fence::Told,
@@ -149,6 +150,7 @@ pub struct EventLoop {
     pub(super) not_applying: NotApplying,
     /// What other nodes have said of this node's folder.
     pub(super) told: Told,
+    pub(super) census: Census,
     /// Of a node that follows a NuRaft cluster.
     pub(super) nuraft: Option<super::nuraft::Link>,
 }
@@ -182,6 +184,7 @@ impl EventLoop {
             short_since: None,
             not_applying: NotApplying::default(),
             told: Told::default(),
+            census: Census::default(),
             nuraft: None,
         }
     }

@@ -87,6 +87,7 @@ impl EventLoop {
     fn fence(&mut self, peer: NodeId, fence: Fence) {
         let seats = self.parts.registry.plan_forgotten_seats();
         self.submit_changes(seats);
+        self.census.restart();
         let registry = &mut self.parts.registry;
         let (change, then) = match fence {
             Fence::All { met } => (registry.plan_forgot(met, open::seed()), Some(Change::Forgot)),

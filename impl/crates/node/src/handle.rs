@@ -164,6 +164,7 @@ pub(crate) enum Command {
     },
     Relay(super::relay::RelayCommand),
     NuRaft(super::nuraft::LinkCommand),
+    Census(super::census::CensusCommand),
     Survey {
         question: super::survey::Question,
         reply: oneshot::Sender<Option<bytes::Bytes>>,

@@ -9,6 +9,7 @@ mod allowance;
 mod backup;
 mod batches;
 mod calls;
+mod census;
 mod changes;
 mod conditions;
 mod control;

@@ -3,6 +3,7 @@
 
 use super::{
     alarms::FlushWatch,
+    census,
     event_loop::{EventLoop, Internal, Parts, PortInboxes},
     events::Kind,
     files,
@@ -208,10 +209,14 @@ pub async fn open(
         node.open_recovered(group);
     }
     for (record, change) in planned {
-        node.create(record, change, None, false);
+        let is_new = node.parts.registry.has_census();
+        let change = if is_new { change.of_new_group() } else { change };
+        node.create(record, change, None, is_new);
     }
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
+    let due = Arc::clone(&node.census.due);
+    tokio::task::spawn_local(census::run(handle.clone(), node.parts.options.node, due));
     Ok((node, handle))
 }
 

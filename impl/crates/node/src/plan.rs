@@ -41,7 +41,7 @@ pub(super) fn plan_groups(
         if let Some(mut machine) = options.services.make(&group.service) {
             group.check_genesis(options.cluster, &mut *machine)?;
         }
-        if !registry.boots().may_have_held(store::Protocol::Raft) {
+        if registry.has_census() || !registry.boots().may_have_held(store::Protocol::Raft) {
             group.check_new_genesis()?;
         }
         planned.push(plan_group(options, registry, group)?);

@@ -28,7 +28,7 @@ use std::time::Duration;
 /// How long a peer may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Pages that are taken from one node: a million groups. A peer that lies could go on for long.
-const PAGES_MAX: usize = 500;
+pub(super) const PAGES_MAX: usize = 500;
 /// Time between two looks at the alarms.
 const LOOK_MS: u64 = 500;
 /// Times of syncs are those of the current window of this length and the one before.
@@ -43,6 +43,7 @@ pub(crate) enum Question {
     Group(i32),
     Routes,
     Transfers,
+    Census { founder: NodeId, from: i32 },
 }
 
 /// What a node says of itself.
@@ -158,7 +159,7 @@ impl Handle {
         self.ask_peer(peer, RelayKind::Survey, Relay::USERS, query, TIMEOUT).await
     }
 
-    async fn survey<T: DeserializeOwned>(
+    pub(super) async fn survey<T: DeserializeOwned>(
         &self,
         peer: Option<NodeId>,
         question: Question,
@@ -230,6 +231,7 @@ impl EventLoop {
             Question::Routes => Some(self.parts.surveyed.routes.report()),
             Question::Node => encode(&self.report()),
             Question::Transfers => encode(&shard.transfers()),
+            Question::Census { founder, from } => encode(&self.census_page(founder, from)),
             Question::Groups { from } => {
                 let (page, next) = shard.summaries(GroupId::new(from)?);
                 encode(&(page, next.map(GroupId::get)))

@@ -4,6 +4,7 @@
 use super::{Change, GroupRecord, Met, NewGroup, Registry, RegistryError, TOLD_MAX};
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, NodeId,
+    census::Founded,
     pbft::{
         Paper,
         epoch::{self, Rules},
@@ -12,12 +13,17 @@ use roadstead_spec::{
     wire::{Start, StoreId, body::Address},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most nodes whose address is set at run time, forgotten ones included.
 const ADDRESSES_MAX: usize = 1024;
 /// The longest name of DNS, and a port.
 const ADDRESS_BYTES_MAX: usize = 260;
+
+/// This tombstone stands for all groups that have no record here. Every release marks all such
+/// tombstones as forgotten when it is fenced, so a further loss voids the census even after a
+/// downgrade.
+const ANY_OTHER: Founded = (GroupId::new(i32::MAX).unwrap(), Incarnation(0));
 
 /// Why an incarnation of a group has ended on this node. The order is stored: append only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +127,22 @@ impl Registry {
             Some(Change::Seat { group, incarnation, hard: *hard })
         });
         seats.collect()
+    }
+
+    /// Whether a [census](roadstead_spec::census) was completed since the last loss of data.
+    pub fn has_census(&self) -> bool {
+        self.tombstones.get(&ANY_OTHER) == Some(&Ended::Left(HardState::default()))
+    }
+
+    /// Completes a census, which found that this node has `left` these groups.
+    pub fn plan_census(&mut self, left: BTreeSet<Founded>) -> Vec<Change> {
+        let blank = HardState::default();
+        let seats = left.into_iter().map(|it| (it, blank.forgotten())).chain([(ANY_OTHER, blank)]);
+        let plan = |((group, incarnation), hard)| {
+            self.tombstones.insert((group, incarnation), Ended::Left(hard));
+            Change::Seat { group, incarnation, hard }
+        };
+        seats.map(plan).collect()
     }
 
     /// Gives a group another incarnation.

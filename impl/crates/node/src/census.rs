@@ -1,0 +1,161 @@
+//! Takes the [census](roadstead_spec::census) after a loss of data, and responds to that of a peer.
+
+use super::{
+    event_loop::EventLoop,
+    handle::{Command, Handle},
+    open,
+    survey::{PAGES_MAX, Question},
+};
+use roadstead_spec::{
+    NodeId,
+    census::{Report, conclude},
+};
+use roadstead_store::GroupRecord;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::timeout,
+};
+
+const PAGE_GROUPS: usize = 2_000;
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The event loop's part.
+#[derive(Debug, Default)]
+pub(crate) struct Census {
+    /// Counts fences. Reports from before the last one are void.
+    round: u64,
+    /// Notified when a census may have become necessary or possible.
+    pub(super) due: Arc<Notify>,
+}
+
+impl Census {
+    pub(super) fn restart(&mut self) {
+        self.round += 1;
+        self.due.notify_one();
+    }
+}
+
+pub(crate) enum CensusCommand {
+    /// Returns the round and the peers, if a census is necessary.
+    Begin(oneshot::Sender<Option<(u64, BTreeSet<NodeId>)>>),
+    End {
+        round: u64,
+        reports: BTreeMap<NodeId, Report>,
+    },
+}
+
+/// Runs beside the event loop, for as long as that does.
+pub(super) async fn run(handle: Handle, node: NodeId, due: Arc<Notify>) {
+    let mut pause = PAUSE_MIN;
+    while let Some(begun) = handle.ask(|it| Command::Census(CensusCommand::Begin(it))).await {
+        let Some((round, peers)) = begun else {
+            due.notified().await;
+            continue;
+        };
+        let mut reports = BTreeMap::new();
+        for peer in peers {
+            let Some(report) = fetch(&handle, node, peer).await else { break };
+            reports.insert(peer, report);
+        }
+        let _ = handle.commands.send(Command::Census(CensusCommand::End { round, reports })).await;
+        let has_news = timeout(pause, due.notified()).await.is_ok();
+        pause = if has_news { PAUSE_MIN } else { PAUSE_MAX.min(2 * pause) };
+    }
+}
+
+async fn fetch(handle: &Handle, founder: NodeId, peer: NodeId) -> Option<Report> {
+    let (mut report, mut from) = (Report::default(), 0);
+    for _ in 0..PAGES_MAX {
+        let question = Question::Census { founder, from };
+        let (page, next): (Report, Option<i32>) = handle.survey(Some(peer), question).await.ok()?;
+        if page.groups.len() > PAGE_GROUPS {
+            break;
+        }
+        report.peers = page.peers;
+        report.groups.extend(page.groups);
+        let Some(next) = next else { return Some(report) };
+        from = next;
+    }
+    None
+}
+
+impl EventLoop {
+    pub(super) fn take_census(&mut self, command: CensusCommand) {
+        let (options, registry) = (&self.parts.options, &self.parts.registry);
+        let peers = options.peers.keys().copied().collect();
+        match command {
+            CensusCommand::Begin(reply) => {
+                let is_due = registry.boots().has_lost_data() && !registry.has_census();
+                let _ = reply.send(is_due.then_some((self.census.round, peers)));
+            }
+            CensusCommand::End { round, reports } => {
+                let is_known = |(group, first)| {
+                    let held = registry.group(group).map(|it| open::first_incarnation(options, it));
+                    held == Some(first) || registry.is_removed(group, first)
+                };
+                if round == self.census.round
+                    && let Some(left) = conclude(options.node, &peers, &reports, is_known)
+                {
+                    tracing::info!(
+                        "all groups from before the loss of data are accounted for; groups that \
+                         are added to the configuration from now on start normally"
+                    );
+                    let changes = self.parts.registry.plan_census(left);
+                    self.submit_changes(changes);
+                }
+            }
+        }
+    }
+
+    /// One page of this node's report, and the id with which the next one begins.
+    pub(super) fn census_page(&self, founder: NodeId, from: i32) -> (Report, Option<i32>) {
+        let parts = &self.parts;
+        let row = |record: &GroupRecord| {
+            // A group that is not open here says nothing about its members.
+            let is_member = parts.shard.summary(record.group).is_none_or(|it| {
+                it.voters.contains(&founder.0) || it.learners.contains(&founder.0)
+            });
+            ((record.group, open::first_incarnation(&parts.options, record)), is_member)
+        };
+        let records = parts.registry.groups().skip_while(|it| it.group.get() < from);
+        let mut records = records.filter(|it| it.members.contains(&founder));
+        let mut report = Report::default();
+        report.peers.extend(parts.options.peers.keys());
+        report.groups.extend(records.by_ref().take(PAGE_GROUPS).map(row));
+        (report, records.next().map(|it| it.group.get()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{id, raft, run, stepped};
+    use roadstead_spec::{Incarnation, wire::negotiation::Loss};
+
+    #[test]
+    fn a_further_loss_voids_the_census() {
+        run(async {
+            let mut node = stepped(&[raft(1, "text", &[1, 2]), raft(2, "text", &[1])]).await;
+            let (mut report, next) = node.census_page(NodeId(2), 1);
+            assert_eq!((report.groups.len(), report.groups[0].1, next), (1, true, None));
+            report.groups.push(((id(9), Incarnation(9)), false));
+            for (round, peer) in [(1, 2), (2, 3)] {
+                let boot = node.parts.registry.boots().boot;
+                node.outdated(NodeId(peer), Loss::OlderCopy { met: 9 }, boot, true);
+                for round in [round - 1, round] {
+                    assert!(!node.parts.registry.has_census());
+                    let reports = [(NodeId(2), report.clone())].into();
+                    node.take_census(CensusCommand::End { round, reports });
+                }
+                assert!(node.parts.registry.has_census());
+                assert!(node.parts.registry.has_left(id(9), Incarnation(9)));
+            }
+        });
+    }
+}
