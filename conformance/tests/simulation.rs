@@ -194,9 +194,9 @@ fn drawn_options_can_be_typed() {
 #[test]
 #[ignore = "step sim-tests"]
 fn twins_change_nothing_and_are_exposed() {
-    let reports = [33, 35, 49].map(|seed| sim::run(&Plan::twins(seed), None));
-    assert!(reports.iter().all(|report| report.violation.is_none()), "{reports:#?}");
-    assert!(reports.iter().any(|report| report.exposed), "{reports:#?}");
+    let reports = (1..=40).map(|seed| sim::run(&Plan::twins(seed), None));
+    let checked = reports.inspect(|report| assert_eq!(report.violation, None));
+    assert_eq!(checked.filter(|report| report.exposed).take(2).count(), 2);
 }
 
 #[test]

@@ -305,6 +305,7 @@ impl Cluster {
             return;
         }
         self.hears(id, &frames);
+        self.overhear(id, peer, &frames);
         self.aim_at_frames(id, peer, &frames);
         let Some(current) = self.life(id, life) else { return };
         let conn = conn_id(conn);

@@ -1,6 +1,10 @@
 //! One node runs twice, with one key, and each other node is connected with one of the two at a
 //! time. So unchanged code proposes two things, votes twice and forgets its locks.
 //!
+//! A twin that hears only its own side is soon too far behind to matter. So in every second seed
+//! each also receives what the other does. They then act alike until their timing differs, and make
+//! conflicting proposals deep in the log.
+//!
 //! Bano et al., "Twins: BFT Systems Made Robust" (OPODIS 2021). The twin is one more machine, with
 //! an id of its own that no node ever sees.
 
@@ -9,6 +13,7 @@ use super::{
     plan::{Fault, FaultKind, MILLI, Plan, SECOND},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead::{port::Frame, shard::Input};
 use roadstead_spec::NodeId;
 
 const ROUNDS: usize = 4;
@@ -20,6 +25,10 @@ impl Plan {
         let (plan, mut rng) = (Self::pbft(seed), StdRng::seed_from_u64(seed ^ 0x7717));
         let liar = NodeId(if seed % 3 == 2 { 2 } else { 1 });
         let (mut faults, mut at) = (Vec::new(), rng.random_range(0..=3 * SECOND / 2));
+        if plan.twins_overhear() {
+            // Both need an audience when the clients begin, and both still have the same log.
+            at = 4 * SECOND / 5;
+        }
         for _ in 0..ROUNDS {
             let lasts = rng.random_range(200 * MILLI..=3 * SECOND / 2);
             let moved = plan.members().into_iter().filter(|node| *node != liar && rng.random());
@@ -33,6 +42,10 @@ impl Plan {
         faults.sort_by_key(|fault| fault.at);
         let (twin, groups) = (Some(NodeId(plan.nodes + 1)), plan.groups[..1].to_vec());
         Self { liar: Some(liar), twin, groups, faults, faults_until: at, ..plan }
+    }
+
+    const fn twins_overhear(&self) -> bool {
+        self.seed.is_multiple_of(2)
     }
 
     /// The members, and the twin.
@@ -61,6 +74,18 @@ impl Cluster {
             (false, true) => heard_by(from),
             (true, false) => (heard_by(to) == Some(from)).then_some(to),
             (true, true) => None,
+        }
+    }
+
+    /// Gives the frames that one twin receives to the other, too.
+    pub(super) fn overhear(&mut self, machine: NodeId, peer: NodeId, frames: &[Frame]) {
+        let Plan { twin: Some(twin), liar: Some(liar), .. } = self.plan else { return };
+        let other = if machine == twin { liar } else { twin };
+        if self.plan.twins_overhear()
+            && self.plan.lies(machine)
+            && let Some(life) = self.node(other).life.as_ref().map(|life| life.number)
+        {
+            self.hand_over(other, life, Input::PeerFrames { peer, frames: frames.to_vec() });
         }
     }
 
