@@ -1,4 +1,4 @@
-//! Many Raft groups behind one TCP port, as a library.
+//! Many Raft and PBFT groups behind one TCP port, as a library.
 //!
 //! You write a [`StateMachine`]: how a command changes data, and how a query is answered. Roadstead
 //! replicates the commands to every member of a group, in one order, and brings the rest: leader

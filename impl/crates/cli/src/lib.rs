@@ -60,7 +60,7 @@ Examples:
 
 Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.";
 
-/// Many Raft groups behind one TCP port.
+/// Many Raft and PBFT groups behind one TCP port.
 #[derive(Debug, Parser)]
 #[command(
     name = "roadstead",

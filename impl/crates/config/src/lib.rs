@@ -184,9 +184,9 @@ pub enum LogLevel {
     /// Changes of role, groups and snapshots.
     #[default]
     Info,
-    /// Per message.
+    /// Details for troubleshooting.
     Debug,
-    /// Per step.
+    /// The most detail. In a release build it is the same as debug.
     Trace,
 }
 
