@@ -79,7 +79,7 @@ impl Cluster {
         let Some(current) = self.life(id, life) else { return };
         let Some(&conn) = current.dialled.get(&(peer, lane)) else { return };
         let (report, mut bytes) = (current.storage.watermarks().lock().report(peer), Vec::new());
-        if let Some(watermark) = report.filter(|_| lane == Lane::Control) {
+        if let Some(watermark) = report.filter(|_| lane == Lane::Control && !current.is_twin) {
             encode_watermark(id, peer, watermark, &mut bytes).expect("the ids are valid");
         }
         bytes.extend(frames);
