@@ -169,6 +169,7 @@ ALWAYS = [
         2,
     ),
     Step("scripts", "ruff, mypy, shellcheck and actionlint find nothing", ".ci/lint", 5),
+    Step("book", "the manual builds as a site, and its links work", ".ci/book", 3, ("tools",)),
     Step("frozen", "the records of what was released have only grown", ".ci/frozen", 1),
     Step("pure-rust", "the library needs no C compiler", ".ci/pure-rust", 2),
     Step("proof", "the protocols are proved", "model/proof/check", 10, ("tools",), beside=True),

@@ -54,7 +54,7 @@ impl Command {
     /// Its row in the table of commands; none for one that only holds subcommands.
     fn row(&self, common: &BTreeSet<&str>) -> Option<String> {
         let (about, rest) = self.help.split_once("\n\nUsage: roadstead ").unwrap();
-        let usage = rest.lines().next().unwrap().replace(" [OPTIONS]", "");
+        let usage = rest.lines().next().unwrap().replace(" [OPTIONS]", "").replace('|', "\\|");
         let about = Vec::from_iter(about.split_whitespace()).join(" ");
         let is_own = |name: &&str| !common.contains(name) && !usage.contains(&format!("{name} "));
         let names = self.options().into_iter().map(|(name, _)| name).filter(is_own);
