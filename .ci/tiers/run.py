@@ -1,12 +1,12 @@
 """Runs the checks, in one of two tiers.
 
-  .ci/run                   the short tier: its own steps, and a share of the long tier that the commit's hash chooses
+  .ci/run                   the short tier: its own steps, and as much of the long tier as fits into 22 minutes
   .ci/run --full            the long tier: everything
   .ci/run --full PART...    these parts of it
   .ci/run STEP...           these steps, after those that they need
   .ci/run --list            the parts and their steps
 
-A missing program is installed where that is possible, and a failure where it is not: in CI no test is left out.
+A missing program is installed where that is possible, and a failure where it is not.
 """
 
 import os
@@ -21,13 +21,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from process import Result, Running
-from steps import ALWAYS, PARTS, ROOT, Step, lines
+from steps import ALWAYS, IF_TIME, PARTS, ROOT, Step, lines
 
 STEPS = {step.name: step for part in PARTS.values() for step in part}
+SHORT_MINUTES = 22
 # The short tier runs one piece each of so many steps of the long tier.
 SHARE = 4
 PIECE_MINUTES = 6
-# It begins none after this time, so that it ends within 22 minutes.
+# It begins none after this time, so that it ends in time.
 SHARE_UNTIL_MINUTES = 18
 # One step beside would leave a core idle whenever it has a single thread.
 BESIDE_MAX = 2
@@ -100,6 +101,11 @@ class Run:
 
     def short_tier(self) -> Iterator[Step]:
         yield from ALWAYS
+        for step, seconds in IF_TIME:
+            if self.seconds() + seconds < 60 * SHORT_MINUTES:
+                yield step
+            else:
+                self.results.append(Result(step.name, "no time left"))
         (commit,) = lines("git rev-parse HEAD 2>/dev/null || echo 0")
         chance = random.Random(commit)
         chosen = chance.sample([step for step in STEPS.values() if step.pieces], SHARE)

@@ -201,8 +201,6 @@ ALWAYS = [
         beside=True,
     ),
     Step("tests", "the README's test command", readme_tests(), 20, BUILT),
-    tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS),
-    tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS),
     Step(
         "readme",
         "README and tutorial print what they show: model checker, counterexample, trace replay",
@@ -217,18 +215,27 @@ ALWAYS = [
         5,
         BUILT,
     ),
-    Step(
-        "program",
-        "Traefik sees the same from a follower as from etcd",
-        f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run traefik",
-        5,
-        BUILT,
+]
+
+# Steps of the long tier that the short tier runs, too, if they fit; with the seconds that each takes on two slow cores.
+IF_TIME = [
+    (tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS), 110),
+    (tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS), 220),
+    (
+        Step(
+            "program",
+            "Traefik sees the same from a follower as from etcd",
+            f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run traefik",
+            5,
+            BUILT,
+        ),
+        45,
     ),
 ]
 
 # The long tier, in parts that run side by side. On two slow cores `seeds` takes 85 minutes from a clean clone.
 PARTS = {
-    "short": ALWAYS,
+    "short": [*ALWAYS, *(step for step, _ in IF_TIME)],
     "systems": [
         Step(
             "tla",
