@@ -167,6 +167,22 @@ async fn without_a_record_a_route_in_use_is_kept_and_an_unused_one_hides_nothing
     }
 }
 
+#[tokio::test]
+async fn a_node_that_has_not_confirmed_its_routes_accepts_a_watch() {
+    let mut cluster = start(Protocol::Raft, routes(1, &[]), "x").await;
+    for node in NODES {
+        cluster.stop_node(node).await;
+    }
+    fs::remove_file(cluster.data(ONE).join("routes.json")).unwrap();
+    cluster.start_node(ONE).await;
+    let mut watch = Client::at(&cluster, ONE).await.watch("y").await;
+    cluster.start_node(NODES[1]).await;
+    write(&cluster, ONE, "y").await;
+    let response = tokio::time::timeout(DEADLINE, watch.message()).await.unwrap();
+    assert!(!response.unwrap().unwrap().events.is_empty());
+    cluster.shutdown().await;
+}
+
 /// Node 3 has served its own default group while the others were down.
 #[tokio::test]
 async fn split_keys_are_refused_on_both_sides_and_their_watches_end() {
@@ -180,6 +196,7 @@ async fn split_keys_are_refused_on_both_sides_and_their_watches_end() {
     fs::remove_file(cluster.data(three).join("routes.json")).unwrap();
     cluster.etcd = routes(2, &[]);
     cluster.start_node(three).await;
+    write(&cluster, three, "y").await;
     let mut watch = Client::at(&cluster, three).await.watch("x").await;
     cluster.etcd = routes(1, &[]);
     cluster.start_node(ONE).await;

@@ -169,7 +169,9 @@ impl Stream {
         // Copies: a part of the request would keep all that was read with it.
         let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
         let wanted = Wanted { key, range_end: Bytes::copy_from_slice(&request.range_end) };
-        let group = self.etcd.0.group_of(&self.asked, &[(&wanted.key, &wanted.range_end)]).await?;
+        // As in etcd, a watch needs no leader. It ends if its route turns out to be disputed.
+        let ranges = [(&wanted.key, &wanted.range_end)];
+        let group = self.etcd.0.group_of_read(&self.asked, &ranges, true).await?;
         let permitted = self.etcd.0.feeds.users(group);
         self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
