@@ -3,7 +3,7 @@
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use rand::{RngExt, rngs::StdRng};
-use roadstead_conformance::sim::{self, Report, bug::Bug, mix::Mix, plan::Plan};
+use roadstead_conformance::sim::{self, Report, bug::Bug, mix::Mix, plan::Plan, tally::Tally};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -87,8 +87,7 @@ struct Sums {
     lost: u64,
     epochs: u64,
     set_aside: u64,
-    excused: u64,
-    waiting: usize,
+    tally: Tally,
     lasted: u64,
 }
 
@@ -107,7 +106,11 @@ pub(crate) fn run(options: &Options) -> ExitCode {
             explain(*seed, report, options);
         }
     }
-    ExitCode::from(u8::from(!sums.violated.is_empty()))
+    // Runs that end early, or lack some of their faults, reach fewer checks.
+    let is_whole = sums.violated.is_empty() && options.faults.is_none();
+    let findings = if is_whole { sums.tally.audit(sums.runs) } else { Vec::new() };
+    findings.iter().for_each(|finding| eprintln!("error: {finding}"));
+    ExitCode::from(u8::from(!sums.violated.is_empty() || !findings.is_empty()))
 }
 
 /// Says them before they run: a run that hangs is to be repeated, too.
@@ -179,8 +182,7 @@ impl Sums {
         self.lost += report.lost;
         self.epochs += report.epochs;
         self.set_aside += report.set_aside;
-        self.excused += u64::from(report.excused);
-        self.waiting += report.waiting;
+        self.tally.add(&report.tally);
         self.lasted += report.lasted;
         if report.violation.is_some() {
             self.violated.push((seed, report));
@@ -210,15 +212,12 @@ fn tell(sums: &Sums, took: Duration) {
         println!("{} aimed faults met their moment", sums.struck);
     }
     if sums.lost > 0 {
-        println!(
-            "{} data folders lost, {} histories set aside; {} runs excused (a loss that nobody \
-             could know of, or of the only voter); {} groups may wait for an operator",
-            sums.lost, sums.set_aside, sums.excused, sums.waiting
-        );
+        println!("{} data directories lost, {} histories set aside", sums.lost, sums.set_aside);
     }
     if sums.epochs > 0 {
         println!("{} changes of the members of pbft groups", sums.epochs);
     }
+    print!("{}", sums.tally);
 }
 
 /// The trace of a run that failed, with as few faults as are needed.
@@ -260,6 +259,7 @@ fn as_json(seed: u64, report: &Report) -> serde_json::Value {
         "epochs": report.epochs,
         "set_aside": report.set_aside,
         "excused": report.excused,
+        "tally": report.tally,
         "waiting": report.waiting,
         "simulated_seconds": report.lasted as f64 / 1e6,
     })

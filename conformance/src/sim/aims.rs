@@ -290,14 +290,14 @@ impl Cluster {
     }
 
     /// One more fault, so long from now.
-    fn inflict(&mut self, after: Micros, lasts: Micros, node: NodeId, kind: FaultKind) {
+    pub(super) fn inflict(&mut self, after: Micros, lasts: Micros, node: NodeId, kind: FaultKind) {
         let (number, at) = (self.plan.faults.len(), self.now + after);
         self.plan.faults.push(Fault { at, lasts, node, kind });
         self.at(at, Event::Begin(number));
         self.at(at + lasts, Event::End(number));
     }
 
-    fn stall(&mut self, node: NodeId, thread: Thread, lasts: Micros) {
+    pub(super) fn stall(&mut self, node: NodeId, thread: Thread, lasts: Micros) {
         let until = self.now + lasts;
         let stalled = self.node(node).stalled.entry(thread).or_default();
         *stalled = until.max(*stalled);

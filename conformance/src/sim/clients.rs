@@ -23,7 +23,7 @@ use roadstead_spec::{
         body::{Consistency, Numbered, Receipt},
     },
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A request on its way into a node.
 pub(super) struct Sent {
@@ -31,6 +31,17 @@ pub(super) struct Sent {
     pub(super) node: NodeId,
     pub(super) group: GroupId,
     pub(super) asked: Asked,
+}
+
+/// A request that has succeeded.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Served {
+    pub(super) node: NodeId,
+    pub(super) group: GroupId,
+    pub(super) placed: Placed,
+    /// Of a stale read: the last write that its node had acknowledged.
+    pub(super) floor: Option<EntryId>,
+    pub(super) is_unaware: bool,
 }
 
 /// A request without an answer.
@@ -42,11 +53,11 @@ struct Pending {
     /// A read of whatever its node has applied: no part of a history.
     is_stale: bool,
     /// The last write that its node had acknowledged when it was sent.
-    floor: Index,
+    floor: EntryId,
     /// A write with a number: it is sent again until it is answered.
     numbered: Option<Bytes>,
-    /// Whatever this attempt is answered counts as no answer.
-    is_excused: bool,
+    /// The node of this attempt had lost data, and did not know.
+    is_unaware: bool,
 }
 
 /// Clients that write once, and their keys, are numbered from here on.
@@ -77,10 +88,14 @@ pub(super) struct Clients {
     /// Who answered last, which is a good one to ask next.
     leaders: BTreeMap<GroupId, NodeId>,
     /// The last write that each member has acknowledged since its start.
-    floors: BTreeMap<(NodeId, GroupId), Index>,
+    floors: BTreeMap<(NodeId, GroupId), EntryId>,
     pending: BTreeMap<u64, Pending>,
     histories: BTreeMap<Place, Vec<Operation>>,
     places: BTreeMap<GroupId, Vec<Placed>>,
+    /// The last success, until the oracle has seen it.
+    pub(super) served: Option<Served>,
+    /// The tokens of all successes.
+    pub(super) succeeded: BTreeSet<u64>,
     /// Requests that were answered.
     pub(super) answered: u64,
     /// Requests of which nobody knows.
@@ -109,6 +124,8 @@ impl Clients {
             pending: BTreeMap::new(),
             histories: BTreeMap::new(),
             places: BTreeMap::new(),
+            served: None,
+            succeeded: BTreeSet::new(),
             answered: 0,
             unknown: 0,
         }
@@ -136,7 +153,7 @@ impl Clients {
         let drawn =
             if Some(drawn) == self.liar { NodeId(drawn.0 % self.members + 1) } else { drawn };
         if let Some(pending) = self.unanswered.remove(&client) {
-            return self.attempt(Pending { node: drawn, is_excused: false, ..pending });
+            return self.attempt(Pending { node: drawn, is_unaware: false, ..pending });
         }
         if self.reads_stale && change == Change::Read && self.rng.random_bool(0.5) {
             return self.read_stale(client, drawn, place);
@@ -172,14 +189,21 @@ impl Clients {
         self.write(number as usize, node, (group, number))
     }
 
-    /// The answer to this request does not count.
-    pub(super) fn excuse(&mut self, token: u64) {
-        self.pending.entry(token).and_modify(|pending| pending.is_excused = true);
+    /// The node that gets this request is unaware of a loss.
+    pub(super) fn doubt(&mut self, token: u64) {
+        self.pending.entry(token).and_modify(|pending| pending.is_unaware = true);
     }
 
-    /// The answer to this request may lack writes that its node has acknowledged.
-    pub(super) fn waive_floor(&mut self, token: u64) {
-        self.pending.entry(token).and_modify(|pending| pending.floor = Index(0));
+    pub(super) fn is_pending(&self, token: u64) -> bool {
+        self.pending.contains_key(&token)
+    }
+
+    /// Treats an excused operation as one without a response.
+    pub(super) fn retract(&mut self, Served { group, placed, .. }: &Served) {
+        self.places.entry(*group).or_default().retain(|it| it.answer != placed.answer);
+        for operation in self.histories.entry((*group, placed.key)).or_default() {
+            operation.answer.take_if(|(moment, _)| *moment == placed.answer);
+        }
     }
 
     fn send(&mut self, client: usize, node: NodeId, place: Place, change: Change) -> Sent {
@@ -200,7 +224,7 @@ impl Clients {
             is_stale: false,
             floor: self.floors.get(&(node, place.0)).copied().unwrap_or_default(),
             numbered,
-            is_excused: false,
+            is_unaware: false,
         })
     }
 
@@ -284,14 +308,6 @@ impl Clients {
         self.moment += 1;
         let client = pending.client;
         match response {
-            _ if pending.is_excused => {
-                // It takes the node for the leader, as anybody would, and so it will ask it again.
-                let (group, node) = (pending.place.0, pending.node);
-                self.no_answer(pending);
-                if !matches!(response, shard::Response::Rejected(_)) {
-                    self.leaders.insert(group, node);
-                }
-            }
             _ if pending.numbered.is_none() => self.note(pending, response)?,
             shard::Response::Committed { answer: receipt, index: entry, .. } => {
                 match Receipt::from_bytes(receipt).map_err(|error| error.to_string())? {
@@ -313,12 +329,11 @@ impl Clients {
         match response {
             shard::Response::Committed { answer, index, term }
             | shard::Response::Answered { answer, applied: index, term } => {
-                self.check_floor(&pending, *index)?;
                 let echo = self.echo(pending.place.1, change);
                 let said = said(echo.as_ref().unwrap_or(answer), change)?;
                 let found = said.value(change)?;
                 pending.operation.answer = Some((self.moment, found));
-                self.places.entry(pending.place.0).or_default().push(Placed {
+                let placed = Placed {
                     key: pending.place.1,
                     call: if pending.is_stale { 0 } else { pending.operation.call },
                     answer: self.moment,
@@ -327,7 +342,15 @@ impl Clients {
                     revision: said.revision,
                     put: change.put().filter(|_| said.succeeded),
                     found: found.zip(said.item.map(|item| item.mod_revision)),
-                });
+                };
+                let Pending { node, place: (group, _), is_unaware, .. } = pending;
+                let floor = pending.is_stale.then_some(pending.floor);
+                self.served = Some(Served { node, group, placed, floor, is_unaware });
+                self.places.entry(group).or_default().push(placed);
+                if placed.is_write && !is_unaware {
+                    let floor = self.floors.entry((node, group)).or_default();
+                    *floor = placed.at.max(*floor);
+                }
                 self.answered += 1;
                 if !pending.is_stale {
                     self.leaders.insert(pending.place.0, pending.node);
@@ -352,21 +375,6 @@ impl Clients {
                     None => self.leaders.remove(&pending.place.0),
                 };
             }
-        }
-        Ok(())
-    }
-
-    /// I-L6: a member shows what it has acknowledged, to stale reads too.
-    fn check_floor(&mut self, pending: &Pending, at: Index) -> Result<(), String> {
-        let Pending { node, place: (group, _), floor, .. } = *pending;
-        if !matches!(pending.operation.change, Change::Read | Change::Count) {
-            let known = self.floors.entry((node, group)).or_default();
-            *known = at.max(*known);
-        } else if pending.is_stale && at < floor {
-            return Err(format!(
-                "I-L6: node {node} has acknowledged entry {floor} of group {group}, and answers a \
-                 later read as of entry {at}"
-            ));
         }
         Ok(())
     }
@@ -401,14 +409,15 @@ impl Clients {
     }
 
     /// A request that still waits, in words.
-    pub(super) fn waiting(&self) -> Option<String> {
-        let Pending { node, place: (group, _), operation, .. } = self.pending.values().next()?;
+    pub(super) fn waiting(&self, node: NodeId) -> Option<String> {
+        let Pending { place: (group, _), operation, .. } =
+            self.pending.values().find(|it| it.node == node)?;
         Some(format!("{operation:?} to group {group} on node {node}"))
     }
 
     /// Whether every key's history is linearizable; what is still under way is something of which
-    /// nobody knows.
-    pub(super) fn check(&mut self) -> Result<(), String> {
+    /// nobody knows. Returns how many responses were checked.
+    pub(super) fn check(&mut self) -> Result<usize, String> {
         let unanswered = std::mem::take(&mut self.unanswered).into_values();
         for pending in std::mem::take(&mut self.pending).into_values().chain(unanswered) {
             self.note_unknown(&pending);
@@ -420,7 +429,8 @@ impl Clients {
         }
         self.places.iter().try_for_each(|(group, answers)| {
             places::check(answers).map_err(|why| format!("answers of group {group}: {why}"))
-        })
+        })?;
+        Ok(self.histories.values().flatten().filter(|it| it.answer.is_some()).count())
     }
 }
 

@@ -10,10 +10,12 @@ use super::{
     life::{self, Birth, Life, NoStart},
     losses::{Losses, Past},
     network::{ConnNumber, Network, Side},
+    oracle::{Oracle, witnesses::Reach},
     owed::Owed,
     plan::{Fault, Micros, Plan, SECOND},
     spoil::Spoiler,
     survey::{SURVEYS, Survey},
+    tally::Tally,
 };
 use crate::liar::Liar;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -151,6 +153,11 @@ pub(super) struct Cluster {
     /// Answers to probes.
     pub(super) probed: Vec<(NodeId, Response)>,
     pub(super) evidence: Evidence,
+    pub(super) oracle: Oracle,
+    pub(super) reach: Reach,
+    pub(super) tally: Tally,
+    /// When the time for what is required at the end runs out.
+    pub(super) deadline: Micros,
     pub(super) owed: Owed,
     /// The moment that a fault waits for, and how many have come.
     pub(super) aim: Option<Moment>,
@@ -198,6 +205,10 @@ impl Cluster {
             clients: Clients::new(&plan),
             probed: Vec::new(),
             evidence: Evidence::new(witnesses.collect(), folder),
+            oracle: Oracle::new(&plan),
+            reach: Reach::default(),
+            tally: Tally::default(),
+            deadline: 0,
             owed: Owed::default(),
             aim: None,
             struck: 0,
@@ -244,6 +255,7 @@ impl Cluster {
             let ((moment, _), event) = entry.remove_entry();
             (self.now, self.evidence.now) = (moment, moment);
             self.execute(event);
+            self.watch_unaware_nodes();
         }
         let now = self.now.max(until);
         (self.now, self.evidence.now) = (now, now);
@@ -275,6 +287,10 @@ impl Cluster {
         &mut self.nodes[id.0 as usize - 1]
     }
 
+    pub(super) fn peek(&self, id: NodeId) -> &Node {
+        &self.nodes[id.0 as usize - 1]
+    }
+
     /// A node's life, if it is still this one.
     pub(super) fn life(&mut self, id: NodeId, life: u64) -> Option<&mut Life> {
         self.node(id).life.as_mut().filter(|current| current.number == life)
@@ -282,7 +298,7 @@ impl Cluster {
 
     /// What a node says of a group, if it runs and has it.
     pub(super) fn status(&self, id: NodeId, group: GroupId) -> Option<GroupStatus> {
-        self.nodes[id.0 as usize - 1].life.as_ref()?.shard.status(group)
+        self.peek(id).life.as_ref()?.shard.status(group)
     }
 
     /// Until when a thread of a node stalls, if it does.
@@ -311,8 +327,8 @@ impl Cluster {
     /// A client asks a node.
     pub(super) fn ask(&mut self, sent: Sent) {
         let Sent { token, node, group, asked } = sent;
-        if self.is_unaware(node) {
-            self.clients.excuse(token);
+        if self.is_unaware_in(node, group) {
+            self.clients.doubt(token);
         }
         let is_up = self.node(node).life.as_ref().is_some_and(|life| life.opening.is_empty());
         if is_up && self.plan.protocol_of(group) == Protocol::Raft {
@@ -356,14 +372,14 @@ impl Cluster {
         if token >= SURVEYS {
             return self.surveyed(token, response);
         }
-        // No member can show a write that the group has lost.
-        if self.evidence.is_excused {
-            self.clients.waive_floor(token);
-        }
         match self.clients.answer(token, response) {
             Ok(Some(client)) => self.client_goes_on(client),
             Ok(None) => {}
             Err(why) => self.violated(None, why),
+        }
+        if let Some(served) = self.clients.served.take() {
+            self.clients.succeeded.insert(token);
+            self.judge_response(served);
         }
     }
 
@@ -392,7 +408,8 @@ impl Cluster {
             policy: self.node(id).policy,
             origin: self.node(id).past.origin.clone(),
         };
-        let begun = Life::begin(&self.nodes[id.0 as usize - 1].disk, &self.plan, &birth);
+        let begun =
+            Life::begin(&self.nodes[id.0 as usize - 1].disk, &self.plan, &birth, &mut self.oracle);
         match begun {
             Ok(life) => {
                 let boot = life.boot;
@@ -421,7 +438,6 @@ impl Cluster {
 
     /// Ends a node's process.
     pub(super) fn crash(&mut self, id: NodeId, loss: Loss) {
-        self.note_sole_voter(id);
         let life = self.node(id).life.take();
         if let Some(life) = &life {
             self.drop_connections(id, life.number, loss);

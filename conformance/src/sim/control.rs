@@ -32,6 +32,9 @@ pub(super) enum Awaited {
 impl Life {
     /// A leader says that this node is a member. If that is refused, it says so again.
     pub(super) fn join(&mut self, group: GroupId, incarnation: Incarnation, invited: Invitation) {
+        if invited.is_for_founder() {
+            return; // its configuration names the group
+        }
         let Invitation { generation, founders: members, service, genesis, floor, mut stores } =
             invited;
         stores.retain(|(node, _)| *node != self.local.node);

@@ -73,15 +73,16 @@ impl Cluster {
         late.retain(|group| {
             let mut seen = self.approvals(*group, None);
             let liar = seen.extract_if(.., |it| self.plan.lies(NodeId(it.node))).next();
+            seen.retain(|it| !self.is_faulty(NodeId(it.node)));
             let newest = seen.iter().max_by_key(|it| (it.epoch, it.members.len()));
             let stays = liar
                 .zip(newest)
                 .is_some_and(|(liar, it)| it.members.get(&liar.node) == Some(&liar.key));
-            let voters = Vec::from_iter(
-                (1..=self.plan.nodes).filter(|it| stays || !self.plan.lies(NodeId(*it))),
-            );
+            let voters = Vec::from_iter((1..=self.plan.nodes).filter(|it| {
+                (stays && self.plan.lies(NodeId(*it))) || !self.is_faulty(NodeId(*it))
+            }));
             self.approve(*group, &voters, None);
-            !operator::is_settled(&seen, voters.len()) && !self.waiting.contains(group)
+            !operator::is_settled(&seen, voters.len())
         });
         late
     }

@@ -46,8 +46,6 @@ pub(super) struct Evidence {
     /// The first thing that a node owed and did not do. It counts if nothing else breaks: what
     /// follows from it says more.
     pub(super) owed: Option<Violation>,
-    /// From here on nothing is promised of histories and records, see [`super::losses`].
-    pub(super) is_excused: bool,
     digest: DefaultHasher,
     recent: BTreeMap<NodeId, VecDeque<Record>>,
     boots: BTreeMap<NodeId, Boot>,
@@ -63,7 +61,6 @@ impl Evidence {
             records: 0,
             broken: None,
             owed: None,
-            is_excused: false,
             digest: DefaultHasher::new(),
             recent: BTreeMap::new(),
             boots: BTreeMap::new(),
@@ -85,9 +82,7 @@ impl Evidence {
     /// A node's process is gone.
     pub(super) fn end(&mut self, id: NodeId) {
         self.boots.remove(&id);
-        if !self.is_excused
-            && let Err((seat, broken)) = self.checker.boot_over(id, false)
-        {
+        if let Err((seat, broken)) = self.checker.boot_over(id, false) {
             self.violated(Some(id), format!("group {}: {}: {}", seat.1, broken.rule, broken.why));
         }
     }
@@ -134,9 +129,7 @@ impl Evidence {
                 String::new()
             }
         };
-        if !self.is_excused
-            && let Err(broken) = self.checker.hear(record)
-        {
+        if let Err(broken) = self.checker.hear(record) {
             self.violated(Some(id), format!("node {id}{group}: {}: {}", broken.rule, broken.why));
         }
     }

@@ -1,6 +1,7 @@
 //! What each fault does when it begins, and when it ends.
 
 use super::{
+    aims::Thread,
     cluster::{Cluster, Event},
     disk::Loss,
     plan::{Fault, FaultKind, MILLI, Micros},
@@ -34,7 +35,10 @@ impl Cluster {
                 let until = self.now + lasts;
                 self.node(node).paused_until = until.max(self.node(node).paused_until);
             }
-            FaultKind::Partition { .. } | FaultKind::Isolated | FaultKind::Mute => {
+            FaultKind::Partition { .. }
+            | FaultKind::Isolated
+            | FaultKind::Mute
+            | FaultKind::Deaf => {
                 for (from, to) in self.ways(node, kind) {
                     self.network.block(from, to);
                 }
@@ -51,6 +55,7 @@ impl Cluster {
             FaultKind::Forgotten => self.forget_connections(node),
             FaultKind::SlowNetwork { by_ms } => drop(self.network.slow.insert(node, by_ms * MILLI)),
             FaultKind::SlowDisk { by_ms } => self.node(node).disk_slow = by_ms * MILLI,
+            FaultKind::StalledDisk => self.stall(node, Thread::Storage, lasts),
             FaultKind::DiskFull => {
                 let room = if self.rng.random_bool(0.5) { Room::Tight } else { Room::Full };
                 self.set_room(node, room);
@@ -81,7 +86,10 @@ impl Cluster {
                 self.back(node);
             }
             FaultKind::Kill | FaultKind::Restart | FaultKind::BitFlip => self.back(node),
-            FaultKind::Partition { .. } | FaultKind::Isolated | FaultKind::Mute => {
+            FaultKind::Partition { .. }
+            | FaultKind::Isolated
+            | FaultKind::Mute
+            | FaultKind::Deaf => {
                 for (from, to) in self.ways(node, kind) {
                     self.network.unblock(from, to);
                 }
@@ -99,6 +107,7 @@ impl Cluster {
             FaultKind::Loses(_) => self.end_loss(number, node),
             FaultKind::Aimed(_) => self.aim = None,
             FaultKind::Pause
+            | FaultKind::StalledDisk
             | FaultKind::Members
             | FaultKind::Approvals { .. }
             | FaultKind::Grow
@@ -130,10 +139,10 @@ impl Cluster {
             FaultKind::Partition { other: only } => only == other,
             _ => true,
         };
-        let heard = kind != FaultKind::Mute;
+        let (out, back) = (kind != FaultKind::Deaf, kind != FaultKind::Mute);
         others
             .filter(|other| cut_off(*other))
-            .flat_map(|other| [Some((node, other)), heard.then_some((other, node))])
+            .flat_map(|other| [out.then_some((node, other)), back.then_some((other, node))])
             .flatten()
             .collect()
     }
@@ -152,6 +161,7 @@ impl Cluster {
     }
 
     fn reset(&mut self, node: NodeId) {
+        self.reach.interrupt(node);
         let Some(life) = self.node(node).life.as_ref().map(|life| life.number) else { return };
         for (conn, side) in self.network.of(node, life) {
             self.network.lose(conn);
@@ -160,6 +170,7 @@ impl Cluster {
     }
 
     fn forget_connections(&mut self, node: NodeId) {
+        self.reach.interrupt(node);
         let Some(life) = self.node(node).life.as_ref().map(|life| life.number) else { return };
         for (conn, _) in self.network.of(node, life) {
             self.network.forget(conn);

@@ -8,6 +8,7 @@ use super::{
     disk::Disk,
     losses::Origin,
     network::ConnNumber,
+    oracle::Oracle,
     plan::{MILLI, Micros, Plan},
     signatures,
 };
@@ -68,7 +69,7 @@ pub(super) enum NoStart {
 pub(super) struct Life {
     /// Counts the lives of all nodes.
     pub(super) number: u64,
-    started: Micros,
+    pub(super) started: Micros,
     /// What its clock has jumped ahead, in milliseconds.
     pub(super) jumped: u64,
     /// How many times as fast as it should its clock goes.
@@ -132,7 +133,12 @@ pub(super) struct Birth {
 impl Life {
     /// Opens everything on a disk, as `roadstead node` does. Groups of the plan that are not there
     /// yet are made.
-    pub(super) fn begin(disk: &Disk, plan: &Plan, birth: &Birth) -> Result<Self, NoStart> {
+    pub(super) fn begin(
+        disk: &Disk,
+        plan: &Plan,
+        birth: &Birth,
+        oracle: &mut Oracle,
+    ) -> Result<Self, NoStart> {
         let Origin { wipes, replaces, .. } = birth.origin;
         let fresh_store =
             u128::from(wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(birth.node.0);
@@ -141,6 +147,7 @@ impl Life {
             disk.seams(fresh_store, birth.seed),
             Expected { cluster: CLUSTER, node: birth.node },
         )?;
+        oracle.start(birth.node, &store.groups);
         let options = options(plan, birth.node, store.boot);
         let mut life = Self {
             number: birth.number,
@@ -162,7 +169,9 @@ impl Life {
                     | FEATURE_DIGESTS
                     | wire::body::FEATURE_USERS
                     | wire::body::FEATURE_EPOCHS
-                    | wire::body::FEATURE_QUIET,
+                    | wire::body::FEATURE_QUIET
+                    | wire::body::FEATURE_REJOIN
+                    | wire::body::FEATURE_DISCOVERY,
                 policy: birth.policy,
             },
             shard: Shard::new(options, birth.seed),
@@ -194,6 +203,7 @@ impl Life {
             next_ticket: 0,
             wake: None,
         };
+        plan.priority(birth.node).into_iter().for_each(|it| life.shard.set_priority(None, it));
         life.use_stores();
         life.open_groups(store.groups, plan)?;
         Ok(life)

@@ -304,7 +304,7 @@ impl Cluster {
         if is_closed || (version == Version::Extended && is_unsettled) {
             return;
         }
-        self.hears(id, &frames);
+        self.hears(id, conn, side);
         self.overhear(id, peer, &frames);
         self.aim_at_frames(id, peer, &frames);
         let Some(current) = self.life(id, life) else { return };

@@ -1,36 +1,22 @@
-//! Nodes that lose their data folder, or get an older copy of it; and what is excused then.
+//! Nodes that lose their data directory, or get an older copy of it.
 //!
-//! A node that starts on such a folder without `--replaces` is *unaware*: nothing tells it from one
-//! that is new or was only down, until it meets a peer that remembers what it has forgotten. From
-//! then on it must know, and once its disk has had a round, also after a restart. Excused is:
-//!
-//! - what an unaware node answers by itself, as the only voter that it believes to be, and the
-//!   entries that it sends, as long as no other node's log takes them;
-//! - the rest of a run in which a node has heard votes, entries or a recovering member's question
-//!   from a peer, and is still unaware. The two may be a quorum, or the peer may recover on its
-//!   word. Members that serve must still be equal in the end, and a peer that knows better must
-//!   still refuse the node ([`super::rollbacks`]);
-//! - the rest of a run in which the only voter of a group loses data, after the group has shrunk
-//!   or while its learners lag. The others may go on without what it has acknowledged alone;
-//! - that a learner which lagged behind such a voter gives up its part of the history.
-//!
-//! A group may wait for an operator if it has no quorum that kept its data, or if peers remember
-//! different folders of one node.
+//! A node that starts on such a directory without `--replaces` is *unaware*: nothing tells it from
+//! one that is new or was only down, until it meets a peer that remembers what it has forgotten. From
+//! then on it must know, and once its disk has had a round, also after a restart. The oracle decides
+//! what is excused in between.
 
 use super::{
     cluster::{Cluster, Event},
     disk::{Disk, Loss},
+    network::{ConnNumber, Side},
     plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
     rollbacks::Knowledge,
+    tally::Check,
 };
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{api::types::Configuration, applier::GroupKey, port::Frame, store::Met};
-use roadstead_spec::{
-    GroupId, NodeId,
-    fence::Fence,
-    wire::{Header, MessageType, Start},
-};
+use roadstead::{applier::GroupKey, store::Met};
+use roadstead_spec::{GroupId, NodeId, fence::Fence, wire::Start};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// An operator reads within this time that a node is refused.
@@ -60,6 +46,8 @@ pub(super) struct Origin {
     lives: BTreeSet<u64>,
     /// The life in whose middle it was copied.
     torn: Option<u64>,
+    /// The lives of peers whose frames were read while it was in use.
+    heard: BTreeSet<u64>,
 }
 
 /// What the simulation knows of a node, and the node may not.
@@ -76,12 +64,6 @@ pub(super) struct Past {
     told: Option<Told>,
     /// The lives of peers that know better than the live copy on which it runs.
     known_by: BTreeSet<u64>,
-    /// When it ran last, it was the only voter of a group that others may go on with.
-    is_sole_voter: bool,
-    /// The learners that lagged then, in groups of which it was the only voter.
-    lagging: Vec<(NodeId, GroupId)>,
-    /// Votes, entries or a question of recovery are in its inbox.
-    hears: bool,
 }
 
 impl Past {
@@ -113,11 +95,8 @@ pub(super) struct Losses {
     lives: HashMap<(NodeId, Start), u64>,
     /// Members that have lost data, and have not served since.
     pub(super) lacking: BTreeSet<(NodeId, GroupId)>,
-    /// Learners that lagged when their only voter lost data. Until its first copy is complete, a
-    /// member ranks as one that has lost data.
-    may_yield: BTreeSet<(NodeId, GroupId)>,
-    /// Peers have met different stores of one node.
-    is_disputed: bool,
+    /// Nodes of which peers have met different stores.
+    pub(super) disputed: BTreeSet<NodeId>,
     /// Folders that were lost.
     pub(super) count: u64,
     pub(super) set_aside: u64,
@@ -226,37 +205,9 @@ impl Cluster {
         self.node(id).past.knows_of_loss();
     }
 
-    /// A life ends. Notes whether others could go on without what this node has committed alone.
-    pub(super) fn note_sole_voter(&mut self, id: NodeId) {
-        if self.node(id).life.is_none() {
-            return;
-        }
-        let is_alone = |group: &GroupId| {
-            let status = self.status(id, *group);
-            status.filter(|it| it.members == [id.0]).is_some_and(|it| {
-                let best_learner = it.progress.iter().map(|learner| learner.matched).max();
-                let has_shrunk = it.configuration.is_some_and(|it| it.index > 0);
-                self.plan.founder != Some(id)
-                    || best_learner.map_or(has_shrunk, |held| held < it.commit)
-            })
-        };
-        let is_alone = self.plan.groups.iter().any(is_alone);
-        self.node(id).past.is_sole_voter = is_alone;
-        let mut lagging = Vec::new();
-        for &group in &self.plan.groups {
-            if let Some(status) = self.status(id, group).filter(|it| it.members == [id.0]) {
-                let behind = status.progress.iter().filter(|it| it.matched < status.commit);
-                lagging.extend(behind.map(|learner| (NodeId(learner.node), group)));
-            }
-        }
-        self.node(id).past.lagging = lagging;
-    }
-
     fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin) {
         self.losses.count += 1;
-        self.evidence.is_excused |= self.node(id).past.is_sole_voter;
-        let lagging = std::mem::take(&mut self.node(id).past.lagging);
-        self.losses.may_yield.extend(lagging);
+        self.oracle.lose(id);
         self.lacks_data(id);
         let node = self.node(id);
         node.disk = disk;
@@ -264,8 +215,8 @@ impl Cluster {
         let has = |life: &u64| origin.lives.contains(life) && origin.torn != Some(*life);
         node.past.is_unaware = !node.past.spoke.iter().all(has);
         (node.past.origin, node.past.told) = (origin, None);
-        if node.past.is_unaware && !node.past.origin.replaces {
-            self.evidence.checker.unaware.insert(id);
+        if !node.past.origin.replaces {
+            self.tally.decide(Check::Detection, 0);
         }
     }
 
@@ -279,7 +230,6 @@ impl Cluster {
         let past = &mut self.node(id).past;
         past.lives.insert(life);
         past.origin.lives.insert(life);
-        past.hears = false;
         if past.told.take().and_then(|told| told.boot).is_some_and(|told| boot > told) {
             past.knows_of_loss();
         }
@@ -294,9 +244,10 @@ impl Cluster {
     /// A peer says that a node has lost data. The node decides on this fence; with or without one,
     /// it is excused no longer.
     pub(super) fn tell_of_loss(&mut self, id: NodeId, life: u64, by: NodeId, fence: Option<Fence>) {
-        if !self.plan.forgets(id) && !self.plan.lies(id) && !self.evidence.is_excused {
+        if !self.plan.forgets(id) && !self.plan.lies(id) {
             return self.violated(Some(id), format!("node {by} says that node {id} has lost data"));
         }
+        self.tally.decide(Check::Detection, self.is_unaware(id).into());
         let (now, start) = (self.now, self.rng.random());
         let Some(current) = self.life(id, life) else { return };
         fence.into_iter().for_each(|fence| current.fence(now, by, fence, start));
@@ -315,8 +266,8 @@ impl Cluster {
 
     /// A member finds that its history is not the group's. Only a loss can bring that about.
     pub(super) fn yields(&mut self, id: NodeId, life: u64, key: GroupKey, group: GroupId) {
-        let has_lagged = self.losses.may_yield.remove(&(id, group));
-        if !self.plan.forgets(id) && !has_lagged && !self.evidence.is_excused {
+        let has_lost = self.oracle.group(group).is_some_and(|it| it.has_rollback(id));
+        if !has_lost && !self.is_excused(group, |it| it.may_yield(id)) {
             let why =
                 format!("node {id} has lost nothing, and gives up its history of group {group}");
             return self.violated(Some(id), why);
@@ -361,7 +312,7 @@ impl Cluster {
             let why = format!("node {id} remembers what node {peer} has forgotten, and accepts it");
             self.violated(Some(id), why);
         }
-        self.losses.is_disputed |= is_other;
+        self.losses.disputed.extend(is_other.then_some(peer));
     }
 
     /// A node's life has accepted the control connection of a peer's life.
@@ -379,72 +330,24 @@ impl Cluster {
         }
     }
 
-    /// Frames reach a node, from a peer that has accepted it.
-    pub(super) fn hears(&mut self, id: NodeId, frames: &[Frame]) {
-        let counts = |frame: &Frame| {
-            let Header::Extended(header) = frame.header else { return false };
-            matches!(
-                header.message_type,
-                MessageType::RequestVote
-                    | MessageType::RequestVoteResponse
-                    | MessageType::AppendEntries
-                    | MessageType::AppendEntriesResponse
-                    | MessageType::InstallSnapshot
-                    | MessageType::Recovery
-            )
-        };
-        self.node(id).past.hears |= frames.iter().any(counts);
+    /// Frames reach a node's shard, so the node has had time to remember their sender.
+    pub(super) fn hears(&mut self, id: NodeId, conn: ConnNumber, side: Side) {
+        let sender = self.network.conns.get_mut(&conn).map(|it| it.end(side.other()).life);
+        self.node(id).past.origin.heard.extend(sender);
     }
 
-    /// The node has had a turn, in which those frames may have shown it its loss.
-    pub(super) fn has_heard(&mut self, id: NodeId) {
-        let hears = std::mem::take(&mut self.node(id).past.hears);
-        self.evidence.is_excused |= hears && self.is_unaware(id);
+    /// Whether `peer` has read frames from a time that the disk of node `id` lacks.
+    pub(super) fn knows_better(&self, peer: NodeId, id: NodeId) -> bool {
+        let (peer, past) = (self.peek(peer), &self.peek(id).past);
+        peer.life.as_ref().is_some_and(|life| past.known_by.contains(&life.number))
+            || past
+                .lives
+                .difference(&past.origin.lives)
+                .any(|it| peer.past.origin.heard.contains(it))
     }
 
     /// Whether a group may have stopped on a node.
     pub(super) fn may_stop(&self, id: NodeId, group: GroupId) -> bool {
-        let life = self.nodes[id.0 as usize - 1].life.as_ref();
-        self.evidence.is_excused || life.is_some_and(|life| life.yielding.contains(&group))
-    }
-
-    /// Whether a group may wait for an operator.
-    pub(super) fn may_wait(&self, group: GroupId) -> bool {
-        let lacks = |id: &NodeId| self.losses.lacking.contains(&(*id, group));
-        let (lacking, whole): (Vec<_>, Vec<_>) = self.plan.members().into_iter().partition(lacks);
-        // Only the most up-to-date log can be elected, so its configuration counts.
-        let views = whole.iter().filter_map(|id| self.status(*id, group));
-        let newest = views.max_by_key(|it| (it.last_epoch, it.last));
-        let has_quorum = newest.is_some_and(|it| has_quorum(it.members, it.configuration, lacks));
-        self.evidence.is_excused || self.losses.is_disputed || (!lacking.is_empty() && !has_quorum)
-    }
-}
-
-/// Whether the voters that lack nothing are a quorum. A joint configuration needs one of the old
-/// voters, and one of the new.
-fn has_quorum(
-    mut members: Vec<u32>,
-    configuration: Option<Configuration>,
-    lacks: impl Fn(&NodeId) -> bool,
-) -> bool {
-    let is_quorum =
-        |all: &[u32]| 2 * all.iter().filter(|id| !lacks(&NodeId(**id))).count() > all.len();
-    let Some(Configuration { voters, text, .. }) = configuration else {
-        return is_quorum(&members);
-    };
-    members.retain(|id| !text.split(", ").any(|it| it == format!("{id} (incoming)")));
-    is_quorum(&members) && is_quorum(&voters)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_joint_configuration_waits_if_its_old_voters_have_no_quorum() {
-        let (voters, text) = (vec![1, 2, 3], "1, 2, 3 (incoming)".to_owned());
-        let joint = Configuration { voters, text, ..Configuration::default() };
-        let without = |lost| has_quorum(vec![1, 2, 3], Some(joint.clone()), |id| id.0 == lost);
-        assert_eq!([1, 2, 3].map(without), [false, false, true]);
+        self.peek(id).life.as_ref().is_some_and(|life| life.yielding.contains(&group))
     }
 }

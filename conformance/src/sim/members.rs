@@ -7,9 +7,8 @@ use super::{
 };
 use crate::nemesis::draw_goal;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::api::types::{MembersChange, Role};
+use roadstead::api::types::MembersChange;
 use roadstead_spec::{GroupId, Index, NodeId};
-use std::collections::BTreeSet;
 
 /// Requests in a run. Many are refused.
 const CHANGES: usize = 20;
@@ -49,7 +48,7 @@ impl Cluster {
         });
     }
 
-    /// Asks for all nodes as voters of all Raft groups. Those of which they are not yet.
+    /// Asks for the nodes that are not faulty as the voters. The groups that have others yet.
     pub(super) fn restore_members(&mut self) -> Vec<GroupId> {
         if self.plan.has_epochs {
             return self.seat_all();
@@ -58,25 +57,15 @@ impl Cluster {
         if !changes && self.plan.founder.is_none() {
             return Vec::new();
         }
-        let late: BTreeSet<_> =
-            self.plan.members().into_iter().flat_map(|it| self.grow(it)).collect();
-        late.into_iter().filter(|group| !self.waiting.contains(group)).collect()
-    }
-
-    /// What an operator does beside PBFT groups, where a member that was away does not hear a leader
-    /// that was added meanwhile: `group lead`, to the next node that can take over.
-    pub(super) fn move_leader(&mut self, group: GroupId) {
-        let (now, nodes) = (self.now, self.plan.nodes);
-        for node in self.plan.members() {
-            let Some(life) = &mut self.node(node).life else { continue };
-            if life.shard.status(group).is_some_and(|it| it.role == Role::Leader) {
-                let (now, number) = (life.clock(now), life.number);
-                let mut others = (node.0..node.0 + nodes - 1).map(|it| NodeId(it % nodes + 1));
-                if others.any(|to| life.shard.pass_on(now, group, to).is_ok()) {
-                    return self.wake(node, number);
-                }
-            }
-        }
+        let (faulty, sound): (Vec<_>, Vec<_>) =
+            (1..=self.plan.nodes).partition(|id| self.is_faulty(NodeId(*id)));
+        let edit = |change| {
+            let change = faulty.iter().copied().fold(change, MembersChange::without);
+            sound.iter().copied().fold(change, MembersChange::with_voter)
+        };
+        // A faulty node may still lead.
+        faulty.iter().for_each(|id| drop(self.change(NodeId(*id), edit)));
+        sound.iter().flat_map(|id| self.change(NodeId(*id), edit)).collect()
     }
 
     /// Asks a node for all nodes as voters.

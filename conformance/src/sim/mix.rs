@@ -33,7 +33,10 @@ pub struct Mix {
     /// Nodes lose their data folders in these ways
     #[arg(long, value_delimiter = ',')]
     pub lose: Vec<Forgetting>,
-    /// Each seed draws the options above; those of --lose from that list, if there is one
+    /// Only a quorum heals, and the faults of the other nodes are permanent
+    #[arg(long)]
+    pub liveness: bool,
+    /// Each seed draws the options above but --liveness; those of --lose from that list, if given
     #[arg(
         long,
         conflicts_with_all = ["protocol", "twins", "members", "founder", "beside_pbft", "aimed"]
@@ -82,6 +85,9 @@ impl Mix {
         if !mix.lose.is_empty() {
             plan.add_losses(&mix.lose);
         }
+        if mix.liveness {
+            plan.add_liveness();
+        }
         plan.faults.sort_by_key(|fault| fault.at);
         plan
     }
@@ -94,15 +100,20 @@ impl Mix {
         }
         let mut rng = StdRng::seed_from_u64(seed ^ 0x0076_6172);
         let (aimed, kind) = (rng.random_bool(0.5), rng.random_range(0..20));
+        let base = Self { liveness: self.liveness, ..Self::default() };
         let lose = match kind {
             _ if !self.lose.is_empty() => self.lose.clone(),
-            0 => return Self { twins: true, ..Self::default() },
-            1 | 2 => return Self { protocol: Some(Protocol::Pbft), aimed, ..Self::default() },
+            0 => return Self { twins: true, epochs: aimed, ..base },
+            1 | 2 => return Self { protocol: Some(Protocol::Pbft), aimed, ..base },
+            19 => {
+                let lose = if rng.random() { Forgetting::value_variants() } else { &[] };
+                return Self { epochs: true, aimed, lose: lose.to_vec(), ..base };
+            }
             3..10 => Forgetting::value_variants().to_vec(),
             _ => Vec::new(),
         };
         let [members, founder, beside_pbft] = [0.3, 0.3, 0.2].map(|part| rng.random_bool(part));
-        Self { members, founder, beside_pbft, aimed, lose, ..Self::default() }
+        Self { members, founder, beside_pbft, aimed, lose, ..base }
     }
 }
 
@@ -119,6 +130,7 @@ impl fmt::Display for Mix {
             (self.founder, "founder"),
             (self.beside_pbft, "beside-pbft"),
             (self.aimed, "aimed"),
+            (self.liveness, "liveness"),
             (self.vary, "vary"),
         ];
         flags

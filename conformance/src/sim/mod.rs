@@ -28,17 +28,21 @@ pub mod hunt;
 pub mod injected;
 mod life;
 mod links;
+pub mod liveness;
 pub mod losses;
 mod members;
 pub mod mix;
 mod network;
+mod oracle;
 mod owed;
 mod places;
 pub mod plan;
+mod progress;
 mod rollbacks;
 mod signatures;
 mod spoil;
 mod survey;
+pub mod tally;
 mod turns;
 mod twins;
 
@@ -83,8 +87,10 @@ pub struct Report {
     pub epochs: u64,
     /// Histories that a member has set aside.
     pub set_aside: u64,
-    /// Nobody could know of a loss, or it hit the only voter of a group; see [`losses`].
+    /// Whether an excuse applied.
     pub excused: bool,
+    /// How often each check decided, and each excuse applied.
+    pub tally: tally::Tally,
     /// Groups that rightly wait for an operator in the end.
     pub waiting: usize,
 }
@@ -115,7 +121,8 @@ pub fn run(plan: &Plan, folder: Option<PathBuf>) -> Report {
         lost: cluster.losses.count,
         epochs: cluster.epochs(),
         set_aside: cluster.losses.set_aside,
-        excused: cluster.evidence.is_excused,
+        excused: !cluster.tally.excuses().is_empty(),
+        tally: cluster.tally.clone(),
         waiting: cluster.waiting.len(),
         refused: cluster.nodes.iter().filter(|node| node.refused.is_some()).count(),
     }

@@ -2,7 +2,12 @@
 //! moment. A fault can be left out without a change of the others, which is how a failing run is
 //! made small.
 
-use super::{aims::Moment, bug::Bug, losses::Forgetting};
+use super::{
+    aims::Moment,
+    bug::Bug,
+    liveness::{Ending, FOREVER},
+    losses::Forgetting,
+};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use roadstead::config::Protocol;
 use roadstead_spec::{GroupId, NodeId};
@@ -46,6 +51,8 @@ pub enum FaultKind {
     Isolated,
     /// What the node sends does not arrive; it hears the others.
     Mute,
+    /// The node hears nobody; what it sends arrives.
+    Deaf,
     /// All connections of the node break, with what is under way.
     Reset,
     /// All connections of the node are dead, and nobody is told: what is sent on them vanishes. New
@@ -61,6 +68,8 @@ pub enum FaultKind {
         /// Milliseconds more, at most.
         by_ms: u64,
     },
+    /// The disk finishes no round.
+    StalledDisk,
     /// The disk runs full, then there is room again.
     DiskFull,
     /// The node's clock jumps ahead.
@@ -115,14 +124,11 @@ pub struct Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{:8.3} s: node {} {:?} for {} ms",
-            self.at as f64 / 1e6,
-            self.node,
-            self.kind,
-            self.lasts / MILLI
-        )
+        write!(f, "{:8.3} s: node {} {:?}", self.at as f64 / 1e6, self.node, self.kind)?;
+        match self.lasts {
+            FOREVER => write!(f, " for good"),
+            lasts => write!(f, " for {} ms", lasts / MILLI),
+        }
     }
 }
 
@@ -145,6 +151,8 @@ pub struct Plan {
     pub faults_until: Micros,
     /// In the order of their moments.
     pub faults: Vec<Fault>,
+    /// What stays wrong afterwards.
+    pub ending: Ending,
     /// An injected bug.
     pub bug: Option<Bug>,
     /// Limits of the nodes.
@@ -206,6 +214,7 @@ impl Plan {
             think: rng.random_range(10 * MILLI..=100 * MILLI),
             faults_until,
             faults,
+            ending: Ending::Heals,
             bug: None,
             tuning,
             pbft_groups: Vec::new(),

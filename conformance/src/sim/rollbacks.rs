@@ -2,7 +2,7 @@
 //!
 //! The oracle reads no watermark. It counts bytes: a peer *knows better* than a live copy once it
 //! has read frames that the node sent after a write which the copy lacks. Such a peer must not
-//! accept the copy, and no excuse of [`super::losses`] covers that.
+//! accept the copy.
 
 use super::{
     cluster::{Cluster, Event},

@@ -4,12 +4,13 @@
 use super::{
     cluster::{Cluster, Event},
     plan::{MILLI, Micros},
+    tally::Check,
 };
 use roadstead::{
     service::kv::{Answer, HashKvRequest, Request, Response as KvResponse, decode},
     shard::{Operation, Response},
 };
-use roadstead_spec::{GroupId, Index, NodeId, wire::body::Consistency};
+use roadstead_spec::{EntryId, GroupId, Index, NodeId, wire::body::Consistency};
 use std::collections::BTreeMap;
 
 const EVERY: Micros = 400 * MILLI;
@@ -28,7 +29,7 @@ pub(super) struct Survey {
     sent: u64,
     asked: BTreeMap<u64, (NodeId, GroupId)>,
     /// The first answer at each index.
-    hashes: BTreeMap<(GroupId, Index), (NodeId, Hash)>,
+    hashes: BTreeMap<(GroupId, Index), (NodeId, EntryId, Hash)>,
 }
 
 impl Survey {
@@ -47,7 +48,7 @@ impl Cluster {
             for group in self.plan.groups.clone() {
                 self.survey.sent += 1;
                 let token = SURVEYS + self.survey.sent;
-                if !self.is_unaware(node) {
+                if !self.is_unaware_in(node, group) {
                     self.survey.asked.insert(token, (node, group));
                     self.request(token, node, group, question());
                 }
@@ -60,10 +61,12 @@ impl Cluster {
         let Some((node, group)) = self.survey.asked.remove(&token) else { return };
         let Some((at, hash)) = hash_of(response) else { return };
         self.losses.lacking.remove(&(node, group));
-        let (other, first) = *self.survey.hashes.entry((group, at)).or_insert((node, hash));
-        if first != hash && !self.evidence.is_excused {
+        let (other, theirs, first) =
+            *self.survey.hashes.entry((group, at.index)).or_insert((node, at, hash));
+        self.tally.decide(Check::SameData, (other != node).into());
+        if first != hash && !self.is_excused(group, |it| it.may_vanish(other, theirs)) {
             let why = format!(
-                "nodes {other} and {node} serve different data of group {group} at index {at}: \
+                "nodes {other} and {node} serve different data of group {group} at {at}: \
                  hash and revision {first:?} and {hash:?}"
             );
             self.violated(Some(node), why);
@@ -78,10 +81,12 @@ pub(super) fn question() -> Operation {
 }
 
 /// The answer, and how far the member had applied.
-pub(super) fn hash_of(response: &Response) -> Option<(Index, Hash)> {
-    let Response::Answered { answer, applied, .. } = response else { return None };
+pub(super) fn hash_of(response: &Response) -> Option<(EntryId, Hash)> {
+    let Response::Answered { answer, applied, term } = response else { return None };
     match decode::<Answer>(answer) {
-        Ok(Ok(KvResponse::HashKv(hash))) => Some((*applied, (hash.hash, hash.revision))),
+        Ok(Ok(KvResponse::HashKv(hash))) => {
+            Some((EntryId { term: *term, index: *applied }, (hash.hash, hash.revision)))
+        }
         _ => None,
     }
 }

@@ -5,7 +5,7 @@ use super::{
     bug::Bug,
     cluster::{Cluster, Event},
     disk::Loss,
-    life::{Life, REGISTRY_TICKETS},
+    life::REGISTRY_TICKETS,
     network::{Packet, Side},
     plan::{MILLI, Micros},
 };
@@ -13,7 +13,7 @@ use rand::RngExt;
 use roadstead::{
     applier::Done,
     shard::{Input, Lifecycle, Millis, Outputs, Response},
-    store::{Backlog, Completion, Submission},
+    store::{Backlog, Completion, StorageError, Submission},
 };
 use roadstead_spec::{GroupId, NodeId, wire::Lane};
 use std::time::Duration;
@@ -55,7 +55,6 @@ impl Cluster {
         let owed = self.owed.after_turn(id, current, &outputs);
         self.aim_at_outputs(id, &outputs);
         self.carry_out(id, life, outputs);
-        self.has_heard(id);
         if let Err(what) = owed {
             self.evidence.owes(id, &what);
         }
@@ -239,8 +238,8 @@ impl Cluster {
         self.aim_at_round(id, &round);
         let has_vote = round.iter().any(Submission::carries_hard_state);
         let witnessed = self.node(id).disk.witness_syncs();
-        let Some(current) = self.life(id, life) else { return };
-        match current.storage.turn(&mut round) {
+        let Some(outcome) = self.write_round(id, &mut round) else { return };
+        match outcome {
             Ok(written) => {
                 if has_vote && self.node(id).disk.witness_syncs() == witnessed {
                     self.evidence
@@ -256,6 +255,18 @@ impl Cluster {
             }
             Err(error) => self.disk_failed(id, &error.to_string()),
         }
+    }
+
+    /// Writes to the disk of a running node, under the oracle's eyes.
+    fn write_round(
+        &mut self,
+        id: NodeId,
+        round: &mut Vec<Submission>,
+    ) -> Option<Result<Vec<Completion>, StorageError>> {
+        let life = self.nodes[id.0 as usize - 1].life.as_mut()?;
+        let groups = round.iter().filter_map(|it| Some((life.group_at(it.local)?, it)));
+        let written = self.oracle.write(id, groups);
+        Some(life.storage.turn(round).inspect(|_| self.oracle.sync(written)))
     }
 
     fn durable(&mut self, id: NodeId, life: u64, completions: Vec<Completion>) {
@@ -414,14 +425,11 @@ impl Cluster {
     pub(super) fn stop(&mut self, id: NodeId, life: u64) {
         let Some(life) = self.life(id, life) else { return };
         let last = life.shard.end_trace();
+        let mut round = Vec::from_iter(life.round.drain(..).chain(life.waiting.drain(..)));
         self.record(id, &last);
-        let Some(Life { storage, round, waiting, .. }) = self.node(id).life.as_mut() else {
-            return;
-        };
-        round.append(waiting);
-        match storage.turn(round) {
-            Ok(_) => self.crash(id, Loss::Process),
-            Err(error) => self.disk_failed(id, &error.to_string()),
+        match self.write_round(id, &mut round) {
+            Some(Err(error)) => self.disk_failed(id, &error.to_string()),
+            _ => self.crash(id, Loss::Process),
         }
     }
 }

@@ -200,10 +200,9 @@ fn is_on_a_quorum(entry: EntryId, sides: &Disks<'_>) -> Result<(), Broken> {
     sides.iter().try_for_each(|side| is_on_a_majority(entry, side))
 }
 
-/// Nothing can be said where a voter left no records.
-fn is_on_a_majority(entry: EntryId, disks: &[Option<&Disk>]) -> Result<(), Broken> {
-    let Some(all) = disks.iter().copied().collect::<Option<Vec<&Disk>>>() else { return Ok(()) };
-    let copies = all.iter().filter(|disk| disk.holds(entry)).count();
+/// A voter that left no records may hold the entry.
+fn is_on_a_majority(entry: EntryId, all: &[Option<&Disk>]) -> Result<(), Broken> {
+    let copies = all.iter().filter(|disk| disk.is_none_or(|it| it.holds(entry))).count();
     ensure(Rule::Invariant, 2 * copies > all.len(), || {
         format!("I-R6 is violated: {entry} is committed, and on {copies} of {} disks", all.len())
     })
@@ -271,6 +270,8 @@ mod tests {
             Ok(true),
             "nobody knows"
         );
+        let too_few = vec![vec![Some(&short), Some(&short), None]];
+        assert!(why(Committed::default().grows(Index(0), &leader, &too_few)).starts_with("I-R6"));
         let mut committed = Committed::default();
         committed
             .grows(Index(0), &leader, &vec![vec![Some(&long), Some(&long), Some(&short)]])

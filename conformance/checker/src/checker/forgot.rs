@@ -11,7 +11,7 @@ use crate::{
     verdict::{Broken, Rule, ensure},
 };
 use roadstead_spec::{
-    NodeId, Term,
+    GroupId, NodeId, Term,
     raft::{Event, Message, NodeSet, Params, Roster},
 };
 use std::collections::BTreeSet;
@@ -78,6 +78,26 @@ impl Asking {
 }
 
 impl Checker {
+    /// A node may have taken part in this Raft group without knowing that it lost data. From now on
+    /// its members may contradict each other. Each of them is still checked by itself.
+    pub fn tolerate_fork(&mut self, group: GroupId) {
+        self.may_fork.entry(group).or_default();
+    }
+
+    /// In how many of those groups members have contradicted each other.
+    pub fn forks(&self) -> usize {
+        self.may_fork.values().filter(|has_forked| **has_forked).count()
+    }
+
+    /// Filters the result of a comparison between members.
+    pub(super) fn unless_forked(
+        &mut self,
+        group: GroupId,
+        compared: Result<(), Broken>,
+    ) -> Result<(), Broken> {
+        compared.or_else(|broken| self.may_fork.get_mut(&group).map(|it| *it = true).ok_or(broken))
+    }
+
     /// The node's boot is over, and its data folder is copied; boot number `until` of its files
     /// begins on that copy.
     pub(crate) fn copy(&mut self, node: NodeId, until: usize) {

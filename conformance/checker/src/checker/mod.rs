@@ -63,9 +63,8 @@ pub struct Checker {
     build: Build,
     /// Nodes whose records are here.
     witnesses: BTreeSet<NodeId>,
-    /// Nodes that have run unaware of a loss of data. As sole voters they may have led a term twice,
-    /// so their entries are compared only once they reach another node's log.
-    pub unaware: BTreeSet<NodeId>,
+    /// Groups whose members may contradict each other, and whether they have.
+    may_fork: HashMap<GroupId, bool>,
     members: HashMap<Seat, Member>,
     /// By node and the boot that begins on it: data folders that were copied, and come back later.
     copies: HashMap<(NodeId, usize), Copied>,
@@ -97,7 +96,7 @@ impl Checker {
         Self {
             build: Build::default(),
             witnesses,
-            unaware: BTreeSet::new(),
+            may_fork: HashMap::new(),
             members: HashMap::new(),
             copies: HashMap::new(),
             dispatchers: HashMap::new(),
@@ -272,7 +271,11 @@ impl Checker {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn finish(&self) -> Result<(), (Seat, Broken)> {
-        let mut members: Vec<(&Seat, &Member)> = self.members.iter().collect();
+        let mut members: Vec<(&Seat, &Member)> = self
+            .members
+            .iter()
+            .filter(|(seat, _)| self.may_fork.get(&seat.1) != Some(&true))
+            .collect();
         members.sort_by_key(|((node, group, incarnation), _)| (*group, *incarnation, *node));
         for (place, (seat, one)) in members.iter().enumerate() {
             let others =
@@ -322,20 +325,8 @@ impl Checker {
 
     fn fact(&mut self, seat: Seat, fact: Fact) -> Result<(), Broken> {
         let (node, group, incarnation) = seat;
-        let window = self.window();
-        let contents = self.contents.entry((group, incarnation)).or_default();
-        contents.trim(window);
-        match &fact {
-            Fact::Received { from, .. } if self.unaware.contains(from) => {}
-            Fact::Issued { content, .. } => contents.see_issued(node, content)?,
-            Fact::Sent { content, .. }
-            | Fact::Received { content, .. }
-            | Fact::Applied { content } => {
-                contents.see(content)?;
-            }
-            Fact::Recovered { state, .. } => contents.restarts(node, state.hard.term),
-            _ => {}
-        }
+        let compared = self.compare_entries(seat, &fact);
+        self.unless_forked(group, compared)?;
         match &fact {
             Fact::Sent { to, message, content, translated: false, .. } => {
                 carries(message, content)?;
@@ -353,14 +344,6 @@ impl Checker {
                     self.committed.entry((group, incarnation)).or_default().lose_order();
                 }
                 self.unwitnessed += u64::from(!self.witnesses.contains(from));
-            }
-            Fact::Applied { content } => {
-                let history = self.histories.entry((group, incarnation)).or_default();
-                history.trim(window);
-                history.applied(content)?;
-            }
-            Fact::Installed { at } => {
-                self.histories.entry((group, incarnation)).or_default().installed(*at)?
             }
             Fact::Stepped { .. } => self.steps += 1,
             Fact::Recovered { params, state } => {
@@ -382,7 +365,33 @@ impl Checker {
         })?;
         let before = Before::of(member, &fact);
         member.hear(fact)?;
-        self.whole(seat, &before)
+        let compared = self.whole(seat, &before);
+        self.unless_forked(group, compared)
+    }
+
+    /// Compares the entries of a record with those that any member has had.
+    fn compare_entries(
+        &mut self,
+        (node, group, incarnation): Seat,
+        fact: &Fact,
+    ) -> Result<(), Broken> {
+        let window = self.window();
+        let contents = self.contents.entry((group, incarnation)).or_default();
+        let history = self.histories.entry((group, incarnation)).or_default();
+        contents.trim(window);
+        match fact {
+            Fact::Issued { content, .. } => contents.see_issued(node, content)?,
+            Fact::Sent { content, .. } | Fact::Received { content, .. } => contents.see(content)?,
+            Fact::Applied { content } => {
+                contents.see(content)?;
+                history.trim(window);
+                history.applied(content)?;
+            }
+            Fact::Installed { at } => history.installed(*at)?,
+            Fact::Recovered { state, .. } => contents.restarts(node, state.hard.term),
+            _ => {}
+        }
+        Ok(())
     }
 }
 

@@ -1,0 +1,116 @@
+//! What each disk holds of one Raft group now, and what it has lost.
+
+use super::logs::{Log, Logs};
+use roadstead::store::{Recovered, Write, registry::Change};
+use roadstead_spec::{
+    EntryId, NodeId,
+    raft::{Config, HardState, Limits, Params},
+};
+use std::collections::BTreeMap;
+
+/// A group's part of one disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::sim) struct Replica {
+    pub(super) log: Log,
+    hard: HardState,
+}
+
+#[derive(Debug)]
+pub(in crate::sim) struct Disks {
+    pub(super) logs: Logs,
+    pub(super) replicas: BTreeMap<NodeId, Replica>,
+    /// What disks held when they were lost.
+    pub(super) lost: Vec<(NodeId, Replica)>,
+    /// What the first start after a node's last loss has found.
+    restored: BTreeMap<NodeId, Replica>,
+}
+
+impl Disks {
+    pub(super) fn new(founders: &[NodeId]) -> Self {
+        let params = Params::new(founders, Limits::default()).expect("the plan is valid");
+        let (replicas, lost, restored) = Default::default();
+        Self { logs: Logs::new(params.founders().clone()), replicas, lost, restored }
+    }
+
+    pub(super) fn of(&self, node: NodeId) -> Replica {
+        self.replicas.get(&node).copied().unwrap_or_default()
+    }
+
+    /// What a write makes of a replica.
+    pub(super) fn write(&mut self, it: &mut Replica, write: &Write) {
+        let logs = &mut self.logs;
+        match write {
+            Write::Persist { hard, truncate_from, append } => {
+                let kept = truncate_from.map_or(it.log, |from| logs.prefix(it.log, from.prev()));
+                let entries = append.iter().flat_map(|append| &append.entries);
+                it.log = entries.fold(kept, |log, entry| logs.append(log, entry));
+                it.hard = hard.unwrap_or(it.hard);
+            }
+            Write::Install { hard, keep_suffix: true, .. } => it.hard = *hard,
+            Write::Install { hard, at, history, .. } => {
+                *it = Replica { log: logs.locate(*at, history), hard: *hard };
+            }
+            Write::Registry(Change::Join { hard, .. }) => {
+                *it = Replica { log: Log::default(), hard: *hard };
+            }
+            Write::Registry(Change::Reset { .. }) => *it = Replica::default(),
+            _ => {}
+        }
+    }
+
+    pub(super) fn sync(&mut self, node: NodeId, replica: Replica) {
+        self.logs.sync(node, replica.log);
+        self.replicas.insert(node, replica);
+    }
+
+    /// A node starts, and finds this on its disk.
+    pub(super) fn start(&mut self, node: NodeId, found: Option<&Recovered>) {
+        let replica = found.map_or_else(Replica::default, |it| {
+            let term = it.runs.last().map_or(it.base.term, |run| run.term);
+            let log = self.logs.locate(EntryId { term, index: it.last }, &it.history);
+            Replica { log, hard: it.hard }
+        });
+        self.sync(node, replica);
+        self.restored.entry(node).or_insert(replica);
+    }
+
+    pub(super) fn lose(&mut self, node: NodeId) {
+        self.lost.extend(self.replicas.remove(&node).map(|it| (node, it)));
+        self.restored.remove(&node);
+    }
+
+    /// The log that a node went back to, if that cost it an entry, a term or a vote.
+    pub(super) fn rollback(&self, node: NodeId) -> Option<Log> {
+        let restored = self.restored.get(&node)?;
+        self.lost.iter().any(|(of, it)| *of == node && it != restored).then_some(restored.log)
+    }
+
+    /// Whether the only disk that ever held an entry was lost.
+    pub(super) fn lost_only_copy(&self, entry: Log) -> bool {
+        self.logs.holders(entry).count() == 1
+            && self.lost.iter().any(|(_, it)| self.logs.contains(it.log, entry))
+    }
+
+    /// Whether two disks hold logs of which neither is a prefix of the other.
+    pub(super) fn hold_two_histories(&self) -> bool {
+        let logs = || self.replicas.values().map(|it| it.log);
+        let contains = |log, entry| self.logs.contains(log, entry);
+        logs().any(|one| logs().any(|other| !contains(one, other) && !contains(other, one)))
+    }
+
+    /// The configuration of the newest log that these nodes can elect (Raft paper §5.4.1).
+    pub(in crate::sim) fn electable(&self, nodes: &[NodeId]) -> Option<&Config> {
+        let last = |node| self.logs.id(self.of(node).log);
+        // A member that has rejoined votes as if it had its former log.
+        let held = |node| Some(self.of(node).hard.held).filter(|it| *it != HardState::UNKNOWN);
+        let config = |node| self.logs.config(self.of(node).log);
+        let wins = |&&candidate: &&NodeId| {
+            let votes = |it| {
+                nodes.contains(&it) && last(it).max(held(it).unwrap_or_default()) <= last(candidate)
+            };
+            let config = config(candidate);
+            config.is_voter(candidate) && votes(candidate) && config.is_quorum(votes)
+        };
+        nodes.iter().filter(wins).max_by_key(|it| last(**it)).map(|it| config(*it))
+    }
+}

@@ -1,0 +1,184 @@
+//! Counts how often each check decided and each excuse applied.
+//!
+//! A check that never decides passes every run, and so does an excuse that always applies. No single
+//! run shows either, so a batch of seeds is [audited](Tally::audit).
+
+use serde::Serialize;
+use std::{collections::BTreeMap, fmt};
+
+/// Fewer runs say nothing about a check or a share.
+pub const RUNS_MIN: u64 = 50;
+
+/// What the simulation checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[non_exhaustive]
+pub enum Check {
+    /// A record passes trace replay.
+    Replay,
+    /// A restart finds exactly what was durable.
+    Recovery,
+    /// What a response names has been on the disks of a quorum (I-R6).
+    Durability,
+    /// What a response names is in the final log.
+    Survival,
+    /// An operation has its place in a linearizable history.
+    Linearizability,
+    /// A stale read shows what its node has acknowledged (I-L6).
+    ReadFloor,
+    /// Two members have the same data at the same index.
+    SameData,
+    /// A node learns of its loss from a peer that knows of it (I-Y4).
+    Detection,
+    /// A member acknowledges a write at the end.
+    LastWrite,
+    /// A member serves a linearizable read at the end.
+    LastRead,
+    /// A group's members catch up without a client.
+    CatchUp,
+    /// A lease expires, and its key is deleted.
+    LeaseExpiry,
+    /// A healthy cluster loses as many nodes as it tolerates.
+    Failover,
+}
+
+/// Why something may go wrong that normally must not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[non_exhaustive]
+pub enum Excuse {
+    /// An operation was served by a node that had lost data, and could not know it yet.
+    Unaware,
+    /// An operation or replica fell victim to a loss that no reachable peer knew of.
+    Unwitnessed,
+    /// An operation was only ever on the disk of a sole voter, which lost it.
+    OnlyCopy,
+    /// A group's replicas contradict each other after a loss that no reachable peer knew of.
+    Fork,
+    /// A group waits, because the available disks can elect nobody.
+    NoQuorum,
+    /// A group waits, because its disks hold two histories.
+    TwoHistories,
+    /// A node is retired, because peers have met different data directories of it.
+    Disputed,
+}
+
+impl Excuse {
+    /// The largest share of runs in which it may apply: about twice the highest that was measured
+    /// with any options.
+    const fn percent_max(self) -> u64 {
+        match self {
+            Self::Unaware | Self::NoQuorum => 50,
+            Self::Unwitnessed | Self::OnlyCopy | Self::Fork => 10,
+            Self::TwoHistories | Self::Disputed => 5,
+        }
+    }
+}
+
+/// How often something happened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+struct Count {
+    times: u64,
+    /// Runs that called for the check, or in which the excuse applied.
+    runs: u64,
+}
+
+/// The counts of one run, or of many.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Tally {
+    checks: BTreeMap<Check, Count>,
+    excuses: BTreeMap<Excuse, Count>,
+}
+
+const THIS_RUN: Count = Count { times: 0, runs: 1 };
+
+impl Tally {
+    /// With zero `times`, notes only that the run calls for this check.
+    pub(super) fn decide(&mut self, check: Check, times: u64) {
+        self.checks.entry(check).or_insert(THIS_RUN).times += times;
+    }
+
+    pub(super) fn excuse(&mut self, excuse: Excuse) {
+        self.excuses.entry(excuse).or_insert(THIS_RUN).times += 1;
+    }
+
+    /// How often a check decided.
+    pub fn decisions(&self, check: Check) -> u64 {
+        self.checks.get(&check).map_or(0, |count| count.times)
+    }
+
+    /// The excuses that applied.
+    pub fn excuses(&self) -> Vec<Excuse> {
+        self.excuses.keys().copied().collect()
+    }
+
+    /// Adds the counts of other runs.
+    pub fn add(&mut self, other: &Self) {
+        fn add<K: Copy + Ord>(sums: &mut BTreeMap<K, Count>, counts: &BTreeMap<K, Count>) {
+            for (key, count) in counts {
+                let sum = sums.entry(*key).or_default();
+                (sum.times, sum.runs) = (sum.times + count.times, sum.runs + count.runs);
+            }
+        }
+        add(&mut self.checks, &other.checks);
+        add(&mut self.excuses, &other.excuses);
+    }
+
+    /// What makes a batch of so many runs worthless, although none of them failed.
+    pub fn audit(&self, runs: u64) -> Vec<String> {
+        let idle = self.checks.iter().filter(|(_, it)| it.runs >= RUNS_MIN && it.times == 0);
+        let idle = idle.map(|(check, it)| {
+            format!("the check {check:?} decided nothing in {} runs that call for it", it.runs)
+        });
+        let common = self.excuses.iter().filter_map(|(excuse, it)| {
+            let (applied, max) = (it.runs, excuse.percent_max());
+            (runs >= RUNS_MIN && 100 * applied > max * runs).then(|| {
+                format!("the excuse {excuse:?} applied in {applied} of {runs} runs, above {max} %")
+            })
+        });
+        idle.chain(common).collect()
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let checks = self.checks.iter().map(|(it, count)| (format!("check  {it:?}"), count));
+        let excuses = self.excuses.iter().map(|(it, count)| (format!("excuse {it:?}"), count));
+        checks.chain(excuses).try_for_each(|(name, Count { times, runs })| {
+            writeln!(f, "{name:24}{times:>10} times in {runs} runs")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn findings(runs: u64, run: impl Fn(u64, &mut Tally)) -> usize {
+        let mut sum = Tally::default();
+        for number in 0..runs {
+            let mut tally = Tally::default();
+            run(number, &mut tally);
+            sum.add(&tally);
+        }
+        sum.audit(runs).len()
+    }
+
+    #[test]
+    fn a_check_that_never_decides_fails_a_batch() {
+        assert_eq!(findings(RUNS_MIN, |_, it| it.decide(Check::LastRead, 0)), 1);
+        assert_eq!(findings(RUNS_MIN - 1, |_, it| it.decide(Check::LastRead, 0)), 0);
+        assert_eq!(findings(RUNS_MIN, |run, it| it.decide(Check::LastRead, run % 2)), 0);
+    }
+
+    #[test]
+    fn an_excuse_above_its_share_fails_a_batch() {
+        for extra in [0, 1] {
+            let excuse = |run, tally: &mut Tally| {
+                if run < Excuse::Fork.percent_max() + extra {
+                    tally.excuse(Excuse::Fork);
+                    tally.excuse(Excuse::Fork);
+                }
+            };
+            assert_eq!(findings(100, excuse) as u64, extra);
+        }
+    }
+}
