@@ -13,7 +13,7 @@ use bytes::Bytes;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     history::{History, LEADER_LASTS_TIMEOUTS, Opening, Rank, Summary, Verdict, answers_forgotten},
-    raft::Message,
+    raft::{Message, TermAt},
     wire::{FEATURE_HISTORY, Lane},
 };
 use std::collections::BTreeMap;
@@ -102,7 +102,16 @@ impl Histories {
         if is_doubtful && ctx.features.has(from, FEATURE_HISTORY) {
             return Check::Uncompared;
         }
-        if let Some(summary) = summary {
+        if let Some(mut summary) = summary {
+            // Some terms have no opening. An earlier committed entry may then show what the
+            // newest does not, and the core would halt on it.
+            if let Message::AppendEntries { slice, commit, .. } = message
+                && slice.prev.index <= core.state.commit.min(*commit)
+                && matches!(core.state.log.term_at(slice.prev.index), TermAt::Known(it) if it != slice.prev.term)
+                && !self.own.diverges(&core.state, &summary)
+            {
+                summary.commit = slice.prev;
+            }
             if self.own.diverges(&core.state, &summary) {
                 if ctx.links.contains(&from) {
                     let own = self.own.summary(&core.params, &core.state, from);
