@@ -63,7 +63,7 @@ SIMULATIONS = {
     "--twins": 200,
     "--twins --epochs": 500,
     "--epochs": 50,
-    "--epochs --lose wipe,replace,old-copy": 50,
+    "--epochs --lose wipe,replace,old-copy,live-copy": 50,
     "--aimed": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }

@@ -10,6 +10,7 @@ use roadstead_conformance::sim::{
     losses::Forgetting,
     mix::Mix,
     plan::{Fault, FaultKind, KINDS_MIN, Plan},
+    tally::{Check, Excuse},
 };
 use roadstead_spec::NodeId;
 use std::{collections::BTreeSet, mem::discriminant, process::Command};
@@ -67,7 +68,8 @@ fn a_founder_that_forgot_is_fenced() {
     let mix = Mix { founder: true, lose, ..Mix::default() };
     for seed in [12, 14, 15] {
         let report = sim::run(&mix.plan(seed), None);
-        assert!(report.violation.is_none() && !report.excused, "seed {seed}: {report:#?}");
+        let only_before_refusal = report.tally.excuses().iter().all(|it| *it == Excuse::Unaware);
+        assert!(report.violation.is_none() && only_before_refusal, "seed {seed}: {report:#?}");
         assert!(report.lost > 0 && report.waiting == 0, "seed {seed}: {report:#?}");
     }
 }
@@ -126,9 +128,11 @@ fn a_live_copy_needs_no_excuse_while_a_peer_that_knows_is_reachable() {
 /// Node 1 starts on a copy and elects node 3, which lacks what node 2 has acknowledged.
 #[test]
 #[ignore = "step sim-tests"]
-fn stale_reads_may_lack_writes_whose_loss_is_excused() {
+fn an_unwitnessed_loss_leaves_most_operations_checked() {
     let report = sim::run(&rollback(false), None);
-    assert!(report.violation.is_none() && report.excused && report.set_aside > 0, "{report:#?}");
+    assert!(report.violation.is_none() && report.set_aside > 0, "{report:#?}");
+    assert!(report.tally.excuses().contains(&Excuse::Unwitnessed), "{report:#?}");
+    assert!(2 * report.tally.decisions(Check::Linearizability) > report.answered, "{report:#?}");
 }
 
 #[test]

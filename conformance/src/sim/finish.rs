@@ -18,7 +18,7 @@ const QUIET: Micros = 3 * SECOND;
 /// The whole run.
 pub(super) fn run(cluster: &mut Cluster) {
     let (until, ending) = (cluster.plan.faults_until, cluster.plan.ending);
-    cluster.run(until - 2 * SECOND);
+    cluster.run(until.saturating_sub(2 * SECOND));
     // The last faults then meet groups that are idle, or asleep.
     cluster.busy = ending != Ending::Permanent || cluster.plan.seed.is_multiple_of(2);
     cluster.run(until);

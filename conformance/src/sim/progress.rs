@@ -29,13 +29,12 @@ impl Cluster {
     pub(super) fn servers(&self, group: GroupId) -> Vec<NodeId> {
         let mut nodes = self.plan.members();
         nodes.retain(|&id| {
-            let is_damaged = self.peek(id).damaged.is_some()
-                && self.status(id, group).is_none_or(|it| it.state != GroupState::Running);
+            let runs = self.status(id, group).is_some_and(|it| it.state == GroupState::Running);
             // Only operators can approve its new key.
             let lacks_key = self.plan.pbft_groups.contains(&group)
                 && self.plan.forgets(id)
                 && !self.plan.has_epochs;
-            !self.is_faulty(id) && !is_damaged && !lacks_key
+            !self.is_faulty(id) && (runs || (self.peek(id).damaged.is_none() && !lacks_key))
         });
         nodes
     }

@@ -217,3 +217,6 @@ impl Cluster {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
