@@ -62,8 +62,8 @@ pub enum Excuse {
 }
 
 impl Excuse {
-    /// The largest share of runs in which it may apply: about twice the highest that was measured
-    /// with any options.
+    /// The largest share of runs in which it may apply: well above the highest that was measured
+    /// with the options that CI uses.
     const fn percent_max(self) -> u64 {
         match self {
             Self::Unaware | Self::NoQuorum => 50,
