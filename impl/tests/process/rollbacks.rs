@@ -11,12 +11,17 @@ fn put(cluster: &Cluster, key: &str, value: &str) {
     until("a write", || cluster.command(&format!("kv put {key} {value}")).0.then_some(()));
 }
 
+fn term_of(cluster: &Cluster, node: usize) -> u64 {
+    until("a term", || cluster.nodes[node - 1].group(1)?["epoch"].as_u64())
+}
+
 fn wait_until_fenced(cluster: &Cluster) {
     until("the fence", || (cluster.nodes[0].group(1)?["state"] == "recovering").then_some(()));
 }
 
 /// All nodes are stopped, and only node 2 has the last write: node 3 was down, node 1 is restored.
-fn rolled_back() -> Cluster {
+/// Also returns the last term that they reached.
+fn rolled_back() -> (Cluster, u64) {
     let mut cluster = Cluster::start(&[1], "");
     put(&cluster, "order", "open");
     cluster.wait_until_level();
@@ -28,14 +33,15 @@ fn rolled_back() -> Cluster {
         (second?["applied"] == first?["last"]).then_some(())
     });
     cluster.node(2).terminate();
+    let term = term_of(&cluster, 1);
     cluster.node(1).kill();
     restore(cluster.node(1), &snapshot);
-    cluster
+    (cluster, term)
 }
 
 #[test]
 fn a_restarted_peer_detects_a_rollback_after_many_restarts() {
-    let mut cluster = rolled_back();
+    let (mut cluster, _) = rolled_back();
     for _ in 0..=STARTS_MAX {
         cluster.node(1).start();
         cluster.node(1).wait_until_up();
@@ -65,10 +71,14 @@ fn a_rolled_back_pbft_member_needs_a_new_key() {
 #[test]
 #[ignore = "step slow-tests"]
 fn giving_up_a_committed_write_raises_an_alarm_until_it_is_cleared() {
-    let mut cluster = rolled_back();
+    let (mut cluster, lost_term) = rolled_back();
     cluster.node(1).start();
     cluster.node(3).start();
-    until("node 3 to lead", || cluster.command("group lead 1 --to 3").0.then_some(()));
+    // Otherwise node 2 may have the newest entry, and the other two yield.
+    until("node 3 to lead a later term", || {
+        cluster.command("group lead 1 --to 1");
+        (cluster.command("group lead 1 --to 3").0 && term_of(&cluster, 3) > lost_term).then_some(())
+    });
     put(&cluster, "later", "write");
     cluster.node(2).start();
     let has_alarm =
