@@ -437,6 +437,8 @@ fn a_store_of_many_journals_opens() {
     );
     let entries = store.reader.read(record.local, Index(ENTRIES - 19), 100, usize::MAX).unwrap();
     assert!(entries.len() == 20 && entries.iter().all(|entry| entry.payload == payload));
+    // An open database deletes journals as it flushes them.
+    drop(store);
     assert_eq!(
         roadstead_store::journal::scan(&dir.path().join("log"), Default::default()).unwrap().damage,
         None
