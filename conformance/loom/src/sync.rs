@@ -58,14 +58,10 @@ impl<T> DerefMut for MutexGuard<'_, T> {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Condvar(loomed::Condvar);
 
 impl Condvar {
-    pub(crate) fn new() -> Self {
-        Self(loomed::Condvar::new())
-    }
-
     #[track_caller]
     pub(crate) fn notify_one(&self) {
         if !is_here(Bug::LostNotify, Location::caller()) {
@@ -73,37 +69,25 @@ impl Condvar {
         }
     }
 
-    pub(crate) fn wait_while<'a, T>(
-        &self,
-        mut guard: MutexGuard<'a, T>,
-        mut condition: impl FnMut(&mut T) -> bool,
-    ) -> LockResult<MutexGuard<'a, T>> {
-        while condition(&mut guard) {
-            guard.guard = guard.guard.take().and_then(|held| self.0.wait(held).ok());
-        }
-        Ok(guard)
-    }
-
     /// loom's time never passes. Here it does, if the [clock](Clock) is so: the lock is free for a
     /// moment, in which others run for as long as loom likes, and so every moment is explored at
     /// which the wait might end.
-    pub(crate) fn wait_timeout_while<'a, T>(
+    pub(crate) fn wait_while<'a, T>(
         &self,
-        mut guard: MutexGuard<'a, T>,
-        _: Duration,
+        mutex: &'a Mutex<T>,
+        timeout: Option<Duration>,
         mut condition: impl FnMut(&mut T) -> bool,
-    ) -> LockResult<(MutexGuard<'a, T>, ())> {
-        if clock() == Clock::Stands {
-            return Ok((
-                self.wait_while(guard, condition).unwrap_or_else(PoisonError::into_inner),
-                (),
-            ));
-        }
-        if condition(&mut guard) {
+    ) -> MutexGuard<'a, T> {
+        let mut guard = mutex.lock().unwrap_or_else(PoisonError::into_inner);
+        if timeout.is_none() || clock() == Clock::Stands {
+            while condition(&mut guard) {
+                guard.guard = guard.guard.take().and_then(|held| self.0.wait(held).ok());
+            }
+        } else if condition(&mut guard) {
             guard.guard = None;
             guard.acquire();
         }
-        Ok((guard, ()))
+        guard
     }
 }
 

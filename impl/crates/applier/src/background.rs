@@ -18,15 +18,12 @@ use super::{
 };
 use roadstead_base::{
     engine::{Batch, Engine, EngineError},
+    env::Instant,
     flow::FairQueue,
 };
 use roadstead_spec::EntryId;
 use roadstead_store::prefix::Local;
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Queries that a slow group answers before it applies again.
 const QUERIES_MAX: usize = 16;

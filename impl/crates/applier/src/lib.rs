@@ -19,6 +19,15 @@
 //! An epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
 //! database's commit switches to it, and the old one is then deleted.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod background;
 mod chunk;
 mod clock;
@@ -64,7 +73,7 @@ pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
 pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};
 #[doc(hidden)]
-pub use {thread::lower_priority, transaction::read_state};
+pub use {roadstead_base::env::worker::lower_priority, transaction::read_state};
 
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.

@@ -1,15 +1,17 @@
 //! The applier on a thread of its own, with a second one that syncs, so that applies go on while
 //! the disk works, and more for [background jobs](super::background) and for digests.
 
-use std::{
-    io,
-    sync::{
-        Arc, Mutex,
-        mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError, TrySendError, sync_channel},
+use roadstead_base::{
+    engine::EngineError,
+    env::{
+        Instant, Worker,
+        channel::{self, Receiver, RecvTimeoutError, Sender, TryRecvError, TrySendError},
+        worker::lower_priority,
     },
-    thread::{Builder, JoinHandle},
-    time::{Duration, Instant},
+    flow::AtomicQuota,
+    memory::APPLIER_ANSWERS_BYTES_MAX,
 };
+use std::{io, time::Duration};
 
 use super::{
     SLOW_THREADS,
@@ -20,7 +22,6 @@ use super::{
     job::{Done, Job},
     sync::{SyncTicket, Synced},
 };
-use roadstead_base::{engine::EngineError, flow::AtomicQuota, memory::APPLIER_ANSWERS_BYTES_MAX};
 
 /// Messages that wait for the applier; each holds the jobs of one turn of a shard. A full queue
 /// refuses more: the shard keeps count of its jobs in flight and stops taking writes long before.
@@ -42,15 +43,15 @@ enum Input {
 /// The running threads. Dropping it does what is queued, then ends them.
 #[derive(Debug)]
 pub struct ApplierThread {
-    inbox: SyncSender<Input>,
+    inbox: Sender<Input>,
     answers: AtomicQuota,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<Worker>,
 }
 
 /// Gives jobs to the applier, from any thread, without ever blocking.
 #[derive(Clone, Debug)]
 pub struct ApplierSender {
-    inbox: SyncSender<Input>,
+    inbox: Sender<Input>,
     answers: AtomicQuota,
 }
 
@@ -84,22 +85,22 @@ impl ApplierThread {
         on_done: impl Fn(Vec<Done>) + Send + 'static,
         on_fatal: impl FnOnce(EngineError) + Send + 'static,
     ) -> io::Result<Self> {
-        let (inbox, jobs) = sync_channel(QUEUED_BATCHES_MAX);
+        let (inbox, jobs) = channel::bounded(QUEUED_BATCHES_MAX);
         // One slot: the applier asks for one sync at a time.
-        let (to_syncer, tickets) = sync_channel(1);
-        let from_syncer = inbox.clone();
-        let syncer = Builder::new()
-            .name("state-sync".to_owned())
-            .spawn(move || sync_all(&tickets, &from_syncer))?;
+        let synced = inbox.clone();
+        let (to_syncer, syncer) = Worker::serve("state-sync", 1, move |ticket: SyncTicket| {
+            let _ = synced.send(ticket.sync().map_or_else(Input::SyncFailed, Input::Synced));
+        })?;
         let (to_reader, readers) = background_threads("long-queries", 1, || (), &inbox)?;
         let (to_slow, slow) =
             background_threads("slow-machines", SLOW_THREADS, lower_priority, &inbox)?;
         let (to_machines, machines) =
             background_threads("machines", machine_threads, || (), &inbox)?;
-        let ((to_digests, readings), digested) = (sync_channel(READINGS_MAX), inbox.clone());
-        let digests = Builder::new().name("comparisons".to_owned()).spawn(move || {
+        let ((to_digests, mut readings), digested) =
+            (channel::bounded(READINGS_MAX), inbox.clone());
+        let digests = Worker::spawn("comparisons", move || {
             let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
-            readings.into_iter().try_for_each(read);
+            readings.try_for_each(read);
         })?;
         let answers = AtomicQuota::new(APPLIER_ANSWERS_BYTES_MAX);
         let applier = applier.lending(machine_threads);
@@ -118,7 +119,7 @@ impl ApplierThread {
             started: Instant::now(),
             answers: answers.clone(),
         };
-        let host = Builder::new().name("applier".to_owned()).spawn(move || {
+        let host = Worker::spawn("applier", move || {
             if let Err(error) = main.run(&on_done) {
                 on_fatal(error);
             }
@@ -148,7 +149,7 @@ impl Drop for ApplierThread {
         // An error means that the applier has ended already.
         let _ = self.inbox.send(Input::Stop);
         for thread in self.threads.drain(..) {
-            if thread.join().is_err() {
+            if !thread.join() {
                 tracing::error!("an applier thread panicked; this is a bug of roadstead");
             }
         }
@@ -175,51 +176,31 @@ impl ApplierSender {
 
 /// Threads that share a queue with a slot for each. They end when the applier does.
 fn background_threads(
-    name: &str,
+    name: &'static str,
     count: usize,
     prepare: fn(),
-    inbox: &SyncSender<Input>,
-) -> io::Result<(SyncSender<BackgroundJob>, Vec<JoinHandle<()>>)> {
-    let (sender, jobs) = sync_channel::<BackgroundJob>(count);
-    let jobs = Arc::new(Mutex::new(jobs));
+    inbox: &Sender<Input>,
+) -> io::Result<(Sender<BackgroundJob>, Vec<Worker>)> {
+    let (sender, jobs) = channel::bounded::<BackgroundJob>(count);
     let spawn = |_| {
-        let (jobs, inbox) = (Arc::clone(&jobs), inbox.clone());
-        Builder::new().name(name.to_owned()).spawn(move || {
+        let (mut jobs, inbox) = (jobs.clone(), inbox.clone());
+        Worker::spawn(name, move || {
             prepare();
-            let _ = std::iter::from_fn(|| jobs.lock().ok()?.recv().ok())
-                .try_for_each(|job| inbox.send(Input::Returned(Box::new(job.run(SLICE)))));
+            let _ = jobs.try_for_each(|job| inbox.send(Input::Returned(Box::new(job.run(SLICE)))));
         })
     };
     Ok((sender, (0..count).map(spawn).collect::<io::Result<_>>()?))
 }
 
-/// Lowers this thread's priority, so that it gets a third of what others get of a busy processor.
-/// Only on Linux threads have priorities of their own. If it fails they share equally.
-#[doc(hidden)]
-pub fn lower_priority() {
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 5);
-}
-
-/// The syncing thread: ends when the applier does.
-fn sync_all(tickets: &Receiver<SyncTicket>, inbox: &SyncSender<Input>) {
-    for ticket in tickets {
-        let result = ticket.sync().map_or_else(Input::SyncFailed, Input::Synced);
-        if inbox.send(result).is_err() {
-            break;
-        }
-    }
-}
-
 struct Main {
     applier: Applier,
     jobs: Receiver<Input>,
-    to_syncer: SyncSender<SyncTicket>,
-    to_reader: SyncSender<BackgroundJob>,
-    to_slow: SyncSender<BackgroundJob>,
-    to_machines: SyncSender<BackgroundJob>,
+    to_syncer: Sender<SyncTicket>,
+    to_reader: Sender<BackgroundJob>,
+    to_slow: Sender<BackgroundJob>,
+    to_machines: Sender<BackgroundJob>,
     databases: database::Threads,
-    to_digests: SyncSender<Reading>,
+    to_digests: Sender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.
     answers: AtomicQuota,

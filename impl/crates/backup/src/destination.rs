@@ -1,11 +1,10 @@
 //! Where a backup is written: a file that appears whole or not at all, and that only its owner may
 //! read; or a pipe.
 
+use roadstead_base::env::fs::{self, File, Kind, Mode};
 use std::{
     ffi::OsString,
-    fs::{self, File},
     io::{self, Write},
-    os::{fd::AsFd, unix::fs::OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
@@ -24,23 +23,20 @@ impl Destination {
     /// `-` is standard output. A link stays, and what it leads to is written.
     pub fn create(path: &Path) -> io::Result<Self> {
         if path == Path::new("-") {
-            return Ok(Self {
-                file: io::stdout().as_fd().try_clone_to_owned()?.into(),
-                name: None,
-            });
+            return Ok(Self { file: fs::stdout()?, name: None });
         }
-        if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
-            return Ok(Self { file: File::options().write(true).open(path)?, name: None });
+        if matches!(fs::kind(path), Ok(Kind::Directory | Kind::Other)) {
+            return Ok(Self { file: fs::open(path, Mode::Write)?, name: None });
         }
         let name = followed(path)?;
         let part = with_suffix(&name, ".part");
         // What a killed command has left may be open to others, so it is not used again.
-        if let Ok(left) = File::open(&part) {
+        if let Ok(left) = fs::open(&part, Mode::Read) {
             left.try_lock()
                 .map_err(|_| io::Error::other("another backup is being written to it"))?;
             fs::remove_file(&part)?;
         }
-        let file = File::options().write(true).create_new(true).mode(0o600).open(&part)?;
+        let file = fs::open(&part, Mode::CreateNew(0o600))?;
         // Not every file system has locks.
         let _ = file.try_lock();
         Ok(Self { file, name: Some(name) })
@@ -53,7 +49,7 @@ impl Destination {
 
     /// Whether somebody would see the bytes.
     pub fn is_terminal(&self) -> bool {
-        io::IsTerminal::is_terminal(&self.file)
+        self.file.is_terminal()
     }
 
     /// Gives the file its name, durably.
@@ -74,7 +70,7 @@ impl Destination {
         fs::rename(with_suffix(name, ".part"), &kept)?;
         self.name = None;
         let folder = kept.parent().filter(|it| !it.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+        fs::sync_dir(folder.unwrap_or(Path::new(".")))?;
         Ok(Some(kept))
     }
 }

@@ -4,6 +4,15 @@
 //! that can be restored: such a backup, one of `kv save`, or a snapshot of etcd. A [`Plan`] cuts it
 //! into the pieces of a [restore](roadstead_base::restore), and loads those into groups.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod destination;
 #[cfg(feature = "etcd")]
 mod etcd;

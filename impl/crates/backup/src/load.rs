@@ -4,12 +4,16 @@
 use super::{Error, Plan};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use roadstead_base::restore::{Begin, Message, Progress};
-use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep},
+use roadstead_base::{
+    env::Worker,
+    restore::{Begin, Message, Progress},
 };
+use roadstead_rt::{
+    time::{Instant, sleep},
+    worker::blocking_send,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::mpsc;
 
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -117,7 +121,7 @@ impl Plan {
     /// The file is read on a thread, while the pieces before are replicated.
     fn read_ahead(self: &Arc<Self>) -> std::io::Result<mpsc::Receiver<Result<Piece, Error>>> {
         let (plan, (sender, pieces)) = (Arc::clone(self), mpsc::channel(PIECES_AT_ONCE));
-        std::thread::Builder::new().name("restore".to_owned()).spawn(move || {
+        Worker::spawn("restore", move || {
             let mut counts = vec![0; plan.chains.len()];
             let mut emit = |part: usize, body| {
                 let (chain, number) = (&plan.chains[part], counts[part]);
@@ -125,10 +129,10 @@ impl Plan {
                 let next = chain.next.get(number as usize).copied().unwrap_or_default();
                 let message = Message::Piece { id: chain.begin.id(), next, body }.encode();
                 // Nobody hears this error: the receiver has gone.
-                sender.blocking_send(Ok(Piece { part, number, message })).map_err(|_| Error::Cut)
+                blocking_send(&sender, Ok(Piece { part, number, message })).map_err(|_| Error::Cut)
             };
             if let Err(error) = plan.pieces(&mut emit) {
-                let _ = sender.blocking_send(Err(error));
+                let _ = blocking_send(&sender, Err(error));
             }
         })?;
         Ok(pieces)

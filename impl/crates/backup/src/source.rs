@@ -6,10 +6,10 @@ use super::{
     file::{self, Contents, Header, Reader, Record, Totals},
 };
 use bytes::Bytes;
+use roadstead_base::env::fs::{self, Mode};
 use roadstead_kv::{BackupError, BackupReader, restore, restore::Opening};
 use std::{
     collections::BTreeMap,
-    fs::File,
     io::{BufReader, Read},
     path::{Path, PathBuf},
 };
@@ -96,14 +96,14 @@ impl Source {
         expect(unused_variables, reason = "it is about etcd's files")
     )]
     pub fn open(path: &Path, needs_hash: bool) -> Result<Self, Error> {
-        if path == Path::new("-") || !std::fs::metadata(path)?.is_file() {
+        if path == Path::new("-") || !matches!(fs::kind(path)?, fs::Kind::File(_)) {
             return Err(Error::Unfit(
                 "it is read more than once, so it must be a plain file; copy it into one"
                     .to_owned(),
             ));
         }
         let mut start = Vec::new();
-        File::open(path)?.take(32).read_to_end(&mut start)?;
+        fs::open(path, Mode::Read)?.take(32).read_to_end(&mut start)?;
         let mut source = Self {
             path: path.to_owned(),
             format: Format::Backup,
@@ -117,7 +117,8 @@ impl Source {
             return Ok(Self::of_etcd(path, super::etcd::Snapshot::open(path, needs_hash)?));
         }
         if start.starts_with(file::MAGIC) || file::MAGIC.starts_with(&start) {
-            let Contents { groups, gaps } = Contents::of(BufReader::new(File::open(path)?))?;
+            let Contents { groups, gaps } =
+                Contents::of(BufReader::new(fs::open(path, Mode::Read)?))?;
             let whole = groups.into_iter().enumerate().filter_map(|(place, (header, totals))| {
                 Some(Part { group: header.group, saved: Some((header, totals?)), place })
             });
@@ -181,7 +182,8 @@ impl Source {
     }
 
     fn read_backup(&self, wanted: &BTreeMap<usize, usize>, sink: Sink<'_>) -> Result<(), Error> {
-        let mut reader = Reader::new(BufReader::new(File::open(&self.path)?))?.by_crc_alone();
+        let mut reader =
+            Reader::new(BufReader::new(fs::open(&self.path, Mode::Read)?))?.by_crc_alone();
         let (mut places, mut part, mut opening) = (0.., None, None);
         while let Some(record) = reader.record()? {
             match (record, part) {

@@ -1,9 +1,9 @@
 //! Reads input as people save and type it. Each kind has its one reader here, so that a
 //! configuration, an option and a variable take the same forms.
 
+use crate::env::fs::{self, Mode};
 use std::{
     env,
-    fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
     time::Duration,
@@ -14,7 +14,7 @@ pub const TEXT_BYTES_MAX: u64 = 128 << 20;
 
 /// The text of a file; see [`text`].
 pub fn read_text(file: &Path) -> io::Result<String> {
-    text(File::open(file)?)
+    text(fs::open(file, Mode::Read)?)
 }
 
 /// Text in UTF-8, or in UTF-16 behind a byte order mark, as PowerShell writes it. The result has
@@ -98,7 +98,7 @@ pub fn size(text: &str) -> Option<u64> {
 pub fn path(folder: &Path, text: &str) -> Result<PathBuf, String> {
     let literal = folder.join(text);
     // Releases up to 0.2 took every path to the letter, so data may lie in a folder named `~`.
-    if literal.exists() {
+    if fs::kind(&literal).is_ok() {
         return Ok(literal);
     }
     let (first, rest) = text.trim().split_once('/').unwrap_or((text.trim(), ""));

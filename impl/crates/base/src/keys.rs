@@ -4,16 +4,21 @@
 //! Signatures are Ed25519. A release verifies every signature in one way, strictly: members that
 //! disagreed about one would disagree about what follows.
 
-use crate::hex;
+use crate::{
+    env::{
+        fs::{self, Mode},
+        random,
+    },
+    hex,
+};
 use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
-use rand::{TryRng, rngs::SysRng};
 use roadstead_spec::{NodeId, wire::body::Signature};
 use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
-    fmt, fs,
+    fmt,
     io::{self, Write},
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     str::FromStr,
 };
@@ -167,7 +172,7 @@ impl fmt::Debug for SecretKey {
 #[doc(hidden)]
 pub fn random() -> Result<[u8; 32], KeyError> {
     let mut bytes = [0; 32];
-    SysRng.try_fill_bytes(&mut bytes).map_err(|error| KeyError::Random(io::Error::other(error)))?;
+    random::fill(&mut bytes).map_err(KeyError::Random)?;
     Ok(bytes)
 }
 
@@ -178,8 +183,7 @@ pub fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
         io::ErrorKind::AlreadyExists => KeyError::Exists(file.to_owned()),
         _ => KeyError::Unwritable { file: file.to_owned(), source },
     };
-    let mut options = fs::OpenOptions::new();
-    let mut open = options.write(true).create_new(true).mode(0o600).open(file).map_err(failed)?;
+    let mut open = fs::open(file, Mode::CreateNew(0o600)).map_err(failed)?;
     writeln!(open, "{line}").and_then(|()| open.sync_all()).map_err(failed)
 }
 
@@ -188,7 +192,8 @@ pub fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
 pub fn read_secret(file: &Path) -> Result<String, KeyError> {
     let unreadable = |source| KeyError::Unreadable { file: file.to_owned(), source };
     let text = crate::input::read_text(file).map_err(unreadable)?;
-    let mode = fs::metadata(file).map_err(unreadable)?.permissions().mode();
+    #[expect(clippy::disallowed_methods, reason = "keys are read before a node starts")]
+    let mode = std::fs::metadata(file).map_err(unreadable)?.permissions().mode();
     if mode & OTHERS != 0 && mode & 0o777 != MOUNTED {
         return Err(KeyError::Open { file: file.to_owned(), mode: mode & 0o777 });
     }

@@ -1,11 +1,21 @@
 //! Types that the crates of a node share: what a state machine implements, what a request is
-//! answered with, settings, keys, flow control. Nothing here opens a socket or starts a thread.
+//! answered with, settings, keys, flow control. Also [`mod@env`], the way to the operating system.
+
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
 
 pub mod answer_limit;
 pub mod api_types;
 pub mod call;
 pub mod close;
 pub mod engine;
+pub mod env;
 pub mod epochs;
 pub mod flow;
 pub mod frame;

@@ -1,7 +1,11 @@
 //! Client sessions ([`roadstead_spec::sessions`]) for one group: free slots, and the floor index.
 
-use crate::{keys::SecretKey, merkle, signing};
-use rand::{RngExt, make_rng, rngs::StdRng};
+use crate::{
+    env::{Instant, random},
+    keys::SecretKey,
+    merkle, signing,
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_spec::{
     Index,
     sessions::{Client, SLOTS, Stamp},
@@ -10,7 +14,7 @@ use roadstead_spec::{
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// An older floor is not used: the table may have forgotten what came behind it.
@@ -132,7 +136,9 @@ impl Sessions {
 
     /// The first slot of a new session.
     fn open(&self) -> Slot {
-        let mut rng: StdRng = make_rng();
+        let mut seed = [0; 32];
+        random::fill(&mut seed).expect("the system provides random numbers");
+        let mut rng = StdRng::from_seed(seed);
         let key = self.signs.then(|| SecretKey::from_bytes(rng.random()));
         let client = match &key {
             Some(key) => Client::Key(*key.public().as_bytes()),

@@ -2,7 +2,8 @@
 //! `conformance/loom` can compile the same files over loom's primitives and explore how the threads
 //! may interleave.
 
+pub use crate::env::Condvar;
 pub use std::sync::{
-    Arc, Condvar, Mutex, MutexGuard, PoisonError,
+    Arc, Mutex, MutexGuard, PoisonError,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };

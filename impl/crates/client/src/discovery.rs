@@ -4,15 +4,13 @@ use super::{
     link::{Link, Purpose, Reply},
     nodes::Nodes,
 };
+use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::body::{ClientRequest, ClientResponse, Consistency, FEATURE_DISCOVERY, Operation},
 };
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::Mutex,
-    time::{Instant, timeout},
-};
+use tokio::sync::Mutex;
 
 /// So long the addresses count as new, and so long a node may take to give them.
 const INTERVAL: Duration = Duration::from_secs(1);

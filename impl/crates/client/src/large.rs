@@ -8,15 +8,14 @@
 //! would otherwise connect again together, and their first bytes alone fill a slow link for a
 //! second.
 
-use rand::{RngExt, make_rng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_base::env::random;
+use roadstead_rt::time::{Instant, sleep, timeout_at};
 use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::{Instant, sleep, timeout_at},
-};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Bytes under way; a larger write goes alone.
 const BYTES_MAX: usize = 4 << 20;
@@ -52,7 +51,7 @@ impl Large {
     pub(super) async fn begin(&self, bytes: usize, deadline: Instant) -> Option<UnderWay<'_>> {
         if self.timed_out.swap(false, Relaxed) {
             let took = Duration::from_millis(self.took_ms.load(Relaxed));
-            let part: f64 = make_rng::<StdRng>().random_range(0.0..0.9);
+            let part: f64 = StdRng::seed_from_u64(random::seed()).random_range(0.0..0.9);
             sleep(took.min(deadline - Instant::now()).mul_f64(part)).await;
         }
         let (bytes, time_left) = (bytes.min(BYTES_MAX) as u32, deadline - Instant::now());

@@ -21,6 +21,15 @@
 //! # }
 //! ```
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod discovery;
 mod kv;
 mod large;
@@ -47,15 +56,13 @@ pub use verifying::{BadMembers, Members, VerifyingClient};
 use nodes::{GROUP_REQUESTS_MAX, Nodes, OfGroup};
 use request::{Attempts, End};
 use roadstead_base::sessions;
+use roadstead_rt::time::{Instant, timeout_at};
 use roadstead_spec::{
     GroupId,
     wire::{Lane, body::Operation},
 };
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::{Instant, timeout_at},
-};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Unit in which requests under way are counted: a small one costs as much, so this bounds their
 /// number too.

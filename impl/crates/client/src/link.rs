@@ -9,6 +9,7 @@ use super::outcome::NoLink;
 use bytes::{Buf, Bytes, BytesMut};
 use roadstead_base::close::CloseReason;
 use roadstead_net::port::{ReadHalf, Stream, TLS_ALERT, WriteHalf};
+use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{
@@ -22,7 +23,7 @@ use roadstead_spec::{
     },
 };
 use std::{
-    collections::HashMap,
+    collections::BTreeMap,
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -30,7 +31,6 @@ use std::{
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::{Notify, oneshot},
-    time::{Instant, timeout},
 };
 
 /// Room for one read.
@@ -102,7 +102,7 @@ struct State {
     out: Vec<u8>,
     /// Bytes ever appended to `out`: a request's place in the stream.
     appended: u64,
-    waiting: HashMap<u64, Pending>,
+    waiting: BTreeMap<u64, Pending>,
     /// On a version 0 connection: the requests in their order, which is that of the answers.
     order: Correlator<u64>,
     next_id: u64,
@@ -146,7 +146,7 @@ impl Link {
         let state = State {
             out: Vec::new(),
             appended: 0,
-            waiting: HashMap::new(),
+            waiting: BTreeMap::new(),
             order: Correlator::new(LEGACY_WAITING_MAX),
             next_id: 1,
             heard: Instant::now(),
@@ -160,7 +160,7 @@ impl Link {
             wake: Notify::new(),
             closing: Notify::new(),
         });
-        tokio::spawn(Arc::clone(&link).run(stream, limits));
+        roadstead_rt::spawn(Arc::clone(&link).run(stream, limits));
         Ok(link)
     }
 
@@ -285,6 +285,7 @@ impl Link {
         let (mut read, write) = stream.into_split();
         let mut written = 0;
         let why = tokio::select! {
+            biased;
             why = self.read(&mut read, &limits) => why,
             error = self.write(&write, &mut written) => error.to_string(),
             () = self.closing.notified() => "the client closed it".to_owned(),
@@ -298,7 +299,7 @@ impl Link {
         loop {
             self.wake.notified().await;
             // Whoever is ready to run may add to the same write.
-            tokio::task::yield_now().await;
+            roadstead_rt::task::yield_now().await;
             loop {
                 std::mem::swap(&mut batch, &mut self.lock().out);
                 if batch.is_empty() {
@@ -426,7 +427,7 @@ async fn write_all(socket: &WriteHalf, mut bytes: &[u8], written: &mut u64) -> i
 }
 
 /// Answers that come in pieces, by their request.
-type Begun = HashMap<u64, BytesMut>;
+type Begun = BTreeMap<u64, BytesMut>;
 
 /// Cuts all whole frames off; bodies are views into them.
 fn take_answers(

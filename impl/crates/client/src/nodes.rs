@@ -5,25 +5,25 @@ use super::{
     sessions::Sessions, target::Target,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_base::env::random;
 use roadstead_net::port::{Address, Stream, tune};
+use roadstead_rt::{
+    tcp::TcpStream,
+    time::{Instant, timeout},
+};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{FEATURE_PIECES, negotiation::Caller},
 };
 use std::{
-    collections::HashMap,
-    hash::{BuildHasher, RandomState},
+    collections::BTreeMap,
     sync::{
         Arc, Mutex, PoisonError, RwLock,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
-use tokio::{
-    net::TcpStream,
-    sync::Semaphore,
-    time::{Instant, timeout},
-};
+use tokio::sync::Semaphore;
 
 /// Addresses that are learned from answers, beside the configured ones; further ones are not
 /// followed.
@@ -54,7 +54,7 @@ pub(super) struct Nodes {
     pub(super) options: ClientOptions,
     caller: Caller,
     endpoints: RwLock<Vec<Arc<Endpoint>>>,
-    groups: Mutex<HashMap<GroupId, Arc<OfGroup>>>,
+    groups: Mutex<BTreeMap<GroupId, Arc<OfGroup>>>,
     rng: Mutex<StdRng>,
     /// `None`: the client stands for one node, and no other may answer in its place.
     pub(super) discovery: Option<Discovery>,
@@ -79,7 +79,7 @@ impl Nodes {
     pub(super) fn new(options: ClientOptions, discovery: Option<Discovery>) -> Self {
         // The standard library's hash keys are random: enough for jitter and for nonces, which only
         // tell connections apart.
-        let mut rng = StdRng::seed_from_u64(RandomState::new().hash_one(()));
+        let mut rng = StdRng::seed_from_u64(random::seed());
         let caller = Caller::Client {
             cluster: options.cluster,
             boot: rng.random(),
@@ -191,7 +191,7 @@ impl Nodes {
         let limit = self.options.connect_timeout;
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
         let tcp = to.connect(limit).await.map_err(|error| failed(error.to_string()))?;
-        tune(&tcp).map_err(|error| failed(error.to_string()))?;
+        tune(&*tcp).map_err(|error| failed(error.to_string()))?;
         let secured = timeout(limit, self.secure(address, tcp)).await;
         let stream = secured.unwrap_or_else(|_| Err(format!("no TLS handshake within {limit:?}")));
         Link::open(
@@ -208,7 +208,8 @@ impl Nodes {
     /// The TLS handshake, if this client speaks TLS.
     async fn secure(&self, address: &str, tcp: TcpStream) -> Result<Stream, String> {
         let Some(tls) = &self.options.tls else { return Ok(tcp.into()) };
-        let cipher = tls.connect(address, None, &tcp).await.map_err(|reason| reason.to_string())?;
+        let cipher =
+            tls.connect(address, None, &*tcp).await.map_err(|reason| reason.to_string())?;
         Ok(Stream::from(tcp).encrypted(cipher))
     }
 

@@ -6,11 +6,11 @@ use super::{
     request::{Attempts, End},
     sessions::Slot,
 };
+use roadstead_rt::time::Instant;
 use roadstead_spec::{
     GroupId,
     wire::body::{Operation, Receipt},
 };
-use tokio::time::Instant;
 
 /// Numbers that a command may get. Then it goes without one, and no full table keeps it out.
 const NUMBERS_MAX: usize = 3;

@@ -12,6 +12,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_net::port::Backoff;
+use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_spec::{
     GroupId, Index, Term,
     wire::{
@@ -26,7 +27,6 @@ use roadstead_spec::{
     },
 };
 use std::{sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// First wait before another attempt.
 const RETRY_MIN: Duration = Duration::from_millis(2);

@@ -12,10 +12,10 @@ use roadstead_config::Protocol;
 use roadstead_kv::Published;
 use roadstead_node::{GroupError, Remembered};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
+use roadstead_rt::time::{sleep, timeout};
 use roadstead_shard::NotChanged;
 use roadstead_spec::{GroupId, Index, NodeId, raft::Unchanged};
 use std::{collections::BTreeMap, time::Duration};
-use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status, async_trait};
 
 // Source: etcd's `rpctypes/error.go`.

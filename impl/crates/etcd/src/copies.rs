@@ -12,12 +12,12 @@ use super::{
     reach::{PAUSE, SHORT_WAIT, left},
 };
 use futures_util::future::join_all;
-use rand::{TryRng, rngs::SysRng};
+use roadstead_base::env::random;
 use roadstead_kv::{
     AuthRequest, Decider, NodeRequest, Origin, Provenance, Request, Users, UsersVersion,
 };
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
-use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
 /// The users of a routed group and, read after them, those of the first group.
@@ -147,7 +147,7 @@ impl Etcd {
             };
         }
         let (version, users) = self.read_users(asked, predecessor.unwrap_or(first)).await?;
-        let nonce = SysRng.try_next_u64().map_err(error::no_randomness)?;
+        let nonce = random::number().map_err(error::no_randomness)?;
         let origin = Origin::Decides(Decider { group: first.get(), nonce });
         self.replace(asked, first, own, origin, (version, users)).await
     }
@@ -263,6 +263,6 @@ fn follows(own: UsersVersion, are_on: bool, offered: Option<Provenance>) -> bool
 /// A key for tokens.
 pub(super) fn new_secret() -> Result<[u8; 32], Status> {
     let mut secret = [0; 32];
-    SysRng.try_fill_bytes(&mut secret).map_err(error::no_randomness)?;
+    random::fill(&mut secret).map_err(error::no_randomness)?;
     Ok(secret)
 }

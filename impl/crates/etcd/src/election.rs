@@ -73,9 +73,10 @@ impl election::election_server::Election for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name).await?;
         let (out, responses) = mpsc::channel(1);
-        tokio::spawn(async move {
+        roadstead_rt::spawn(async move {
             let observed = queue.guard(async { Err::<(), _>(observe(&queue, &out).await) });
             tokio::select! {
+                biased;
                 () = out.closed() => {}
                 Err(why) = observed => drop(out.send(Err(why)).await),
             }

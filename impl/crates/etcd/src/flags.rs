@@ -6,9 +6,9 @@ use axum::{Json, extract::State};
 use roadstead_base::input;
 use roadstead_config::EtcdExtras;
 use roadstead_kv::{Alarm, AlarmRequest, CompactRequest, NodeRequest, Published, Request};
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,7 +22,7 @@ pub(super) fn start(etcd: &Etcd, extras: EtcdExtras) {
     let EtcdExtras { member, quota_bytes, history_revisions, .. } = extras;
     let (Some(member), Ok(group)) = (member, etcd.0.first_group()) else { return };
     let shared = Arc::downgrade(&etcd.0);
-    tokio::spawn(async move {
+    roadstead_rt::spawn(async move {
         let (mut is_published, mut compacted) = (false, Instant::now());
         while let Some(etcd) = shared.upgrade().map(Etcd) {
             // What fails is repeated.

@@ -11,13 +11,13 @@ use self::file::{NotesFile, Saved, SavedGroup};
 use super::{Etcd, asked::Asked};
 use roadstead_kv::{CompactRequest, KvError, Request};
 use roadstead_node::Data;
+use roadstead_rt::time::{Instant, Interval};
 use roadstead_spec::GroupId;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, MissedTickBehavior};
 
 /// Notes per time that revisions are kept, and twice as many rounds: revisions live up to a tenth
 /// longer.
@@ -93,9 +93,8 @@ pub(super) fn keep(etcd: &Etcd, kept: Duration, data: &Data) {
     let (mut file, saved) = NotesFile::open(data);
     let load = |(id, saved)| Some((GroupId::new(id)?, Noted::load(saved, Instant::now())));
     let mut noted: BTreeMap<_, _> = saved.into_iter().filter_map(load).collect();
-    tokio::spawn(async move {
-        let mut rounds = tokio::time::interval((kept / NOTES / 2).min(ROUND_MAX));
-        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    roadstead_rt::spawn(async move {
+        let mut rounds = Interval::new(Instant::now(), (kept / NOTES / 2).min(ROUND_MAX));
         loop {
             rounds.tick().await;
             let Some(etcd) = shared.upgrade().map(Etcd) else { return };

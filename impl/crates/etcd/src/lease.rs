@@ -12,16 +12,14 @@ use super::{
     shared::Answered,
 };
 use futures_util::future::{join, join_all};
-use rand::{TryRng, rngs::SysRng};
+use roadstead_base::env::random;
 use roadstead_kv as kv;
 use roadstead_kv::{HeldLease, LeaseRequest, LeaseResponse, NodeRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeSet, time::Duration};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep},
-};
+use tokio::sync::mpsc;
 use tonic::{
     Code, Response, Status, Streaming, async_trait,
     codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
@@ -91,7 +89,7 @@ impl lease_server::Lease for Etcd {
         let monitor = Monitor::of_forwarded(&self.0, &asked, home);
         let (out, responses) = mpsc::channel(32);
         let (etcd, mut requests) = (self.clone(), request.into_inner());
-        tokio::spawn(async move {
+        roadstead_rt::spawn(async move {
             let renewals = async {
                 while let Some(ids) = arrived(&mut requests).await {
                     for response in etcd.renew(&asked, ids).await? {
@@ -298,6 +296,6 @@ fn leased(answered: Answered) -> Leased {
 
 /// Positive, as etcd's are.
 fn random_id() -> Result<i64, Status> {
-    let random = SysRng.try_next_u64().map_err(error::no_randomness)?;
+    let random = random::number().map_err(error::no_randomness)?;
     Ok((random >> 1).max(1) as i64)
 }

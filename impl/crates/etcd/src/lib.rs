@@ -5,6 +5,15 @@
 //! and handed to the group as any other client's, and the answer is translated back (`answer`,
 //! `error`). All of it happens on the connection's thread; other connections may have other ones.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod agreement;
 mod alarms;
 mod answer;

@@ -102,9 +102,10 @@ impl maintenance_server::Maintenance for Etcd {
         let (out, responses) = mpsc::channel(1);
         let etcd = self.clone();
         let first = *groups.first().ok_or_else(error::stopped)?;
-        tokio::spawn(async move {
+        roadstead_rt::spawn(async move {
             let copy = etcd.copy_groups(&asked, groups, &out);
             tokio::select! {
+                biased;
                 () = out.closed() => {}
                 result = Monitor::new(&etcd.0, &asked).guard(&etcd.0, first, copy) => {
                     if let Err(why) = result {

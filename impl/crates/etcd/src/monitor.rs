@@ -76,7 +76,7 @@ impl Monitor {
     ) -> Result<T, Status> {
         let mut work = std::pin::pin!(work);
         loop {
-            match tokio::time::timeout(INTERVAL, &mut work).await {
+            match roadstead_rt::time::timeout(INTERVAL, &mut work).await {
                 Ok(done) => return done,
                 Err(_) => self.look(shared, [group])?,
             }

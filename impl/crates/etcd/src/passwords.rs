@@ -5,8 +5,9 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bcrypt::{HashParts, Version};
 use roadstead_base::flow::{Account, AtomicQuota};
 use roadstead_kv::AuthError;
-use std::{sync::Arc, thread::Builder};
-use tokio::sync::{Semaphore, oneshot};
+use roadstead_rt::worker;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tonic::Status;
 
 /// How slow: twice as slow with each step. Source: etcd's default, `--bcrypt-cost`.
@@ -88,14 +89,13 @@ impl Passwords {
     ) -> Result<T, Status> {
         let permit = by.acquire(1).map_err(error::exceeded)?;
         let turn = Arc::clone(&self.turn).acquire_owned().await.map_err(|_| error::stopped())?;
-        let (done, result) = oneshot::channel();
         let work = move || {
             let result = work();
             drop((permit, turn)); // also if whoever asked is gone
-            let _ = done.send(result);
+            result
         };
         let failed = |why: &dyn std::fmt::Display| Status::unavailable(format!("roadstead: {why}"));
-        Builder::new().name("password".to_owned()).spawn(work).map_err(|error| failed(&error))?;
+        let (_, result) = worker::run("password", work).map_err(|error| failed(&error))?;
         result.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
 }

@@ -12,6 +12,7 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_node::Handle;
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::{Condition, Operation, Summary, Trouble};
 use roadstead_spec::{
     GroupId, NodeId,
@@ -21,7 +22,6 @@ use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// The peer that has answered last, for each group elsewhere that exists.

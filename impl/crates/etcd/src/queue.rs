@@ -60,7 +60,7 @@ impl Queue {
     pub(super) async fn join(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
         // In a task of its own: if the client goes meanwhile, there is a waiter to be dropped.
         let queue = self.clone();
-        let joined = tokio::spawn(async move { queue.put_key(lease, value).await });
+        let joined = roadstead_rt::spawn(async move { queue.put_key(lease, value).await });
         joined.await.map_err(|_| error::stopped())?
     }
 
@@ -134,6 +134,7 @@ impl Queue {
         let (shared, end) = (&self.etcd.0, prefix_end(&self.prefix));
         let ranges = [(&self.prefix, &end)];
         tokio::select! {
+            biased;
             done = Monitor::new(shared, &self.asked).guard(shared, self.group, work) => done,
             status = shared.disputed(&self.asked, &ranges) => Err(status),
         }
@@ -195,7 +196,7 @@ impl Drop for Waiter {
         // lease.
         let mut queue = self.queue.clone();
         (queue.asked.timeout, queue.asked.require_leader) = (queue.etcd.0.policy.timeout, false);
-        tokio::spawn(async move { queue.txn(txn).await.map(drop) });
+        roadstead_rt::spawn(async move { queue.txn(txn).await.map(drop) });
     }
 }
 

@@ -8,6 +8,7 @@ use super::{
 };
 use roadstead_base::response::{Rejection, Response};
 use roadstead_kv::{NodeRequest, Request};
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, NodeId};
 use serde::de::DeserializeOwned;
@@ -16,7 +17,6 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// How long a request waits for a group that it can do without.

@@ -22,11 +22,11 @@ use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
 use roadstead_kv::{Asker, COMMAND_BYTES_MAX, KvError, RangeRequest, Request};
 use roadstead_node::{Group, Handle};
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// What the services share.

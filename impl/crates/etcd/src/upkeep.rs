@@ -9,13 +9,13 @@ use super::{
 };
 use roadstead_base::api_types::GroupStatus;
 use roadstead_kv::Origin;
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// How often a routed group's leader compares its users with those of the first group.
@@ -37,10 +37,10 @@ pub(super) fn start(etcd: &Etcd) {
     let routed = etcd.0.all_groups().ok().filter(|groups| groups.len() > 1).unwrap_or_default();
     for group in &routed {
         etcd.0.reach.set_closed(*group, true);
-        tokio::spawn(keep_users(shared.clone(), *group));
-        tokio::spawn(keep_leases(shared.clone(), *group));
+        roadstead_rt::spawn(keep_users(shared.clone(), *group));
+        roadstead_rt::spawn(keep_leases(shared.clone(), *group));
     }
-    tokio::spawn(sweep(shared, routed));
+    roadstead_rt::spawn(sweep(shared, routed));
 }
 
 /// Opens a routed group when it knows its users, and keeps them up to date.

@@ -8,8 +8,8 @@ use roadstead_base::flow::Account;
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request};
 use roadstead_proto::etcdserverpb as pb;
+use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
-use tokio::time::Instant;
 use tonic::{Status, metadata::MetadataMap};
 
 impl Etcd {

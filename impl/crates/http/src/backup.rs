@@ -15,15 +15,13 @@ use bytes::Bytes;
 use roadstead_backup::{Fault, Target, file::Writer};
 use roadstead_base::{
     api_types::ErrorCode,
+    env::{Worker, worker},
     restore::{Asked, Reached},
 };
 use roadstead_node::{GroupError, Restoring};
+use roadstead_rt::time::Instant;
 use roadstead_spec::wire::body::Consistency;
-use std::{
-    convert::Infallible,
-    io, thread,
-    time::{Duration, Instant},
-};
+use std::{convert::Infallible, io, time::Duration};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 /// Records that wait for the client.
@@ -59,7 +57,7 @@ pub(super) async fn save(
         saving.write_to(&mut writer)?;
         writer.finish().map(drop)
     };
-    let spawned = thread::Builder::new().name("backup".to_owned()).spawn(write);
+    let spawned = Worker::spawn("backup", || drop(write()));
     spawned.map_err(|error| ApiError::new(ErrorCode::Busy, format!("no thread: {error}")))?;
     let records = futures_util::stream::poll_fn(move |cx| {
         records.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>))
@@ -77,7 +75,7 @@ impl io::Write for Answering {
             match self.0.try_reserve() {
                 Ok(room) => break room.send(Bytes::copy_from_slice(bytes)),
                 Err(TrySendError::Full(())) if begun.elapsed() < STALL_MAX => {
-                    thread::sleep(LOOK_AGAIN)
+                    worker::sleep(LOOK_AGAIN)
                 }
                 Err(_) => return Err(io::ErrorKind::BrokenPipe.into()),
             }

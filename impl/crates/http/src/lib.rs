@@ -2,6 +2,15 @@
 //!
 //! Connections and access control are in `roadstead-server`, which calls these routers.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod backup;
 mod cluster;
 mod console;

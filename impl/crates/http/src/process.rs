@@ -1,6 +1,8 @@
 //! The standard process metrics of Prometheus client libraries, under the names that dashboards and
 //! alerts expect. They are read from Linux's `/proc`, and omitted where that is unreadable.
 
+#![expect(clippy::disallowed_methods, reason = "/proc describes the real process")]
+
 use rustix::{
     process::{Resource, getrlimit},
     time::{ClockId, clock_gettime},

@@ -92,7 +92,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
 /// Nobody waits forever.
 async fn in_time(request: Request, next: Next) -> Response {
     let reads = request.method().is_safe();
-    match tokio::time::timeout(ANSWER_TIMEOUT, next.run(request)).await {
+    match roadstead_rt::time::timeout(ANSWER_TIMEOUT, next.run(request)).await {
         Ok(response) => response,
         Err(_) if reads => ApiError::new(
             ErrorCode::Unavailable,

@@ -8,8 +8,8 @@
 //! ```
 //! The last line is as `etcdctl` expects it of etcd's own files.
 
+use roadstead_base::env::fs::{self, File, Mode};
 use std::{
-    fs::File,
     io::{self, BufReader, Read, Seek, SeekFrom},
     path::Path,
 };
@@ -90,8 +90,8 @@ pub struct BackupReader(BufReader<File>);
 impl BackupReader {
     /// Reads the whole file once.
     pub fn open(path: &Path) -> Result<Self, BackupError> {
-        let mut file = BufReader::new(File::open(path)?);
-        let bytes = file.get_ref().metadata()?.len();
+        let mut file = BufReader::new(fs::open(path, Mode::Read)?);
+        let bytes = file.get_ref().size()?;
         let mut begin = Vec::new();
         file.by_ref().take(BEGIN.len() as u64).read_to_end(&mut begin)?;
         if begin != BEGIN {

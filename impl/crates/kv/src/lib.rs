@@ -9,6 +9,15 @@
 //!
 //! Watches are made of [`ChangesRequest`]s, by whoever serves them.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod alarms;
 mod answer_size;
 mod auth;

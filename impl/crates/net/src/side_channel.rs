@@ -18,7 +18,7 @@ pub async fn connect(
     let mut target = Address::new(address);
     let tcp = target.connect(limit).await.ok()?;
     let Some(tls) = tls else { return Some(tcp.into()) };
-    match tls.connect(peer, address, &tcp).await {
+    match tls.connect(peer, address, &*tcp).await {
         Ok(cipher) => Some(Stream::from(tcp).encrypted(cipher)),
         Err(CloseReason::TlsRefused) if tls.demands().peers == Protection::Plain => {
             target.connect(limit).await.ok().map(Stream::from)

@@ -5,15 +5,18 @@ use super::{
     event_loop::EventLoop,
     handle::{Command, Handle},
 };
-use roadstead_base::{api_types::NamedAlarm, engine::Engine};
+use roadstead_base::{
+    api_types::NamedAlarm,
+    engine::Engine,
+    env::{
+        Worker,
+        worker::{Joined, Repeating},
+    },
+};
 use roadstead_spec::NodeId;
 use std::{
     io,
-    sync::{
-        Arc, Mutex, PoisonError,
-        mpsc::{RecvTimeoutError, Sender, channel},
-    },
-    thread::{Builder, JoinHandle},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -50,30 +53,28 @@ impl EventLoop {
 /// it ends the thread, and frees the databases.
 pub(crate) struct FlushWatch {
     alarm: Arc<Mutex<Option<NamedAlarm>>>,
-    running: Option<(Sender<()>, JoinHandle<()>)>,
+    _running: (Repeating, Joined),
 }
 
 impl FlushWatch {
     /// `databases`: that of the log, and that of the states.
     pub(crate) fn spawn(node: NodeId, databases: [Arc<dyn Engine>; 2]) -> io::Result<Self> {
-        let (alarm, (stop, stopped)) = (Arc::new(Mutex::new(None)), channel());
+        let (alarm, mut was_raised) = (Arc::new(Mutex::new(None)), false);
         let shown = Arc::clone(&alarm);
-        let thread = Builder::new().name("flushes".to_owned()).spawn(move || {
-            let mut was_raised = false;
-            while stopped.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
-                let alarm = look(node, &databases);
-                match &alarm {
-                    Some(NamedAlarm { kind, reason, .. }) if !was_raised => {
-                        tracing::error!(%node, "alarm {kind}: {reason}");
-                    }
-                    None if was_raised => tracing::info!(%node, "the databases flush again"),
-                    _ => {}
+        let (stop, worker) = Worker::repeat("flushes", move || {
+            let alarm = look(node, &databases);
+            match &alarm {
+                Some(NamedAlarm { kind, reason, .. }) if !was_raised => {
+                    tracing::error!(%node, "alarm {kind}: {reason}");
                 }
-                was_raised = alarm.is_some();
-                *shown.lock().unwrap_or_else(PoisonError::into_inner) = alarm;
+                None if was_raised => tracing::info!(%node, "the databases flush again"),
+                _ => {}
             }
+            was_raised = alarm.is_some();
+            *shown.lock().unwrap_or_else(PoisonError::into_inner) = alarm;
+            LOOK_EVERY
         })?;
-        Ok(Self { alarm, running: Some((stop, thread)) })
+        Ok(Self { alarm, _running: (stop, worker.joined()) })
     }
 
     fn alarm(&self) -> Option<NamedAlarm> {
@@ -94,15 +95,6 @@ fn look(node: NodeId, databases: &[Arc<dyn Engine>; 2]) -> Option<NamedAlarm> {
     let mut alarm = NamedAlarm::new(NamedAlarm::FLUSH_STALLED, node.0);
     (alarm.seconds, alarm.reason) = (seconds, reason);
     Some(alarm)
-}
-
-impl Drop for FlushWatch {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.running.take() {
-            drop(stop);
-            let _ = thread.join(); // a panic was printed by the thread
-        }
-    }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use super::{
     open,
     survey::{PAGES_MAX, Question},
 };
+use roadstead_rt::time::timeout;
 use roadstead_spec::{
     NodeId,
     census::{Report, conclude},
@@ -16,10 +17,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::{Notify, oneshot},
-    time::timeout,
-};
+use tokio::sync::{Notify, oneshot};
 
 const PAGE_GROUPS: usize = 2_000;
 const PAUSE_MIN: Duration = Duration::from_millis(250);

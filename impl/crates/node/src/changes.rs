@@ -9,6 +9,7 @@ use roadstead_base::{
     api_types::{Approval, Approvals},
     settings::HostPort,
 };
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
@@ -16,7 +17,6 @@ use roadstead_spec::{
     raft::{Goal, Unchanged},
 };
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 /// Longer than an election with the default timers, shorter than a client's default deadline.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);

@@ -3,12 +3,12 @@
 
 use super::{event_loop::EventLoop, events::Kind, handle::Handle, open};
 use roadstead_base::api_types::NamedAlarm;
+use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Millis, Trouble};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
 };
 
 /// The conditions of a node's members.

@@ -11,11 +11,13 @@ use super::{
 use roadstead_applier::{GroupKey, Job, Work};
 use roadstead_base::{
     api_types::{Alarm, AlarmKind, NodeStatus, PeerState, PeerStatus, StorageStatus},
+    env::fs::{self, Kind},
     response::{Rejection, Response},
     state_machine::StateMachine,
 };
 use roadstead_config::{HeaderPolicy, Protocol};
 use roadstead_net::port::LinkState;
+use roadstead_rt::time::Instant;
 use roadstead_shard::{Input, Operation, ReplyTo, Request};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, wire::Version};
 use roadstead_store as store;
@@ -25,15 +27,11 @@ use roadstead_store::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
     path::Path,
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::{oneshot, watch},
-    time::Instant,
-};
+use tokio::sync::{oneshot, watch};
 
 pub(super) type Added = oneshot::Sender<Result<Incarnation, GroupError>>;
 
@@ -483,12 +481,13 @@ const PASSING_ON_MAX: Duration = Duration::from_secs(3);
 
 /// Files come and go while they are counted, so one that cannot be looked at counts nothing.
 fn folder_bytes(folder: &Path) -> u64 {
-    let size = |entry: io::Result<fs::DirEntry>| -> io::Result<u64> {
-        let entry = entry?;
-        let data = entry.metadata()?;
-        Ok(if data.is_dir() { folder_bytes(&entry.path()) } else { data.len() })
-    };
-    fs::read_dir(folder).into_iter().flatten().map(|entry| size(entry).unwrap_or(0)).sum()
+    let entries = fs::list(folder).unwrap_or_default().into_iter();
+    let sizes = entries.map(|path| match fs::kind(&path) {
+        Ok(Kind::File(bytes)) => bytes,
+        Ok(Kind::Directory) if fs::read_link(&path).is_err() => folder_bytes(&path),
+        _ => 0,
+    });
+    sizes.sum()
 }
 
 fn peer_status(

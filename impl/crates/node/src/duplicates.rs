@@ -4,16 +4,16 @@
 //! The setting is not replicated: release 0.3 would skip its entry, and compute another state.
 
 use crate::{handle::Handle, options::Data};
+use roadstead_base::env::fs;
+use roadstead_rt::worker;
 use roadstead_spec::GroupId;
-use roadstead_store::{GroupRecord, format::sync_folder, record};
+use roadstead_store::{GroupRecord, record};
 use std::{
     collections::BTreeSet,
-    fs,
-    io::{self, Write},
+    io,
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-use tokio::sync::oneshot;
 
 /// In the data directory. Releases that do not know the file ignore it.
 const FILE: &str = "contract-duplicates";
@@ -61,12 +61,8 @@ impl Settings {
 
     fn store(&self, groups: &BTreeSet<Key>) -> io::Result<()> {
         let Some(directory) = &self.directory else { return Ok(()) };
-        let new = directory.join(FILE).with_extension("new");
-        let mut file = fs::File::create(&new)?;
-        file.write_all(&record::encode(FILE.as_bytes(), groups).map_err(io::Error::other)?)?;
-        file.sync_all()?;
-        fs::rename(new, directory.join(FILE))?;
-        sync_folder(directory).map_err(io::Error::other)
+        let bytes = record::encode(FILE.as_bytes(), groups).map_err(io::Error::other)?;
+        fs::replace(directory, FILE, &bytes)
     }
 
     fn set(&self, group: Key, refuses: bool) -> io::Result<()> {
@@ -92,11 +88,11 @@ impl Handle {
         generation: u64,
         refuses: bool,
     ) -> io::Result<()> {
-        let (settings, (reply, done)) = (Arc::clone(&self.duplicates), oneshot::channel());
+        let settings = Arc::clone(&self.duplicates);
         let writing = Arc::clone(&settings.writing).lock_owned().await;
-        std::thread::Builder::new().name("settings".to_owned()).spawn(move || {
-            drop(reply.send(settings.set((group, generation), refuses)));
-            drop(writing);
+        let (_, done) = worker::run("settings", move || {
+            let _writing = writing;
+            settings.set((group, generation), refuses)
         })?;
         done.await.map_err(io::Error::other)?
     }

@@ -19,16 +19,17 @@ use super::{
 use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
 use roadstead_base::{
-    flow::AtomicQuota, memory::CLIENT_ANSWERS_BYTES_MAX, response::Response,
+    env::clock, flow::AtomicQuota, memory::CLIENT_ANSWERS_BYTES_MAX, response::Response,
     state_machine::StateMachine,
 };
 use roadstead_net::port::{Port, PortEvent};
+use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_shard::{
     Input, LogRead, Millis, Shard,
     pbft::check::Checked,
     trace::{Dumps, TraceFile},
 };
-use roadstead_spec::{GroupId, Index, NodeId};
+use roadstead_spec::{GroupId, Index, NodeId, clock::Reading};
 use roadstead_store::{
     Backlog, Completion, Entry, LogReader, OpenedGroup, Reclaimer, Registry,
     format::FolderLock,
@@ -39,10 +40,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep_until, timeout_at},
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// What the node's own threads say. The channel is unbounded, but what is in it is not: each
 /// message answers something that was counted when it was asked (submissions, jobs, log reads,
@@ -285,6 +283,7 @@ impl EventLoop {
             let wake = self.parts.applying.due().map_or(wake, |due| due.min(wake));
             let mut command = None;
             tokio::select! {
+                biased;
                 _ = inboxes.internal.recv_many(&mut internal, BATCH_MAX) => {}
                 _ = inboxes.port.control.recv_many(&mut port, BATCH_MAX) => {}
                 Some(event) = inboxes.port.clients.recv(),
@@ -375,7 +374,7 @@ impl EventLoop {
                 shard.set_has_calls(calls.are_under_way());
             }
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
-            shard.set_wall_clock(now, crate::wall_clock::read());
+            shard.set_wall_clock(now, wall_clock());
             let outputs = shard.turn(now, backlog, &mut self.inbox);
             port.set_busy(shard.busy_groups());
             self.publish_conditions(now);
@@ -428,6 +427,11 @@ const FAR_AHEAD_MS: u64 = 1 << 40;
 const CAUSE_MAX: Duration = Duration::from_millis(500);
 /// Queued answers get at least this long to leave.
 const MIN_CLOSING: Duration = Duration::from_millis(100);
+
+fn wall_clock() -> Reading {
+    let millis = |time: Duration| time.as_millis() as u64;
+    Reading { wall: millis(clock::unix_time()), uptime: millis(clock::uptime()) }
+}
 
 fn gather<T>(into: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
     into.extend(std::iter::from_fn(next).take(BATCH_MAX));

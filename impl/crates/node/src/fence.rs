@@ -2,7 +2,7 @@
 //! [`roadstead_spec::fence`] decides, and learns the addresses of peers that it has forgotten.
 
 use super::{control::Change, event_loop::EventLoop, open};
-use roadstead_base::settings::HostPort;
+use roadstead_base::{env::random, settings::HostPort};
 use roadstead_net::port::LinkState;
 use roadstead_spec::{
     GroupId, NodeId,
@@ -90,7 +90,7 @@ impl EventLoop {
         self.census.restart();
         let registry = &mut self.parts.registry;
         let (change, then) = match fence {
-            Fence::All { met } => (registry.plan_forgot(met, open::seed()), Some(Change::Forgot)),
+            Fence::All { met } => (registry.plan_forgot(met, random::seed()), Some(Change::Forgot)),
             Fence::Raft { show } => {
                 (registry.plan_fence(), show.map(|boot| Change::Fenced { peer, boot }))
             }

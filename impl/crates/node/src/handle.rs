@@ -15,14 +15,12 @@ use roadstead_base::{
     state_machine::StateMachine,
 };
 use roadstead_net::port::PortStatus;
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::{Counters, Latencies, NotApproved, NotChanged, NotPassedOn, Operation};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, raft::Goal};
 use roadstead_store::stats::StorageStats;
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep},
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Commands that wait for the event loop; whoever brings one more waits.
 pub(crate) const COMMANDS_MAX: usize = 4096;

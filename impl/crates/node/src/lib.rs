@@ -4,6 +4,15 @@
 //! carries out the turn's outputs. One thread runs it, together with the port and the HTTP API, on
 //! a current-thread runtime; it never calls a database on disk and never waits for one.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod alarms;
 mod allowance;
 mod backup;
@@ -41,7 +50,6 @@ mod survey;
 mod tests;
 mod threads;
 mod typed;
-mod wall_clock;
 mod watch;
 mod watermarks;
 mod workers;

@@ -8,7 +8,10 @@ use super::{
     options::GroupError,
 };
 use roadstead_applier::GroupKey;
-use roadstead_base::api_types::{Approval, Approvals};
+use roadstead_base::{
+    api_types::{Approval, Approvals},
+    env::random,
+};
 use roadstead_shard::{Joining, NotApproved, NotPassedOn};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
@@ -209,7 +212,7 @@ impl EventLoop {
         let alone = self.parts.shard.alone(group);
         let (write, mut opened) = alone.map_err(|why| GroupError::NotChanged { group, why })?;
         self.check_service(group, &opened.record.service)?;
-        let (now, incarnation) = (self.now(), Incarnation(open::seed()));
+        let (now, incarnation) = (self.now(), Incarnation(random::seed()));
         let planned = self.parts.registry.plan_incarnation(group, incarnation);
         self.submit_change(planned.map_err(|reason| GroupError::Registry { group, reason })?);
         tracing::warn!(%group, "the group is recovered from this member alone");

@@ -16,14 +16,17 @@ use super::{
     watermarks::Saver,
     workers::{Applying, Durability},
 };
-use rand::{TryRng, rngs::SysRng};
 use roadstead_applier::{Applier, StateEpoch};
-use roadstead_base::state_machine::{Genesis, StateMachine};
+use roadstead_base::{
+    env::random,
+    state_machine::{Genesis, StateMachine},
+};
 use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
     HttpHandler, Listeners, LoginHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions,
     PortTimers,
 };
+use roadstead_rt::time::Instant;
 use roadstead_shard::{
     Millis, OpenGroup, Shard, ShardOptions, trace,
     trace::{Dumps, TraceFile},
@@ -43,7 +46,7 @@ use roadstead_store::{
     space::{Disk, Reserve, SpaceWatch},
 };
 use std::{collections::BTreeSet, num::NonZero, path::PathBuf, sync::Arc, time::Duration};
-use tokio::{sync::mpsc, time::Instant};
+use tokio::sync::mpsc;
 
 /// Reads of sockets that wait for the event loop; a full queue makes the readers wait, so TCP
 /// pushes back.
@@ -153,7 +156,7 @@ pub async fn open(
     };
     let (background, digests) = (background("background")?, background("digests")?);
 
-    let seed = seed();
+    let seed = random::seed();
     let port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
     let (http, logins) = serve(&handle, &mut options).unzip();
@@ -216,7 +219,7 @@ pub async fn open(
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
-    tokio::task::spawn_local(census::run(handle.clone(), node.parts.options.node, due));
+    roadstead_rt::spawn_local(census::run(handle.clone(), node.parts.options.node, due));
     Ok((node, handle))
 }
 
@@ -439,17 +442,6 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
         tls: None, // the caller has read the certificates
         seed: seed ^ 1,
     }
-}
-
-/// A seed for jitter and nonces. Where the system has no randomness, the clock serves: a seed need
-/// not be secret.
-#[expect(clippy::disallowed_methods, reason = "a seed decides nothing about time")]
-pub(super) fn seed() -> u64 {
-    SysRng.try_next_u64().unwrap_or_else(|_| {
-        let since =
-            std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        since.as_nanos() as u64 ^ u64::from(std::process::id())
-    })
 }
 
 /// The moment as the shard counts it.

@@ -12,11 +12,9 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_net::tls::NodeTls;
+use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// Written by the etcd API, and read by the event loop.

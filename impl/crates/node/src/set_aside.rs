@@ -16,7 +16,10 @@ use super::{
 };
 use roadstead_applier as applier;
 use roadstead_applier::{GroupKey, StateEpoch};
-use roadstead_base::state_machine::{StateMachine, StateRead};
+use roadstead_base::{
+    env::fs::{self, File, Mode},
+    state_machine::{StateMachine, StateRead},
+};
 use roadstead_kv as kv;
 use roadstead_kv::{Answer, Asker, BackupWriter, ExportRequest, Kv, Request, Response};
 use roadstead_spec::GroupId;
@@ -27,7 +30,6 @@ use roadstead_store::{
 };
 use std::{
     error::Error,
-    fs::{self, File},
     io::{self, BufWriter, Write},
     ops::ControlFlow,
     path::{Path, PathBuf},
@@ -113,7 +115,7 @@ fn write_file(path: &Path, reserve: u64, write: impl FnOnce(&mut dyn Write) -> W
     let (folder, part) = (path.parent().unwrap_or(path), path.with_extension("part"));
     fs::create_dir_all(folder)?;
     let whole = || -> Written {
-        let file = Bounded { file: File::create(&part)?, folder, reserve };
+        let file = Bounded { file: fs::open(&part, Mode::Truncate)?, folder, reserve };
         let mut out = BufWriter::with_capacity(1 << 20, file);
         write(&mut out)?;
         out.flush()?;

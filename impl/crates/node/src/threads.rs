@@ -2,6 +2,11 @@
 //! operation holds up only its own queue.
 
 use super::{event_loop::Internal, workers::Ended};
+use roadstead_base::env::{
+    Worker,
+    channel::{Sender, TrySendError},
+    worker::Joined,
+};
 use roadstead_shard::{
     LogRead,
     pbft::check::{Check, Checked},
@@ -13,9 +18,7 @@ use std::{
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
-        mpsc::{SyncSender, TrySendError, sync_channel},
     },
-    thread::{Builder, JoinHandle},
 };
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -28,51 +31,44 @@ const BACKGROUND_JOBS_MAX: usize = 16;
 
 /// A thread that works off a bounded queue in order. Dropping it waits for what is under way,
 /// and forgets what is queued, except for what `outlasts` the node.
-struct Worker<T> {
-    inbox: Option<SyncSender<T>>,
+struct Queue<T> {
+    inbox: Sender<T>,
     ending: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Joined,
 }
 
-impl<T: Send + 'static> Worker<T> {
+impl<T: Send + 'static> Queue<T> {
     fn spawn(
-        name: &str,
+        name: &'static str,
         queue_max: usize,
         outlasts: fn(&T) -> bool,
-        work: impl FnMut(T) + Send + 'static,
+        mut work: impl FnMut(T) + Send + 'static,
     ) -> io::Result<Self> {
-        let (inbox, tasks) = sync_channel(queue_max);
         let ending = Arc::new(AtomicBool::new(false));
         let ends = Arc::clone(&ending);
-        let work_off = move || {
-            tasks.into_iter().filter(|task| outlasts(task) || !ends.load(Relaxed)).for_each(work);
-        };
-        let thread = Builder::new().name(name.to_owned()).spawn(work_off)?;
-        Ok(Self { inbox: Some(inbox), ending, thread: Some(thread) })
+        let (inbox, worker) = Worker::serve(name, queue_max, move |task| {
+            if outlasts(&task) || !ends.load(Relaxed) {
+                work(task);
+            }
+        })?;
+        Ok(Self { inbox, ending, _worker: worker.joined() })
     }
 
     fn try_send(&self, task: T) -> Result<(), TrySendError<T>> {
-        match &self.inbox {
-            Some(inbox) => inbox.try_send(task),
-            None => Err(TrySendError::Disconnected(task)),
-        }
+        self.inbox.try_send(task)
     }
 }
 
-impl<T> Drop for Worker<T> {
+impl<T> Drop for Queue<T> {
     fn drop(&mut self) {
         self.ending.store(true, Relaxed);
-        self.inbox = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join(); // a panic was printed by the thread
-        }
     }
 }
 
 /// Reads the logs for the groups: what followers lack, and what is to be applied after a restart. A
 /// group asks for one piece at a time for each of these.
 pub(crate) struct LogReads {
-    worker: Worker<LogRead>,
+    worker: Queue<LogRead>,
     /// What the worker has no room for yet.
     held: VecDeque<LogRead>,
 }
@@ -87,7 +83,7 @@ impl LogReads {
                 entries: entries.map_err(|error| error.to_string()),
             });
         };
-        let worker = Worker::spawn("log-reads", LOG_READS_MAX, |_| false, read)?;
+        let worker = Queue::spawn("log-reads", LOG_READS_MAX, |_| false, read)?;
         Ok(Self { worker, held: VecDeque::new() })
     }
 
@@ -112,7 +108,7 @@ impl LogReads {
 }
 
 /// Checks the signatures of PBFT's messages. A group keeps to one thread, and so to its order.
-pub(crate) struct Signatures(Vec<Worker<Vec<Check>>>);
+pub(crate) struct Signatures(Vec<Queue<Vec<Check>>>);
 
 impl Signatures {
     /// Starts the threads. They answer by [`Internal::Checked`].
@@ -122,7 +118,7 @@ impl Signatures {
             let check = move |checks: Vec<Check>| {
                 drop(done.send(Internal::Checked(checks.into_iter().map(Check::run).collect())));
             };
-            Worker::spawn("signatures", CHECK_TURNS_MAX, |_| false, check)
+            Queue::spawn("signatures", CHECK_TURNS_MAX, |_| false, check)
         };
         (0..threads).map(start).collect::<io::Result<_>>().map(Self)
     }
@@ -145,7 +141,7 @@ impl Signatures {
 
 /// A thread for occasional disk work that no group waits for: log pages for the admin API, the size
 /// of the data folder, the last records of a failed group.
-pub(crate) struct Background(Worker<BackgroundJob>);
+pub(crate) struct Background(Queue<BackgroundJob>);
 
 struct BackgroundJob {
     work: Box<dyn FnOnce() + Send>,
@@ -154,8 +150,8 @@ struct BackgroundJob {
 }
 
 impl Background {
-    pub(crate) fn start(name: &str) -> io::Result<Self> {
-        Worker::spawn(name, BACKGROUND_JOBS_MAX, |it: &BackgroundJob| it.outlasts, |it| (it.work)())
+    pub(crate) fn start(name: &'static str) -> io::Result<Self> {
+        Queue::spawn(name, BACKGROUND_JOBS_MAX, |it: &BackgroundJob| it.outlasts, |it| (it.work)())
             .map(Self)
     }
 

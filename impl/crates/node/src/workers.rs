@@ -9,11 +9,12 @@ use roadstead_applier::{
     ANSWER_BYTES_MAX, Applier, ApplierSender, ApplierThread, Done, Job, NotSent, Work,
 };
 use roadstead_base::engine::EngineError;
+use roadstead_rt::time::Instant;
 use roadstead_store::{
     Backlog, Completion, Storage, StorageHandle, StorageThread, Submission, stats::StorageStats,
 };
 use std::{io, sync::Arc, time::Duration};
-use tokio::{sync::mpsc, time::Instant};
+use tokio::sync::mpsc;
 
 /// The worker has ended, for a reason that was reported or is this one.
 pub(crate) struct Ended(pub(crate) String);

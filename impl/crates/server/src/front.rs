@@ -1,6 +1,7 @@
 //! Serves the HTTP connections of the shared port: HTTP/1.1, and HTTP/2 with prior knowledge, which
 //! also carries gRPC.
 
+mod glue;
 mod pool;
 #[cfg(feature = "etcd")]
 mod turns;
@@ -11,12 +12,9 @@ use axum::{
     http::{Method, Request, Response, StatusCode},
     response::IntoResponse,
 };
+use glue::{LocalExecutor, Timer};
 use hyper::{body::Incoming, server::conn::http1, service::Service};
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    server::conn::auto,
-    service::TowerToHyperService,
-};
+use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
 use roadstead_base::{flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
 use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
@@ -64,7 +62,7 @@ pub(crate) fn serve(
     if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()
         < Protection::Certificate
     {
-        tokio::task::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
+        roadstead_rt::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
     }
     let users = Arc::clone(users);
     let logins: LoginHandler = Box::new(move |group, consistency, credentials| {
@@ -79,14 +77,10 @@ pub(crate) fn serve(
 
 fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     let mut builder = auto::Builder::new(LocalExecutor);
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(read_timeout)
-        .max_buf_size(HEAD_BYTES_MAX);
+    builder.http1().timer(Timer).header_read_timeout(read_timeout).max_buf_size(HEAD_BYTES_MAX);
     builder
         .http2()
-        .timer(TokioTimer::new())
+        .timer(Timer)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(if cfg!(feature = "etcd") { STREAMS_MAX } else { REQUESTS_MAX })
@@ -123,11 +117,12 @@ async fn serve_connection(
         once.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
         let serving = once.serve_connection(TokioIo::new(stream), visited);
         // However it ends, the place is free for the next one.
-        let _ = tokio::time::timeout(PROBE_TIME, serving).await;
+        let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
     let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), visited));
     let ended = tokio::select! {
+        biased;
         ended = serving.as_mut() => ended,
         // The client finds another node before this one refuses its requests.
         Ok(_) = leaving.wait_for(|leaving| *leaving) => {
@@ -355,17 +350,5 @@ impl Visited {
             let _call = call;
             Ok(routes.call(request).await?.map(Body::new))
         })
-    }
-}
-
-/// Runs HTTP/2 streams on the thread of their connection.
-#[derive(Clone, Copy, Debug)]
-struct LocalExecutor;
-
-impl<F: Future + 'static> hyper::rt::Executor<F> for LocalExecutor {
-    fn execute(&self, future: F) {
-        tokio::task::spawn_local(async move {
-            future.await;
-        });
     }
 }

@@ -2,10 +2,11 @@
 //! the same pieces, and the leader sends them. Clients wait until the group has all.
 
 use roadstead_backup::{Fault, Plan, persist};
-use roadstead_base::{api_types::Role, restore::Progress};
+use roadstead_base::{api_types::Role, env::fs, restore::Progress};
 use roadstead_command::failure::Failure;
 use roadstead_config::Extras;
 use roadstead_node::{Handle, Restoring};
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{
     fmt::Display,
@@ -13,10 +14,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::sync::watch;
 
 /// How long a step is tried before the log says what it waits for.
 const RETRY_TIME: Duration = Duration::from_secs(10);
@@ -36,7 +34,7 @@ impl Import {
             Failure::logged(1, &format!("{}: {error}", file.display()))
         };
         let [snapshot, plan] = &files;
-        let stored = std::fs::read(plan).map_err(|error| failure(plan, &error))?;
+        let stored = fs::read(plan).map_err(|error| failure(plan, &error))?;
         let plan = Plan::of_stored(snapshot, &stored).map_err(|error| failure(snapshot, &error))?;
         let of_peers = extras.listeners.terms;
         for listener in extras.listeners.further.iter_mut().filter(|it| Some(it.terms) != of_peers)
@@ -74,7 +72,7 @@ impl Import {
         opens.send_replace(true);
         tracing::info!(items = plan.items(0), "the snapshot is imported");
         // The next start would find the import done, and try this again.
-        if let Err(error) = files.iter().try_for_each(std::fs::remove_file) {
+        if let Err(error) = files.iter().try_for_each(fs::remove_file) {
             tracing::warn!(%file, %error, "the imported file cannot be deleted");
         }
         Ok(())

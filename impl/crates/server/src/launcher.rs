@@ -6,19 +6,16 @@
 
 use roadstead_base::{
     api_types::{GroupStatus, NodeStatus},
+    env::Worker,
     state_machine::StateMachine,
 };
 use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft};
+use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Incarnation};
-use std::{
-    net::SocketAddr,
-    num::NonZero,
-    thread::{JoinHandle, available_parallelism},
-    time::Duration,
-};
-use tokio::{runtime, sync::oneshot, task::LocalSet};
+use std::{net::SocketAddr, num::NonZero, thread::available_parallelism, time::Duration};
+use tokio::sync::oneshot;
 
 pub use roadstead_node::{Fatal, Group};
 
@@ -36,7 +33,7 @@ pub struct Launcher {
     local_addr: SocketAddr,
     request_timeout: Duration,
     ended: Option<oneshot::Receiver<Result<(), Fatal>>>,
-    thread: Option<JoinHandle<()>>,
+    thread: Option<Worker>,
 }
 
 /// How long a dropped launcher waits for its node.
@@ -287,13 +284,11 @@ impl LauncherBuilder {
         let options = NodeOptions { listen: addr, ..self.options };
         let request_timeout = options.timers.request_timeout;
         let (opened, opening) = oneshot::channel();
-        let (ended_sender, ended) = oneshot::channel();
-        let thread = std::thread::Builder::new().name("node".to_owned()).spawn(move || {
-            let result = run(Self { options, ..self }, opened);
-            let _ = ended_sender.send(result);
-        });
-        let thread =
-            thread.map_err(|source| StartError::System { what: "the node's thread", source })?;
+        let span = tracing::info_span!(parent: None, "node", node = options.node.0);
+        let main = move || run(Self { options, ..self }, opened);
+        let spawned = span.in_scope(|| Executor::new("node").with_sockets().spawn(main));
+        let (thread, ended) =
+            spawned.map_err(|source| StartError::System { what: "the node's thread", source })?;
         let stopped = || StartError::Stopped("the node's thread ended".into());
         let (handle, local_addr) = opening.await.map_err(|_| stopped())??;
         let (ended, thread) = (Some(ended), Some(thread));
@@ -304,28 +299,17 @@ impl LauncherBuilder {
 type Opened = Result<(Handle, SocketAddr), StartError>;
 
 /// The node's thread.
-fn run(builder: LauncherBuilder, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
-    let span = tracing::info_span!("node", node = builder.options.node.0);
-    let _entered = span.enter();
-    let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(source) => {
-            let _ = opened.send(Err(StartError::System { what: "an event loop", source }));
-            return Ok(());
+async fn run(builder: LauncherBuilder, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
+    match open(builder).await {
+        Err(error) => {
+            let _ = opened.send(Err(error));
+            Ok(())
         }
-    };
-    LocalSet::new().block_on(&runtime, async {
-        match open(builder).await {
-            Err(error) => {
-                let _ = opened.send(Err(error));
-                Ok(())
-            }
-            Ok((handle, address, running)) => {
-                let _ = opened.send(Ok((handle, address)));
-                running.await
-            }
+        Ok((handle, address, running)) => {
+            let _ = opened.send(Ok((handle, address)));
+            running.await
         }
-    })
+    }
 }
 
 /// Returns the node's handle and address, and what runs it.

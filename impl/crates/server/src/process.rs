@@ -1,5 +1,10 @@
 //! A node as a process of its own: it runs until a signal comes, or its supervisor ends.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "signals and standard input belong to a real process"
+)]
+
 use crate::launcher::Launcher;
 use roadstead_command::{block_on, failure::Failure, signals::Stop};
 use roadstead_config::{Extras, NodeConfig};

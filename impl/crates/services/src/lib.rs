@@ -3,6 +3,15 @@
 //! [`SERVICES`] is the one list: configuration, `roadstead dev`, the nodes and the tests of all
 //! services read it.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 use roadstead_base::state_machine::StateMachine;
 
 #[cfg(feature = "evm")]

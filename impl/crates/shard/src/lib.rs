@@ -8,6 +8,15 @@
 //! **Architecture Invariant:** a shard reads no clock, no socket and no database, and blocks on
 //! nothing. With the same inputs, moments and seed it gives the same outputs.
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod answers;
 mod approvals;
 mod certified;

@@ -22,11 +22,13 @@ use fjall::{
     AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, OwnedWriteBatch,
     PersistMode, Readable, Snapshot,
 };
-use roadstead_base::engine::{
-    Batch, Change, Cursor, Durability, Engine, EngineError, Read, Space, Visit,
-};
-use roadstead_base::memory::{
-    Databases, LOG_MEMTABLE_BYTES, META_MEMTABLE_BYTES, SEALED_MEMTABLES_MAX, STATE_MEMTABLE_BYTES,
+use roadstead_base::{
+    engine::{Batch, Change, Cursor, Durability, Engine, EngineError, Read, Space, Visit},
+    env::{Instant, worker},
+    memory::{
+        Databases, LOG_MEMTABLE_BYTES, META_MEMTABLE_BYTES, SEALED_MEMTABLES_MAX,
+        STATE_MEMTABLE_BYTES,
+    },
 };
 use std::{
     error::Error,
@@ -34,7 +36,7 @@ use std::{
     ops::Range,
     path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Which of a node's two databases.
@@ -156,7 +158,7 @@ impl FjallEngine {
                     keyspace.rotate_memtable()?;
                 } else {
                     self.database.persist(PersistMode::Buffer)?; // fails if the worker has
-                    std::thread::sleep(FLUSH_LOOK);
+                    worker::sleep(FLUSH_LOOK);
                 }
             }
         }

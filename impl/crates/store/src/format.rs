@@ -12,13 +12,17 @@
 //! ```
 
 use super::{advice::REPLACE, record::checksum};
+use roadstead_base::env::{
+    Instant,
+    fs::{self, File, Mode},
+    worker,
+};
 use roadstead_spec::NodeId;
 use serde::{Deserialize, Serialize};
 use std::{
-    fs::{self, File, OpenOptions},
     io::{self, Write},
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Format of the data folder that this program writes. It opens all earlier ones, see
@@ -153,19 +157,17 @@ impl FolderLock {
     /// Takes the lock, or says who has it.
     pub fn take(dir: &Path) -> Result<Self, FormatError> {
         let path = dir.join("LOCK");
-        let open =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
-        let mut file = open.map_err(FormatError::io("open", &path))?;
+        let mut file = fs::open(&path, Mode::Create).map_err(FormatError::io("open", &path))?;
         match flock_with_retries(&file) {
             Ok(()) => {}
-            Err(rustix::io::Errno::WOULDBLOCK) => {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 let holder = fs::read_to_string(&path).unwrap_or_default();
                 return Err(FormatError::InUse {
                     dir: dir.to_owned(),
                     holder: holder.trim().to_owned(),
                 });
             }
-            Err(errno) => return Err(FormatError::io("lock", &path)(errno.into())),
+            Err(error) => return Err(FormatError::io("lock", &path)(error)),
         }
         let id = format!("{}\n", std::process::id());
         file.set_len(0)
@@ -182,12 +184,14 @@ const LOCK_PAUSE: Duration = Duration::from_millis(10);
 /// A lock lives as long as any copy of its file does: a child that was forked and has not yet
 /// executed its program, or a process that is just ending, holds it for a moment longer than its
 /// owner.
-fn flock_with_retries(file: &File) -> rustix::io::Result<()> {
+fn flock_with_retries(file: &File) -> io::Result<()> {
     let begun = Instant::now();
     loop {
-        match rustix::fs::flock(file, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
-            Err(rustix::io::Errno::WOULDBLOCK) if begun.elapsed() < LOCK_TIMEOUT => {
-                std::thread::sleep(LOCK_PAUSE)
+        match file.try_lock() {
+            Err(error)
+                if error.kind() == io::ErrorKind::WouldBlock && begun.elapsed() < LOCK_TIMEOUT =>
+            {
+                worker::sleep(LOCK_PAUSE)
             }
             result => return result,
         }
@@ -227,9 +231,11 @@ impl IdentityFile {
     }
 }
 
+const IDENTITY: &str = "identity";
+
 /// Path of the identity file.
 pub(crate) fn identity_path(dir: &Path) -> PathBuf {
-    dir.join("identity")
+    dir.join(IDENTITY)
 }
 
 /// Reads the identity file; `None` if there is none. A later format is refused.
@@ -258,22 +264,17 @@ pub fn read_identity(dir: &Path) -> Result<Option<Identity>, FormatError> {
 /// Writes the identity file, whole or not at all.
 pub(crate) fn write_identity(dir: &Path, identity: &Identity) -> Result<(), FormatError> {
     let path = identity_path(dir);
-    let fresh = dir.join("identity.new");
     let body = toml::to_string(&IdentityFile::new(identity)).map_err(io::Error::other);
     let body = body.map_err(FormatError::io("write", &path))?;
     let text = format!(
         "# Whose data folder this is. Do not edit, and do not copy it to another node.\n{body}"
     );
-    let written = File::create(&fresh)
-        .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-    written.map_err(FormatError::io("write", &fresh))?;
-    fs::rename(&fresh, &path).map_err(FormatError::io("rename", &fresh))?;
-    sync_folder(dir)
+    fs::replace(dir, IDENTITY, text.as_bytes()).map_err(FormatError::io("write", &path))
 }
 
 /// Makes the names in a folder durable.
 pub fn sync_folder(dir: &Path) -> Result<(), FormatError> {
-    File::open(dir).and_then(|folder| folder.sync_all()).map_err(FormatError::io("sync", dir))
+    fs::sync_dir(dir).map_err(FormatError::io("sync", dir))
 }
 
 impl Identity {

@@ -22,8 +22,9 @@
 //! clients cannot know it. Only peers see it, and only half of its bits.
 
 use super::{advice::REPLACE, meta, sparse, witness::Mark};
+use roadstead_base::env::fs::{self, Mode};
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 use xxhash_rust::xxh3::xxh3_64;
@@ -190,8 +191,8 @@ pub(crate) fn cut_state(state: &Path) -> Result<(), JournalError> {
     if files(state)?.last() != Some(&damage.file) {
         return Err(JournalError::State { damage });
     }
-    let cut = fs::OpenOptions::new().write(true).open(&damage.file).and_then(|file| {
-        let length = file.metadata()?.len();
+    let cut = fs::open(&damage.file, Mode::Write).and_then(|file| {
+        let length = file.size()?;
         file.set_len(damage.offset)?;
         file.sync_all()?;
         Ok(length - damage.offset)
@@ -240,8 +241,7 @@ fn scan_with(
 pub(crate) fn files(log: &Path) -> Result<Vec<PathBuf>, JournalError> {
     let fail = |source| JournalError::Io { path: log.to_owned(), source };
     let mut files = Vec::new();
-    for entry in fs::read_dir(log).map_err(fail)? {
-        let path = entry.map_err(fail)?.path();
+    for path in fs::list(log).map_err(fail)? {
         let is_journal = path.extension().is_some_and(|extension| extension == "jnl");
         let number = path
             .file_stem()

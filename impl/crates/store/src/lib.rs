@@ -11,6 +11,15 @@
 //! all terms and votes, and every log item of every group. A folder of an earlier format is
 //! migrated on the way (`migration.rs`).
 
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use the real system"
+    )
+)]
+
 mod advice;
 pub mod check;
 pub mod entry;

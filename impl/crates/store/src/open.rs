@@ -24,15 +24,14 @@ use super::{
     witness::{Mark, Witness, WitnessError},
     witness_file::{DiskFile, MemoryFile, WitnessFile},
 };
-use rand::{TryRng, rngs::SysRng};
 use roadstead_base::{
     engine::{Batch, Durability, Engine, EngineError},
+    env::{self, fs},
     memory::Databases,
 };
 use roadstead_spec::watermark::{Watermark, Watermarks};
 use std::{
-    fmt, fs, io,
-    os::unix::fs::DirBuilderExt,
+    fmt, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -165,7 +164,10 @@ impl Engines {
     }
 
     fn open(&self, path: &Path, kind: Kind) -> Result<Arc<dyn Engine>, EngineError> {
-        let engine = Arc::new(FjallEngine::open_with(path, kind, self.sizes)?);
+        let engine = match env::simulator() {
+            Some(simulator) => simulator.open_database(path),
+            None => Arc::new(FjallEngine::open_with(path, kind, self.sizes)?),
+        };
         Ok(match &self.wrap {
             None => engine,
             Some(wrap) => wrap(kind, engine),
@@ -431,17 +433,17 @@ pub(crate) fn create(
 ) -> Result<Identity, OpenError> {
     refuse_used(folder)?;
     for place in [folder.log(), folder.state()] {
-        if place.exists() {
+        if fs::kind(&place).is_ok() {
             fs::remove_dir_all(&place)
                 .map_err(FormatError::io("remove the rest of an interrupted creation", &place))?;
         }
     }
     let identity =
         Identity { format: FORMAT, cluster: expected.cluster, node: expected.node, store };
-    let log = FjallEngine::open(&folder.log(), Kind::Log)?;
-    drop(FjallEngine::open(&folder.state(), Kind::State)?);
+    let log = Engines::default().open(&folder.log(), Kind::Log)?;
+    drop(Engines::default().open(&folder.state(), Kind::State)?);
     let file = DiskFile::create(&folder.witness()).map_err(WitnessError::from)?;
-    initialise(&log, Box::new(file), &identity, forgot)?;
+    initialise(&*log, Box::new(file), &identity, forgot)?;
     format::sync_folder(folder.0)?;
     format::write_identity(folder.0, &identity)?;
     Ok(identity)
@@ -449,15 +451,13 @@ pub(crate) fn create(
 
 /// A folder that only this user may look into; one that is there already stays as it is.
 pub fn private_folder(dir: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)
+    fs::create_private_dir(dir)
 }
 
 /// A number that nobody else has or guesses.
 pub(crate) fn random() -> Result<u128, OpenError> {
     let mut number = [0; 16];
-    SysRng
-        .try_fill_bytes(&mut number)
-        .map_err(|error| OpenError::Random(io::Error::other(error)))?;
+    env::random::fill(&mut number).map_err(OpenError::Random)?;
     Ok(u128::from_le_bytes(number))
 }
 

@@ -57,8 +57,8 @@ impl Progress {
         };
         Self {
             state: Mutex::new(state),
-            behind: Condvar::new(),
-            caught_up: Condvar::new(),
+            behind: Condvar::default(),
+            caught_up: Condvar::default(),
             lag,
             on_complete,
         }
@@ -119,9 +119,7 @@ impl Progress {
     /// Waits until the witness is less than the bound behind; false if it failed.
     fn wait_for_witness(&self) -> bool {
         let too_far = |state: &mut State| !state.failed && state.behind() >= self.lag.rounds_max;
-        let state =
-            self.caught_up.wait_while(self.lock(), too_far).unwrap_or_else(PoisonError::into_inner);
-        !state.failed
+        !self.caught_up.wait_while(&self.state, None, too_far).failed
     }
 
     fn on_committed(&self, committed: Committed) {
@@ -139,16 +137,14 @@ impl Progress {
     /// rounds or time. `None` when all is written and the end has come.
     fn next_mark(&self) -> Option<Mark> {
         let caught_up = |state: &mut State| !state.ending && !state.failed && state.behind() == 0;
-        let state =
-            self.behind.wait_while(self.lock(), caught_up).unwrap_or_else(PoisonError::into_inner);
+        drop(self.behind.wait_while(&self.state, None, caught_up));
         let not_due = |state: &mut State| {
             !state.ending
                 && !state.failed
                 && !state.held.is_urgent()
                 && state.behind() < self.lag.rounds_soft
         };
-        let waited = self.behind.wait_timeout_while(state, self.lag.time, not_due);
-        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let state = self.behind.wait_while(&self.state, Some(self.lag.time), not_due);
         (!state.failed && state.behind() > 0).then_some(state.synced)
     }
 

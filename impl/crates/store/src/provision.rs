@@ -7,7 +7,8 @@ use super::{
     format::{self, Expected, FolderLock, FormatError},
     open::{self, Folder, OpenError, private_folder},
 };
-use std::{fs, io, path::Path};
+use roadstead_base::env::fs;
+use std::{io, path::Path};
 
 const MARKER: &str = "first-start";
 const MARKER_TEXT: &str = "This node has never run. Its first start removes this file.\n\
@@ -36,7 +37,7 @@ pub fn prepare(dir: &Path, expected: Expected, store: u128) -> Result<Found, Ope
     private_folder(dir).map_err(FormatError::io("create", dir))?;
     let _lock = FolderLock::take(dir)?;
     let marker = dir.join(MARKER);
-    let has_marker = marker.try_exists().map_err(FormatError::io("read", &marker))?;
+    let has_marker = fs::exists(&marker).map_err(FormatError::io("read", &marker))?;
     let found = match format::read_identity(dir)? {
         Some(_) => Found::Store,
         None if has_marker => Found::Marker,

@@ -25,7 +25,7 @@ pub(crate) struct Closed;
 impl<T> Queue<T> {
     pub(crate) fn new() -> Self {
         let waiting = Waiting { items: Vec::new(), stopping: false };
-        Self { waiting: Mutex::new(waiting), wake: Condvar::new(), bytes: AtomicUsize::new(0) }
+        Self { waiting: Mutex::new(waiting), wake: Condvar::default(), bytes: AtomicUsize::new(0) }
     }
 
     /// Puts all items, which are so many bytes together; `items` is empty afterwards and keeps its
@@ -58,8 +58,7 @@ impl<T> Queue<T> {
         let idle = |waiting: &mut Waiting<T>| {
             taken.is_empty() && waiting.items.is_empty() && !waiting.stopping
         };
-        let mut waiting =
-            self.wake.wait_while(self.lock(), idle).unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.wake.wait_while(&self.waiting, None, idle);
         if taken.is_empty() {
             std::mem::swap(&mut waiting.items, taken);
         } else {

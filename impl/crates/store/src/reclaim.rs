@@ -3,17 +3,14 @@
 //! on request.
 
 use super::space::{Disk, Reserve, Room};
-use roadstead_base::engine::{Engine, EngineError};
-use std::{
-    io,
-    path::PathBuf,
-    sync::{
-        Arc,
-        mpsc::{Receiver, RecvTimeoutError, Sender, channel},
+use roadstead_base::{
+    engine::{Engine, EngineError},
+    env::{
+        Worker,
+        channel::{self, Receiver, RecvTimeoutError, Sender},
     },
-    thread::{Builder, JoinHandle},
-    time::Duration,
 };
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 /// Time between two looks at the databases while there is room.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -39,7 +36,7 @@ enum Told {
 #[derive(Debug)]
 pub struct Reclaimer {
     told: Sender<Told>,
-    thread: JoinHandle<()>,
+    thread: Worker,
 }
 
 impl Reclaimer {
@@ -54,11 +51,10 @@ impl Reclaimer {
         databases: [Arc<dyn Engine>; 2],
         state_shrank: impl Fn(u64) + Send + 'static,
     ) -> io::Result<Self> {
-        let (tell, told) = channel();
+        let (tell, told) = channel::unbounded();
         let spare = move || Disk::of(&folder).map_or(0, |disk| reserve.spare(disk));
-        let thread = Builder::new()
-            .name("reclaim".to_owned())
-            .spawn(move || reclaim(&told, spare, &databases, state_shrank))?;
+        let thread =
+            Worker::spawn("reclaim", move || reclaim(&told, spare, &databases, state_shrank))?;
         Ok(Self { told: tell, thread })
     }
 
@@ -93,11 +89,13 @@ fn reclaim(
             Ok(Told::Room(now)) => (room, pause) = (now, PAUSE_MIN),
             Ok(Told::Now(done)) => {
                 let mut waiting = vec![done];
-                waiting.extend(told.try_iter().filter_map(|told| match told {
-                    Told::Now(done) => Some(done),
-                    Told::Room(now) => {
-                        (room, pause) = (now, PAUSE_MIN);
-                        None
+                waiting.extend(std::iter::from_fn(|| told.try_recv().ok()).filter_map(|told| {
+                    match told {
+                        Told::Now(done) => Some(done),
+                        Told::Room(now) => {
+                            (room, pause) = (now, PAUSE_MIN);
+                            None
+                        }
                     }
                 }));
                 let result = databases.iter().try_for_each(|database| database.reclaim(spare()));

@@ -9,6 +9,12 @@
 //! `roadstead repair DATA --group N`: discards the folder's data of one group, which then catches
 //! up from its other members.
 
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "fjall's files are never simulated"
+)]
+
 use super::{
     check::{GroupReport, Report, check},
     format::{self, Expected, FolderLock, FormatError},

@@ -16,6 +16,7 @@ use super::{
 };
 use roadstead_base::{
     engine::{Batch, Durability, Engine},
+    env::Instant,
     watermarks::SharedWatermarks,
 };
 use roadstead_spec::{
@@ -27,7 +28,6 @@ use roadstead_spec::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Instant,
 };
 
 /// A group as the storage machine sees it.

@@ -11,16 +11,14 @@
 //! As space is freed, each of the two restricted states ends an eighth of the reserve later, so
 //! that it does not flap.
 
-use rustix::fs::statvfs;
+use roadstead_base::env::{Worker, fs, worker::Repeating};
 use std::{
     io,
     path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
-        mpsc::{RecvTimeoutError, Sender, channel},
     },
-    thread,
     time::Duration,
 };
 
@@ -67,13 +65,10 @@ impl Disk {
     pub fn of(folder: &Path) -> io::Result<Self> {
         let there = folder
             .ancestors()
-            .find(|place| place.exists())
+            .find(|place| fs::kind(place).is_ok())
             .filter(|place| !place.as_os_str().is_empty());
-        let stat = statvfs(there.unwrap_or(Path::new(".")))?;
-        Ok(Self {
-            free: stat.f_bavail.saturating_mul(stat.f_frsize),
-            total: stat.f_blocks.saturating_mul(stat.f_frsize),
-        })
+        let (free, total) = fs::space(there.unwrap_or(Path::new(".")))?;
+        Ok(Self { free, total })
     }
 }
 
@@ -188,7 +183,7 @@ pub struct SpaceWatch {
     free: Arc<AtomicU64>,
     reserve: Reserve,
     total: u64,
-    _stop: Sender<()>,
+    _stop: Repeating,
 }
 
 impl SpaceWatch {
@@ -203,29 +198,21 @@ impl SpaceWatch {
         disk: Disk,
         on_change: impl Fn(Room) + Send + 'static,
     ) -> io::Result<Self> {
-        let (stop, stopped) = channel::<()>();
         let free = Arc::new(AtomicU64::new(disk.free));
         let (shown, place) = (Arc::clone(&free), folder.clone());
-        let look = move || {
-            let (mut disk, mut room) = (disk, Room::Enough);
-            loop {
-                let now = reserve.check(room, disk.free);
-                if now != room {
-                    room = now;
-                    on_change(room);
-                }
-                if stopped.recv_timeout(reserve.next_look(room, disk.free))
-                    != Err(RecvTimeoutError::Timeout)
-                {
-                    return;
-                }
-                // If the disk cannot be measured, its last figures count; whether it is broken,
-                // the next sync finds out.
-                disk = Disk::of(&place).unwrap_or(disk);
-                shown.store(disk.free, Relaxed);
+        let (mut last, mut room) = (None, Room::Enough);
+        let (stop, _) = Worker::repeat("space", move || {
+            // If the disk cannot be measured, its last figures count. The next sync finds out whether
+            // it is broken.
+            let free = last.map_or(disk.free, |last| Disk::of(&place).map_or(last, |it| it.free));
+            last = Some(free);
+            shown.store(free, Relaxed);
+            let now = reserve.check(room, free);
+            if std::mem::replace(&mut room, now) != now {
+                on_change(now);
             }
-        };
-        thread::Builder::new().name("space".to_owned()).spawn(look)?;
+            reserve.next_look(room, free)
+        })?;
         Ok(Self { folder, free, reserve, total: disk.total, _stop: stop })
     }
 

@@ -1,5 +1,11 @@
 //! Reads files that were extended in advance.
 
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "fjall's files are never simulated"
+)]
+
 use rustix::{
     fs::{SeekFrom, seek},
     io::Errno,

@@ -10,12 +10,9 @@ use super::{
     submission::{Completion, Submission},
     witness::{LAG_ROUNDS_MAX, LAG_TIME_MAX},
 };
+use roadstead_base::env::{Worker, worker::Joined};
 use roadstead_spec::wire::Lane;
-use std::{
-    io,
-    sync::Arc,
-    thread::{self, JoinHandle},
-};
+use std::{io, sync::Arc};
 
 pub use roadstead_base::memory::DISK_QUEUE_BYTES_MAX as QUEUE_BYTES_MAX;
 
@@ -73,7 +70,7 @@ pub struct Stopped;
 #[derive(Debug)]
 pub struct StorageThread {
     handle: StorageHandle,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<Joined>,
 }
 
 /// Submits work to the storage machine; clones share it.
@@ -130,12 +127,8 @@ impl StorageThread {
                 Ok(())
             });
         };
-        running
-            .threads
-            .push(thread::Builder::new().name("storage".to_owned()).spawn(commit_rounds)?);
-        running
-            .threads
-            .push(thread::Builder::new().name("witness".to_owned()).spawn(write_witness)?);
+        running.threads.push(Worker::spawn("storage", commit_rounds)?.joined());
+        running.threads.push(Worker::spawn("witness", write_witness)?.joined());
         Ok(running)
     }
 
@@ -160,10 +153,6 @@ impl<F: Fn()> Drop for AtEnd<F> {
 impl Drop for StorageThread {
     fn drop(&mut self) {
         self.handle.queue.stop();
-        for thread in self.threads.drain(..) {
-            // A panic of the thread was printed by the thread.
-            let _ = thread.join();
-        }
     }
 }
 

@@ -1,11 +1,10 @@
 //! The file I/O of the witness: on disk, or in memory for tests and simulation.
 
 use super::witness::FILE_BYTES;
+use roadstead_base::env::fs::{self, File, Mode};
 use std::{
     fmt::Debug,
-    fs::{File, OpenOptions},
     io,
-    os::unix::fs::FileExt,
     path::Path,
     sync::{Arc, Mutex, PoisonError},
 };
@@ -28,8 +27,7 @@ pub struct DiskFile(File);
 impl DiskFile {
     /// Creates the file, or empties it, and writes zeros: a later sync allocates nothing.
     pub fn create(path: &Path) -> io::Result<Self> {
-        let file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
+        let file = fs::open(path, Mode::Truncate)?;
         file.write_all_at(&[0; FILE_BYTES], 0)?;
         file.sync_all()?;
         Ok(Self(file))
@@ -37,7 +35,7 @@ impl DiskFile {
 
     /// Opens the file.
     pub fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self(OpenOptions::new().read(true).write(true).open(path)?))
+        Ok(Self(fs::open(path, Mode::Update)?))
     }
 }
 

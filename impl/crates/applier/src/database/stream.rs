@@ -8,12 +8,11 @@ use crate::{
     recent::Recent,
     sending::ReadError,
 };
-use std::{
-    io,
-    sync::mpsc::{Receiver, RecvTimeoutError, sync_channel},
-    thread::Builder,
-    time::Duration,
+use roadstead_base::env::{
+    Worker,
+    channel::{self, Receiver, RecvTimeoutError},
 };
+use std::{io, time::Duration};
 
 /// Chunks that are written before they are asked for.
 const AHEAD_CHUNKS_MAX: usize = 4;
@@ -33,8 +32,8 @@ impl Stream {
         image: Image,
         chunk_bytes: usize,
     ) -> io::Result<Self> {
-        let (chunks, written) = sync_channel(AHEAD_CHUNKS_MAX);
-        Builder::new().name("snapshot".to_owned()).spawn(move || {
+        let (chunks, written) = channel::bounded(AHEAD_CHUNKS_MAX);
+        Worker::spawn("snapshot", move || {
             let ended = image.write(chunk_bytes, &mut |key, value, is_last| {
                 encode_item(&key.to_be_bytes(), value, &mut head);
                 // PBFT takes only full chunks, so the small first item goes with the second.

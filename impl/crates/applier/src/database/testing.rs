@@ -1,5 +1,7 @@
 //! Tests a [`Database`] with the code that hosts it in production, and crashes it at every step.
 
+#![expect(clippy::disallowed_methods, reason = "these are the files of the embedder's database")]
+
 use super::{Database, DatabaseError, DatabaseMachine, Place, Records, Snapshot, machine::Setup};
 use crate::{Applier, Chunk, Done, GroupKey, Job, Outcome, QueryId, StateEpoch, TransferId, Work};
 use bytes::Bytes;

@@ -3,14 +3,17 @@
 //! Nothing can end such a call. Its group stops, and a new thread takes the place of its own.
 
 use crate::background::{BackgroundJob, Returned, SLICE};
+use roadstead_base::env::{
+    Instant, Worker,
+    channel::{self, Receiver, Sender},
+    worker::sleep,
+};
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
-        mpsc::{Receiver, Sender, channel},
     },
-    thread::{Builder, sleep},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Databases that are called at once. They may wait for a disk, so there are more than cores.
@@ -88,22 +91,22 @@ type Report = Arc<dyn Fn(Returned) + Send + Sync>;
 /// They are started when they are needed, and end when this is dropped.
 pub(crate) struct Threads {
     sender: Sender<BackgroundJob>,
-    jobs: Arc<Mutex<Receiver<BackgroundJob>>>,
+    jobs: Receiver<BackgroundJob>,
     report: Report,
     started: usize,
 }
 
 impl Threads {
     pub(crate) fn new(report: impl Fn(Returned) + Send + Sync + 'static) -> Self {
-        let (sender, jobs) = channel();
-        Self { sender, jobs: Arc::new(Mutex::new(jobs)), report: Arc::new(report), started: 0 }
+        let (sender, jobs) = channel::unbounded();
+        Self { sender, jobs, report: Arc::new(report), started: 0 }
     }
 
     /// `needed`: the jobs that run or wait, this one included, and all that were ever given up.
     pub(crate) fn run(&mut self, job: BackgroundJob, needed: usize) {
         if self.started < needed {
-            let (jobs, report) = (Arc::clone(&self.jobs), Arc::clone(&self.report));
-            match Builder::new().name("databases".to_owned()).spawn(move || work(&jobs, &report)) {
+            let (jobs, report) = (self.jobs.clone(), Arc::clone(&self.report));
+            match Worker::spawn("databases", move || work(jobs, &report)) {
                 Ok(_) => self.started += 1,
                 Err(error) => tracing::warn!(%error, "the system refuses a thread for databases"),
             }
@@ -112,8 +115,8 @@ impl Threads {
     }
 }
 
-fn work(jobs: &Mutex<Receiver<BackgroundJob>>, report: &Report) {
-    for job in std::iter::from_fn(|| jobs.lock().ok()?.recv().ok()) {
+fn work(jobs: Receiver<BackgroundJob>, report: &Report) {
+    for job in jobs {
         let (pulse, returned) = (job.pulse(), job.run(SLICE));
         if !pulse.is_some_and(|it| it.claim()) {
             return;

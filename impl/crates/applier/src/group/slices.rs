@@ -5,9 +5,11 @@
 
 use super::{Buffers, Group, Queued, contents};
 use crate::{Done, Failure, TURN_COST_MAX, queries::Query, run::Run};
-use roadstead_base::engine::{Batch, Read};
+use roadstead_base::{
+    engine::{Batch, Read},
+    env::Instant,
+};
 use roadstead_spec::{EntryId, trace::Content};
-use std::time::Instant;
 
 /// Of jobs that are committed together: about a hundred small commands. One job may exceed it.
 const COST_MAX: usize = TURN_COST_MAX / 8;

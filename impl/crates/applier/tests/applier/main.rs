@@ -1,5 +1,11 @@
 //! The host of the state machines: what it promises, through its public interface.
 
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "tests use the real system"
+)]
+
 mod apply;
 mod bundles;
 mod clock;

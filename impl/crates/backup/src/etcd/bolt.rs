@@ -5,7 +5,7 @@
 
 use crate::{Error, damaged};
 use bytes::Bytes;
-use std::{fs::File, os::unix::fs::FileExt};
+use roadstead_base::env::fs::File;
 
 /// At byte 16 of a meta page, followed by the version.
 pub(super) const MAGIC: [u8; 4] = 0xed0c_daed_u32.to_le_bytes();
@@ -69,7 +69,7 @@ impl Database {
             ));
         }
         let (root, pages) = (number(meta, 32, 8)?, number(meta, 56, 8)?);
-        if pages.saturating_mul(page_bytes) > file.metadata()?.len() {
+        if pages.saturating_mul(page_bytes) > file.size()? {
             return Err(Error::Cut);
         }
         Ok(Self { file, page_bytes, pages, root })

@@ -14,13 +14,15 @@ use super::{
 };
 use bytes::Bytes;
 use prost::Message;
-use roadstead_base::state_machine::VALUE_BYTES_MAX;
+use roadstead_base::{
+    env::fs::{self, Mode},
+    state_machine::VALUE_BYTES_MAX,
+};
 use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
 use roadstead_proto::{authpb, mvccpb};
 use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::File,
     io::Read,
     ops::Bound,
     path::Path,
@@ -68,16 +70,16 @@ fn revision(key: &[u8]) -> Result<(i64, u32, bool), Error> {
 
 impl Snapshot {
     pub(super) fn open(path: &Path, needs_hash: bool) -> Result<Self, Error> {
-        let file = File::open(path)?;
-        let bytes = file.metadata()?.len();
+        let mut file = fs::open(path, Mode::Read)?;
+        let bytes = file.size()?;
         let has_hash = bytes % BLOCK == HASH_BYTES;
-        let mut hashed = (&file).take(if has_hash { bytes - HASH_BYTES } else { bytes });
+        let mut hashed = file.by_ref().take(if has_hash { bytes - HASH_BYTES } else { bytes });
         let (mut hash, mut buffer) = (Sha256::new(), vec![0; 1 << 16]);
         while let length @ 1.. = hashed.read(&mut buffer)? {
             hash.update(&buffer[..length]);
         }
         let (sha256, mut expected) = (<[u8; 32]>::from(hash.finalize()), Vec::new());
-        (&file).read_to_end(&mut expected)?;
+        file.read_to_end(&mut expected)?;
         if has_hash && expected != sha256 {
             return Err(damaged("its hash is another one"));
         }

@@ -7,13 +7,16 @@
 
 use super::{Database, Snapshot};
 use crate::{Error, Plan, Source, plan::Chain};
-use roadstead_base::restore::Hash;
-use std::{fs::File, io::Read, path::Path};
+use roadstead_base::{
+    env::fs::{self, Mode},
+    restore::Hash,
+};
+use std::{io::Read, path::Path};
 
 type Stored = (Hash, i64, Vec<Chain>);
 
 fn checksum(snapshot: &Path, stored: &[u8]) -> Result<[u8; 4], Error> {
-    let (mut file, mut buffer) = (File::open(snapshot)?, vec![0; 1 << 16]);
+    let (mut file, mut buffer) = (fs::open(snapshot, Mode::Read)?, vec![0; 1 << 16]);
     let mut hasher = crc32fast::Hasher::new();
     while let length @ 1.. = file.read(&mut buffer)? {
         hasher.update(&buffer[..length]);
@@ -45,7 +48,7 @@ impl Plan {
             return Err(changed());
         }
         let (sha256, bump, chains): Stored = postcard::from_bytes(stored).map_err(|_| changed())?;
-        let database = Database::open(File::open(snapshot)?)?;
+        let database = Database::open(fs::open(snapshot, Mode::Read)?)?;
         let source = Source::of_etcd(snapshot, Snapshot { database, sha256, routes: None });
         Ok(Self { source, bump, chains })
     }

@@ -4,16 +4,17 @@
 use super::Members;
 use crate::{Client, ClientOptions, GroupClient, request::End};
 use roadstead_base::{epochs::Epoch, keys::PublicKey};
+use roadstead_rt::{
+    spawn,
+    task::JoinSet,
+    time::{Instant, timeout_at},
+};
 use roadstead_spec::{
     GroupId, NodeId,
     pbft::epoch::Seat,
     wire::body::{Epochs, EpochsAnswer, Operation},
 };
 use std::{collections::BTreeSet, time::Duration};
-use tokio::{
-    task::JoinSet,
-    time::{Instant, timeout_at},
-};
 
 /// After news, further answers are awaited so long: they outvote a wrong address.
 const STRAGGLERS: Duration = Duration::from_millis(100);
@@ -89,13 +90,14 @@ impl Known {
         wait: Duration,
     ) -> Answers {
         let (mut asked, mut answers, mut deadline) =
-            (JoinSet::new(), Vec::new(), Instant::now() + wait);
+            (JoinSet::default(), Vec::new(), Instant::now() + wait);
         for address in nodes.iter().cloned() {
             let place = self.members.all().iter().position(|(it, _)| *it == address);
             let client = place
                 .map_or_else(|| connect(group, options, &address), |it| self.clients[it].clone());
-            asked
-                .spawn(async move { (address, client.request(Operation::Epochs, deadline).await) });
+            asked.insert(spawn(async move {
+                (address, client.request(Operation::Epochs, deadline).await)
+            }));
         }
         while let Ok(Some(done)) = timeout_at(deadline, asked.join_next()).await {
             if let Ok((address, End::Answered(answer))) = done

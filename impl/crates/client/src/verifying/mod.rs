@@ -18,6 +18,11 @@ use super::{
 use bytes::Bytes;
 use epoch::Known;
 use roadstead_base::signing::Verifier;
+use roadstead_rt::{
+    spawn,
+    task::{JoinSet, yield_now},
+    time::{Instant, sleep, timeout, timeout_at},
+};
 use roadstead_spec::{GroupId, Index, pbft, wire::body::Operation};
 use std::{
     sync::{
@@ -27,11 +32,7 @@ use std::{
     time::Duration,
 };
 use tally::Tally;
-use tokio::{
-    sync::watch,
-    task::{JoinSet, yield_now},
-    time::{Instant, sleep, timeout, timeout_at},
-};
+use tokio::sync::watch;
 
 /// After each wait of `timeout / HEDGE_PARTS`, the request is sent to one more member.
 const HEDGE_PARTS: u32 = 8;
@@ -124,7 +125,7 @@ impl VerifyingClient {
                 shared.sessions.executed(slot, index);
                 if pbft::epoch::of(term) > shared.known().epoch {
                     let shared = Arc::clone(&self.0);
-                    tokio::spawn(async move { shared.look(DOUBT).await });
+                    spawn(async move { shared.look(DOUBT).await });
                 }
             }
             Outcome::Rejected { .. } | Outcome::Unknown { .. } => shared.sessions.set_floor(None),
@@ -201,9 +202,9 @@ impl Shared {
         known: Arc<Known>,
         deadline: Instant,
     ) -> Result<(Index, u64), Rejected> {
-        let mut asked = JoinSet::new();
+        let mut asked = JoinSet::default();
         for client in known.clients.clone() {
-            asked.spawn(async move { client.request(Operation::Floor, deadline).await });
+            asked.insert(spawn(async move { client.request(Operation::Floor, deadline).await }));
         }
         let (faults, mut floors) = (known.members.faults(), Vec::new());
         let mut failure = Rejected::unnumbered(self.group);
@@ -229,15 +230,15 @@ impl Shared {
         let first = self.first.position(known.clients.len()).unwrap_or_default();
         let mut unasked = (first..known.clients.len()).chain(0..first);
         let mut tally = Tally::new(self.group, &known.members, request.clone());
-        let (mut asked, mut silent) = (JoinSet::new(), 0);
+        let (mut asked, mut silent) = (JoinSet::default(), 0);
         loop {
             for member in
-                unasked.by_ref().take((tally.missing() + silent).saturating_sub(asked.len()))
+                unasked.by_ref().take((tally.missing() + silent).saturating_sub(asked.count()))
             {
                 let (client, request) = (known.clients[member].clone(), request.clone());
-                asked.spawn(async move {
+                asked.insert(spawn(async move {
                     (member, client.request(Operation::Numbered(&request), deadline).await)
-                });
+                }));
             }
             let missing = tally.missing();
             match timeout(self.options.timeout / HEDGE_PARTS, asked.join_next()).await {

@@ -19,9 +19,9 @@ use super::{
     shared::Shared,
 };
 use bytes::Bytes;
+use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
-use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 pub(super) use task::start;

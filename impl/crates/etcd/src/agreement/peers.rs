@@ -18,9 +18,9 @@ use roadstead_base::{
 };
 use roadstead_net::side_channel;
 use roadstead_node::{Handle, NoReport, PeerRoutes};
+use roadstead_rt::time::timeout;
 use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
-use tokio::time::timeout;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 const HTTP_BYTES_MAX: usize = 16 << 20;

@@ -3,15 +3,9 @@
 use super::rules::Claim;
 use crate::keyspace::{Keyspace, value_at};
 use bytes::Bytes;
-use roadstead_base::hex;
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Write},
-    path::Path,
-    thread::{Builder, JoinHandle},
-};
-use tokio::sync::oneshot;
+use roadstead_base::{env::fs, hex};
+use roadstead_rt::worker;
+use std::{collections::BTreeMap, io, path::Path};
 
 pub(super) const FILE_NAME: &str = "routes.json";
 
@@ -65,28 +59,10 @@ impl Claims {
     /// Replaces the file durably, on a thread of its own.
     pub(super) async fn save(&self, directory: &Path) -> io::Result<()> {
         let (bytes, directory) = (self.encode(), directory.to_owned());
-        let (done, result) = oneshot::channel();
-        let write = move || drop(done.send(replace(&directory, &bytes)));
-        let _writer = Joined(Some(Builder::new().name("routes".to_owned()).spawn(write)?));
+        let (writer, result) =
+            worker::run("routes", move || fs::replace(&directory, FILE_NAME, &bytes))?;
+        // A write must not outlive its node, or it could overtake one of the next start.
+        let _writer = writer.joined();
         result.await.map_err(io::Error::other)?
-    }
-}
-
-fn replace(directory: &Path, bytes: &[u8]) -> io::Result<()> {
-    let path = directory.join(FILE_NAME);
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(new, path)?;
-    File::open(directory)?.sync_all()
-}
-
-/// Keeps a write from outliving its node, and overtaking one of the next start.
-struct Joined(Option<JoinHandle<()>>);
-
-impl Drop for Joined {
-    fn drop(&mut self) {
-        let _ = self.0.take().map(JoinHandle::join);
     }
 }

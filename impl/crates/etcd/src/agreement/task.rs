@@ -10,6 +10,7 @@ use super::{
 use crate::{Etcd, shared::Shared};
 use bytes::Bytes;
 use roadstead_node::Data;
+use roadstead_rt::time::timeout;
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::BTreeSet,
@@ -17,7 +18,6 @@ use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::time::timeout;
 
 /// The pause between surveys grows from the first to the second while something is unsettled.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
@@ -48,7 +48,7 @@ pub(crate) fn start(etcd: &Etcd, data: &Data, consent: Vec<(GroupId, String)>) {
         |it: &Claim| if it.served.is_some() { Reason::Changed } else { Reason::Unconfirmed };
     etcd.0.publish(inactive(&claims, reason));
     if !claims.0.is_empty() {
-        tokio::spawn(
+        roadstead_rt::spawn(
             Task { directory, consent, saved, claims, has_failed: false }
                 .run(Arc::downgrade(&etcd.0)),
         );

@@ -1,14 +1,13 @@
 //! Keeps the notes of revisions in the data folder. Nothing depends on the file: without it a node
 //! begins its notes anew, and releases that do not know it leave it alone. So it is not synced.
 
-use roadstead_node::Data;
-use std::{
-    collections::BTreeMap,
-    fs, io,
-    path::Path,
-    sync::mpsc::{Receiver, SyncSender, sync_channel},
-    thread::Builder,
+use roadstead_base::env::{
+    Worker,
+    channel::{self, Receiver, Sender},
+    fs,
 };
+use roadstead_node::Data;
+use std::{collections::BTreeMap, io, path::Path};
 
 const NAME: &str = "history.json";
 
@@ -19,7 +18,7 @@ pub(super) type SavedGroup = (u64, Vec<(i64, u64)>);
 
 /// The file, which a thread of its own writes. That ends when this is dropped.
 pub(super) struct NotesFile {
-    writer: Option<SyncSender<Saved>>,
+    writer: Option<Sender<Saved>>,
     last: Saved,
 }
 
@@ -32,9 +31,9 @@ impl NotesFile {
         let path = folder.join(NAME);
         let saved = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let saved: Saved = saved.unwrap_or_default();
-        let (writer, contents) = sync_channel(1);
-        let thread = Builder::new().name("history".to_owned());
-        let spawned = thread.spawn(move || write_all(&path, &contents)).inspect_err(warn);
+        let (writer, contents) = channel::bounded(1);
+        let spawned =
+            Worker::spawn("history", move || write_all(&path, contents)).inspect_err(warn);
         (Self { writer: spawned.ok().map(|_| writer), last: saved.clone() }, saved)
     }
 
@@ -48,7 +47,7 @@ impl NotesFile {
     }
 }
 
-fn write_all(path: &Path, contents: &Receiver<Saved>) {
+fn write_all(path: &Path, contents: Receiver<Saved>) {
     let (new, mut has_failed) = (path.with_extension("new"), false);
     for saved in contents {
         let bytes = serde_json::to_vec(&saved).map_err(io::Error::from);

@@ -4,7 +4,8 @@ use axum::http::HeaderMap;
 use bytes::Bytes;
 use hyper::body::Frame;
 use roadstead_http::metrics::{EtcdMeter, Method};
-use std::{sync::Arc, time::Instant};
+use roadstead_rt::time::Instant;
+use std::sync::Arc;
 use tonic::{Code, Status};
 
 /// A call under way. It is counted as handled when its status is known, or else when it is dropped.

@@ -134,7 +134,7 @@ impl Messages {
             self.since_pause += step;
             if self.since_pause >= STEP_BYTES {
                 self.since_pause = 0;
-                tokio::task::yield_now().await;
+                roadstead_rt::task::yield_now().await;
             }
             if step < STEP_BYTES {
                 break;

@@ -24,7 +24,7 @@ use roadstead_spec::{
     watch::{Source, Window},
 };
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
@@ -42,7 +42,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// The feeds of the groups that are watched on this node.
 #[derive(Debug)]
 pub(in super::super) struct Feeds {
-    all: Mutex<HashMap<GroupId, Weak<Feed>>>,
+    all: Mutex<BTreeMap<GroupId, Weak<Feed>>>,
     /// Memory of the scans of all of them.
     scanned: AtomicQuota,
 }
@@ -145,9 +145,9 @@ impl Feeds {
         });
         feeds.insert(group, Arc::downgrade(&feed));
         if anywhere {
-            tokio::spawn(remote::poll(etcd.clone(), Arc::downgrade(&feed)));
+            roadstead_rt::spawn(remote::poll(etcd.clone(), Arc::downgrade(&feed)));
         } else {
-            tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
+            roadstead_rt::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
         }
         Ok(feed)
     }
@@ -174,7 +174,7 @@ impl Feeds {
     }
 }
 
-fn running(feeds: &HashMap<GroupId, Weak<Feed>>, group: GroupId) -> Option<Arc<Feed>> {
+fn running(feeds: &BTreeMap<GroupId, Weak<Feed>>, group: GroupId) -> Option<Arc<Feed>> {
     feeds.get(&group).and_then(Weak::upgrade).filter(|feed| feed.lock().ended.is_none())
 }
 
@@ -209,7 +209,7 @@ async fn run(
     // again, its revisions may be those of another history.
     let Some(feed) = feed.upgrade() else { return };
     feed.lock().is_ending = true;
-    tokio::time::sleep(PAUSE).await;
+    roadstead_rt::time::sleep(PAUSE).await;
     let refused = etcd.0.revision(asked, feed.group, true).await.err();
     let trouble = etcd.0.handle.condition(feed.group).and_then(|condition| condition.trouble);
     let goes_on_elsewhere = |why: &Status| {
@@ -240,7 +240,7 @@ where
     loop {
         match read().await {
             Err(status) if is_busy(&status) => {
-                tokio::time::sleep(PAUSE).await;
+                roadstead_rt::time::sleep(PAUSE).await;
             }
             outcome => return outcome,
         }

@@ -41,7 +41,9 @@ where
     let requests = Streaming::new_request(message::Requests, body, None, Some(message_bytes_max));
     let share = asked.share.clone().unwrap_or_else(|| etcd.0.share());
     let (out, frames) = outgoing::channel(share.calls);
-    tokio::spawn(stream::Stream::new(etcd, asked, out, share.watches.permit()).run(requests));
+    roadstead_rt::spawn(
+        stream::Stream::new(etcd, asked, out, share.watches.permit()).run(requests),
+    );
     let mut response = Response::new(Body::new(frames));
     response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response

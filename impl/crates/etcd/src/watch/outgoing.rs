@@ -59,7 +59,7 @@ impl Outgoing {
             if let Ok(permit) = self.account.acquire(self.step_bytes) {
                 return Ok(permit);
             }
-            tokio::time::sleep(PAUSE).await;
+            roadstead_rt::time::sleep(PAUSE).await;
         }
     }
 

@@ -31,6 +31,6 @@ pub(super) async fn poll(etcd: Etcd, feed: Weak<Feed>) {
             Ok(_) => pause = (pause * 2).min(PAUSE_MAX),
         }
         drop(feed);
-        tokio::time::sleep(pause).await;
+        roadstead_rt::time::sleep(pause).await;
     }
 }

@@ -10,7 +10,7 @@ use super::{
 };
 use roadstead_base::flow::{Account, Permit};
 use std::{
-    collections::{HashMap, VecDeque, hash_map::Entry},
+    collections::{BTreeMap, VecDeque, btree_map::Entry},
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 use tonic::Status;
@@ -25,7 +25,7 @@ type Subject = (Wanted, bool);
 #[derive(Debug, Default)]
 pub(super) struct Scans(Arc<Running>);
 
-type Running = Mutex<HashMap<Subject, Weak<Scan>>>;
+type Running = Mutex<BTreeMap<Subject, Weak<Scan>>>;
 
 /// What was read for a subject. It is there as long as a watch that is behind holds it.
 #[derive(Debug)]

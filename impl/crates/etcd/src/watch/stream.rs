@@ -21,9 +21,9 @@ use roadstead_kv::{AuthError, AuthRequest, KvError};
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
 };
+use roadstead_rt::time::{Instant, sleep_until};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
 /// Bytes that a watch counts beside its keys.
@@ -107,14 +107,8 @@ impl Stream {
         let mut asks_on = true;
         loop {
             tokio::select! {
+                biased;
                 () = self.out.closed() => return Ok(()),
-                request = requests.message(), if asks_on => match request {
-                    Ok(Some(request)) => self.request(request).await?,
-                    // A client that has asked for everything may close its half.
-                    Ok(None) => asks_on = false,
-                    Err(status) => return Err(self.out.end(&status).await),
-                },
-                () = waker.woken() => self.send_woken().await?,
                 () = sleep_until(look_at) => {
                     look_at = Instant::now() + monitor::INTERVAL;
                     self.look().await?;
@@ -124,6 +118,13 @@ impl Stream {
                 {
                     self.notify();
                 }
+                request = requests.message(), if asks_on => match request {
+                    Ok(Some(request)) => self.request(request).await?,
+                    // A client that has asked for everything may close its half.
+                    Ok(None) => asks_on = false,
+                    Err(status) => return Err(self.out.end(&status).await),
+                },
+                () = waker.woken() => self.send_woken().await?,
             }
             if self.progress_asked && waker.is_quiet() {
                 self.answer_progress();

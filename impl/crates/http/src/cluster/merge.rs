@@ -6,11 +6,9 @@ use roadstead_base::overview::{
 };
 use roadstead_config::Protocol;
 use roadstead_node::{MemberReport, NodeReport};
+use roadstead_rt::time::Instant;
 use roadstead_shard::{Summary, Trouble};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Instant,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Events of all nodes that are shown.
 const EVENTS_MAX: usize = 100;

@@ -23,10 +23,11 @@ use roadstead_base::{
     overview::{GroupDetail, NodeState, Overview},
 };
 use roadstead_node::{Handle, NoReport};
+use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
 use std::{
     sync::{Arc, Weak},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::sync::Mutex;
 
@@ -55,7 +56,7 @@ pub(super) async fn overview(State(admin): State<Admin>) -> Result<impl IntoResp
         .await?;
         match last.take() {
             Some(before) => merge::keep_earlier_answers(&mut nodes, before.nodes),
-            None => drop(tokio::spawn(forget_when_unused(Arc::downgrade(&admin.surveys)))),
+            None => drop(roadstead_rt::spawn(forget_when_unused(Arc::downgrade(&admin.surveys)))),
         }
         let up = nodes.iter().filter(|it| it.state == NodeState::Up);
         let peers = Vec::from_iter(up.map(|it| (it.id != node).then_some(NodeId(it.id))));
@@ -70,7 +71,7 @@ pub(super) async fn overview(State(admin): State<Admin>) -> Result<impl IntoResp
 
 async fn forget_when_unused(surveys: Weak<Surveys>) {
     loop {
-        tokio::time::sleep(KEPT).await;
+        roadstead_rt::time::sleep(KEPT).await;
         let Some(surveys) = surveys.upgrade() else { return };
         if surveys.0.lock().await.take_if(|it| it.ended.elapsed() >= KEPT).is_some() {
             return;

@@ -3,14 +3,12 @@
 use super::merge::Heard;
 use roadstead_base::{
     api_types::Equivocation,
+    env::clock::unix_time,
     overview::{Health, NodeState, Problem},
 };
 use roadstead_node::NodeReport;
 use roadstead_shard::Trouble;
-use std::{
-    collections::BTreeMap,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::collections::BTreeMap;
 
 /// Why a node's state is unknown.
 pub(super) const OLD: &str = "it runs an earlier release, which answers no surveys";
@@ -175,7 +173,6 @@ fn of_silence(Heard { id, addr, state, reason, .. }: &Heard) -> Option<Problem> 
     Some(Problem { critical: false, text, advice, groups: Vec::new() })
 }
 
-#[expect(clippy::disallowed_methods, reason = "certificates are valid by the calendar")]
 fn of_node(node: u32, report: &NodeReport) -> Vec<Problem> {
     let mut found = Vec::new();
     let mut add = |critical, text: String, advice: &str| {
@@ -196,7 +193,7 @@ fn of_node(node: u32, report: &NodeReport) -> Vec<Problem> {
             &format!("check it; `roadstead node drain {node}` moves its leaders away"),
         );
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = unix_time().as_secs();
     for (name, end) in ["certificate", "certificate authority"].iter().zip(report.certificates_end)
     {
         let Some(end) = end.filter(|end| *end < now + RENEWAL_SECONDS) else { continue };

@@ -3,6 +3,7 @@
 
 use futures_util::future::join_all;
 use roadstead_node::{Handle, NoReport};
+use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
 use roadstead_store::stats::Histogram;
 use std::{
@@ -11,7 +12,7 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::sync::Semaphore;
 
@@ -138,7 +139,7 @@ impl EtcdMeter {
         let probes = self.probes.iter().zip([true, false]).filter_map(|(turn, is_folder)| {
             let turn = Arc::clone(turn).try_acquire_owned().ok()?;
             let (meter, handle) = (Arc::clone(self), handle.clone());
-            Some(tokio::spawn(async move {
+            Some(roadstead_rt::spawn(async move {
                 if is_folder {
                     meter.measure(&handle).await
                 } else {
@@ -147,7 +148,7 @@ impl EtcdMeter {
                 drop(turn);
             }))
         });
-        let _ = tokio::time::timeout(PROBE_WAIT, join_all(probes)).await;
+        let _ = roadstead_rt::time::timeout(PROBE_WAIT, join_all(probes)).await;
     }
 
     async fn measure(&self, handle: &Handle) {

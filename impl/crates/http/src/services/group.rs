@@ -154,7 +154,7 @@ impl Group {
             }
             Ok(bytes)
         };
-        let read = tokio::time::timeout(self.host.read_timeout, read).await;
+        let read = roadstead_rt::time::timeout(self.host.read_timeout, read).await;
         read.map_err(|_| bad("the request did not arrive in time".to_owned()))?
     }
 

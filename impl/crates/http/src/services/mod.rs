@@ -18,6 +18,7 @@ mod socket;
 use self::group::Group;
 use super::{error::ApiError, routes::group_id};
 use axum::Router;
+use futures_util::future::BoxFuture;
 use roadstead_base::{
     api_types::{ErrorCode, GroupStatus},
     flow::Account,
@@ -26,6 +27,7 @@ use roadstead_base::{
 use roadstead_kv::LoginAnswer;
 use roadstead_net::{access::Credentials, port::ConnectionSlot};
 use roadstead_node::{Handle, NodeOptions};
+use roadstead_rt::worker::Executor;
 use roadstead_spec::GroupId;
 use std::{
     io,
@@ -33,10 +35,7 @@ use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use tokio::{
-    runtime,
-    sync::{oneshot, watch},
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Parsers of nested texts call themselves.
 const STACK_BYTES: usize = 32 << 20;
@@ -72,7 +71,7 @@ struct Host {
     #[cfg(feature = "evm")]
     chains: eth::Chains,
     /// The thread ends when the sender is dropped.
-    thread: OnceLock<io::Result<(runtime::Handle, oneshot::Sender<()>)>>,
+    thread: OnceLock<io::Result<Tasks>>,
 }
 
 /// The routes of these interfaces.
@@ -129,20 +128,22 @@ impl Host {
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, ApiError> {
         let failed = |why: &dyn ToString| ApiError::new(ErrorCode::Internal, why.to_string());
-        let (thread, _) =
-            self.thread.get_or_init(start_thread).as_ref().map_err(|why| failed(why))?;
-        thread.spawn(work).await.map_err(|why| failed(&why))
+        let thread = self.thread.get_or_init(start_thread).as_ref().map_err(|why| failed(why))?;
+        let (done, output) = oneshot::channel();
+        let _ = thread.send(Box::pin(async { drop(done.send(work.await)) }));
+        output.await.map_err(|why| failed(&why))
     }
 }
 
-fn start_thread() -> io::Result<(runtime::Handle, oneshot::Sender<()>)> {
-    let (keep, ended) = oneshot::channel();
-    let (give, given) = oneshot::channel::<runtime::Runtime>();
-    // The thread comes first: a runtime that gets none could not be dropped here.
-    let thread = std::thread::Builder::new().name("service-api".to_owned()).stack_size(STACK_BYTES);
-    thread.spawn(move || given.blocking_recv().and_then(|runtime| runtime.block_on(ended)))?;
-    let runtime = runtime::Builder::new_current_thread().enable_time().build()?;
-    let handle = runtime.handle().clone();
-    let _ = give.send(runtime);
-    Ok((handle, keep))
+/// Unbounded, since each task belongs to a request that has reserved its memory.
+type Tasks = mpsc::UnboundedSender<BoxFuture<'static, ()>>;
+
+fn start_thread() -> io::Result<Tasks> {
+    let (tasks, mut queue): (Tasks, _) = mpsc::unbounded_channel();
+    Executor::new("service-api").with_stack(STACK_BYTES).spawn(async move || {
+        while let Some(task) = queue.recv().await {
+            roadstead_rt::spawn(task);
+        }
+    })?;
+    Ok(tasks)
 }

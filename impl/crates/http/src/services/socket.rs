@@ -8,8 +8,8 @@ use axum::{
     },
     response::Response,
 };
+use roadstead_rt::time::{Instant, Interval, timeout};
 use std::sync::Arc;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 /// The code and the reason with which a connection is closed.
 pub(super) type Closed = (u16, &'static str);
@@ -38,8 +38,7 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
     Ok(upgrade.on_upgrade(|socket| async {
         let (host, period) = (Arc::clone(&group.host), group.host.read_timeout);
         let serving = async move {
-            let mut pings = interval_at(Instant::now() + period, period);
-            pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let pings = Interval::new(Instant::now() + period, period);
             serve(Socket { group, socket, pings, unanswered: 0 }).await;
         };
         let _ = host.aside(serving).await;
@@ -51,6 +50,10 @@ impl Socket {
     pub(super) async fn next(&mut self) -> Result<Utf8Bytes, Closed> {
         loop {
             tokio::select! {
+                biased;
+                _ = self.group.visitor.leaving.changed() => {
+                    return Err((1001, "the node is shutting down"));
+                }
                 message = self.socket.recv() => {
                     self.unanswered = 0;
                     match message {
@@ -70,9 +73,6 @@ impl Socket {
                         return Err((4408, "no sign of life"));
                     }
                     self.write(Message::Ping(Default::default())).await?;
-                }
-                _ = self.group.visitor.leaving.changed() => {
-                    return Err((1001, "the node is shutting down"));
                 }
             }
         }

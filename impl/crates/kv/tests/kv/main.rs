@@ -1,6 +1,12 @@
 //! The key-value service: etcd's semantics case by case, random histories against a naive model,
 //! costs and compaction.
 
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "tests use the real system"
+)]
+
 mod auth;
 mod changes;
 mod compaction;

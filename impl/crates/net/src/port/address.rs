@@ -6,17 +6,14 @@
 //! meanwhile the last good addresses are tried. Such a thread holds nothing but a name, so it is
 //! never joined.
 
-use std::{
-    io,
-    net::{SocketAddr, ToSocketAddrs},
-    time::Duration,
-};
-use thiserror::Error;
-use tokio::{
-    net::TcpStream,
-    sync::oneshot,
+use roadstead_rt::{
+    tcp::{self, TcpStream},
     time::{Instant, timeout},
+    worker,
 };
+use std::{io, net::SocketAddr, time::Duration};
+use thiserror::Error;
+use tokio::sync::oneshot;
 
 /// Time that a look-up gets before the addresses of the last one are tried. A name server that
 /// answers at all does so within it.
@@ -60,12 +57,7 @@ pub enum NotConnected {
 impl Address {
     /// The address `HOST:PORT`, not looked up yet.
     pub fn new(text: &str) -> Self {
-        Self {
-            text: text.to_owned(),
-            look_up: |text| text.to_socket_addrs().map(Iterator::collect),
-            running: None,
-            known: Vec::new(),
-        }
+        Self { text: text.to_owned(), look_up: tcp::resolve, running: None, known: Vec::new() }
     }
 
     /// Connects; each machine that the name stands for may take `limit` to answer.
@@ -115,12 +107,8 @@ impl Address {
     }
 
     fn begin(&self) -> io::Result<Running> {
-        let (sender, found) = oneshot::channel();
         let (text, look_up) = (self.text.clone(), self.look_up);
-        // Whoever asked may be gone when the answer comes.
-        std::thread::Builder::new()
-            .name("look-up".to_owned())
-            .spawn(move || drop(sender.send(look_up(&text))))?;
+        let (_, found) = worker::run("look-up", move || look_up(&text))?;
         Ok(Running { since: Instant::now(), found })
     }
 }

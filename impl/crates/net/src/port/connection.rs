@@ -9,13 +9,14 @@ use super::{
 };
 use bytes::{Buf, Bytes};
 use roadstead_base::close::CloseReason;
+use roadstead_rt::time::timeout;
 use roadstead_spec::{NodeId, watermark::Watermark, wire::PIECE_BYTES_MAX};
 use std::{
     cell::{Cell, OnceCell, RefCell},
     io::{self, IoSlice},
     time::Duration,
 };
-use tokio::{sync::Notify, time::timeout};
+use tokio::sync::Notify;
 
 /// What went through a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,12 +13,12 @@ use super::{
 use crate::tls::Protection;
 use rand::RngExt;
 use roadstead_base::close::CloseReason;
-use roadstead_spec::wire::Lane;
-use std::rc::Rc;
-use tokio::{
-    net::TcpStream,
+use roadstead_rt::{
+    tcp::TcpStream,
     time::{Instant, sleep, timeout},
 };
+use roadstead_spec::wire::Lane;
+use std::rc::Rc;
 
 /// Dials a peer, for one lane, until it is removed or the port stops.
 pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
@@ -27,6 +27,7 @@ pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
     let mut address = Address::new(&peer.address);
     while !peer.removed.get() && !*stopping.borrow() {
         tokio::select! {
+            biased;
             () = peer.wants(lane) => {}
             _ = stopping.wait_for(|stopping| *stopping) => return,
         }
@@ -53,6 +54,7 @@ pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
         note(&peer, lane, &reason);
         let wait = backoff.next(&mut *inner.rng.borrow_mut());
         tokio::select! {
+            biased;
             () = sleep(wait) => {}
             () = peer.on(lane).nudge.notified() => {}
             _ = stopping.wait_for(|stopping| *stopping) => {}
@@ -69,6 +71,7 @@ async fn attempt(
 ) -> CloseReason {
     let mut stopping = inner.stopping.subscribe();
     let connected = tokio::select! {
+        biased;
         connected = address.connect(inner.timers.connect) => connected,
         _ = stopping.wait_for(|stopping| *stopping) => return CloseReason::Shutdown,
     };
@@ -82,10 +85,11 @@ async fn attempt(
             return count(inner, CloseReason::Connect { address: address(), why });
         }
     };
-    if let Err(error) = tune(&stream) {
+    if let Err(error) = tune(&*stream) {
         return count(inner, error.into());
     }
     let secured = tokio::select! {
+        biased;
         secured = secure(inner, peer, lane, stream) => secured,
         _ = stopping.wait_for(|stopping| *stopping) => Err(CloseReason::Shutdown),
     };
@@ -116,7 +120,8 @@ async fn secure(
     if refused.take() && tls.demands().peers == Protection::Plain {
         return Ok(tcp.into());
     }
-    let shaken = timeout(inner.timers.handshake, tls.connect(peer.node, &peer.address, &tcp)).await;
+    let shaken =
+        timeout(inner.timers.handshake, tls.connect(peer.node, &peer.address, &*tcp)).await;
     let shaken = shaken.unwrap_or(Err(CloseReason::HandshakeTimeout));
     refused.set(matches!(shaken, Err(CloseReason::TlsRefused)));
     Ok(Stream::from(tcp).encrypted(shaken?))

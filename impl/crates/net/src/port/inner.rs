@@ -15,6 +15,10 @@ use super::{
 use crate::tls::NodeTls;
 use rand::rngs::StdRng;
 use roadstead_base::close::CloseReason;
+use roadstead_rt::{
+    task::{AbortHandle, JoinSet},
+    time::Instant,
+};
 use roadstead_spec::{
     NodeId,
     wire::{
@@ -25,17 +29,13 @@ use roadstead_spec::{
 };
 use std::{
     cell::{Cell, OnceCell, RefCell},
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     net::SocketAddr,
     rc::Rc,
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::watch,
-    task::{AbortHandle, JoinSet},
-    time::Instant,
-};
+use tokio::sync::watch;
 
 /// State of the port. Its cells are borrowed for the length of a statement and never across an
 /// `await`.
@@ -57,7 +57,7 @@ pub(crate) struct Inner {
     pub(crate) login: OnceCell<super::login::LoginHandler>,
     pub(crate) slots: Arc<Slots>,
     pub(crate) peers: RefCell<BTreeMap<NodeId, Rc<Peer>>>,
-    pub(crate) clients: RefCell<HashMap<ConnId, Rc<Connection>>>,
+    pub(crate) clients: RefCell<BTreeMap<ConnId, Rc<Connection>>>,
     pub(crate) uploads: Uploads,
     pub(crate) stopping: watch::Sender<bool>,
     /// Nobody is let in any more.
@@ -151,7 +151,7 @@ impl Inner {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> AbortHandle {
         let mut tasks = self.tasks.borrow_mut();
         while tasks.try_join_next().is_some() {}
-        tasks.spawn_local(task)
+        tasks.insert(roadstead_rt::spawn_local(task))
     }
 
     /// All tasks, to be awaited or aborted.

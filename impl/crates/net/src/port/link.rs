@@ -17,15 +17,15 @@ use super::{
 use crate::tls::Proof;
 use bytes::{BufMut, Bytes, BytesMut};
 use roadstead_base::close::CloseReason;
+use roadstead_rt::{
+    tcp::Socket,
+    time::{timeout, timeout_at},
+};
 use roadstead_spec::{
     NodeId,
     wire::{Lane, Version},
 };
 use std::{io, pin::pin, rc::Rc, time::Duration};
-use tokio::{
-    net::TcpStream,
-    time::{timeout, timeout_at},
-};
 
 /// Room that a quiet connection reads into.
 const READ_BYTES_MIN: usize = 8 << 10;
@@ -102,6 +102,7 @@ impl Task {
         };
         let mut stopping = task.inner.stopping.subscribe();
         let reason = tokio::select! {
+            biased;
             reason = connection.closed() => reason,
             reason = connection.write_queued(stall) => reason,
             reason = task.read(&mut half, first) => reason,
@@ -479,12 +480,6 @@ fn detach(links: &Links, via: Via, connection: &Rc<Connection>) {
 }
 
 /// Options of a socket: small writes leave at once, and a peer whose machine vanished is noticed.
-pub fn tune(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    let keepalive =
-        socket2::TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);
-    socket2::SockRef::from(stream).set_tcp_keepalive(&keepalive)
+pub fn tune(socket: &dyn Socket) -> io::Result<()> {
+    socket.tune()
 }
-
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);

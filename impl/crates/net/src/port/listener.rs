@@ -14,16 +14,14 @@ use super::{
 };
 use crate::tls::{Proof, Protection};
 use roadstead_base::close::CloseReason;
-use roadstead_spec::wire::{TLS_HANDSHAKE, Traffic, sniff};
-use std::{future::poll_fn, io, net::SocketAddr, rc::Rc, task::Poll, time::Duration};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpSocket, TcpStream},
+use roadstead_rt::{
+    tcp::{self, TcpListener, TcpStream},
     time::{sleep, timeout},
 };
+use roadstead_spec::wire::{TLS_HANDSHAKE, Traffic, sniff};
+use std::{future::poll_fn, io, net::SocketAddr, rc::Rc, task::Poll, time::Duration};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Connections that the system holds for us while we are busy.
-const BACKLOG: u32 = 1024;
 /// Wait after a failed accept: when file descriptors have run out, trying again at once would only
 /// burn the core.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -35,14 +33,7 @@ const TLS_WANTED: &str = "{\"error\":\"this port accepts TLS connections only\",
 
 /// Opens the port.
 pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
-    let open = || {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        // A restarted node must not wait until its old connections have left TIME_WAIT.
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(BACKLOG)
-    };
-    open().map_err(|source: io::Error| match source.kind() {
+    tcp::listen(address).map_err(|source: io::Error| match source.kind() {
         io::ErrorKind::AddrInUse => BindError::InUse { address },
         _ => BindError::Io { address, source },
     })
@@ -57,9 +48,10 @@ pub(crate) async fn accept(inner: Rc<Inner>, listeners: Vec<(TcpListener, Entran
         // They take turns, so that clients do not keep peers out.
         listeners.rotate_left(1);
         let (accepted, entrance) = tokio::select! {
-            accepted = next(&listeners) => accepted,
+            biased;
             _ = stopping.wait_for(|stopping| *stopping) => return,
             _ = leaving.wait_for(|leaving| *leaving) => return,
+            accepted = next(&listeners) => accepted,
         };
         match accepted {
             Ok((stream, remote)) => {
@@ -100,6 +92,7 @@ async fn next(listeners: &[(TcpListener, Rc<Entrance>)]) -> Accepted {
             found.map_or(Poll::Pending, Poll::Ready)
         });
         tokio::select! {
+            biased;
             accepted = accepting => return accepted,
             Some(()) = async { shut.as_mut()?.wait_for(|is_open| *is_open).await.ok().map(drop) } => {}
         }
@@ -137,12 +130,13 @@ async fn serve(
     slot.terms = entrance.terms;
     // Whatever it carries: an answer over HTTP/2 is often two small writes, too, and the second
     // must not wait for the first one's acknowledgement.
-    if let Err(error) = tune(&tcp) {
+    if let Err(error) = tune(&*tcp) {
         return refuse(&inner, remote, &error.into());
     }
     let accepted_at = inner.now();
     let mut stopping = inner.stopping.subscribe();
     let introduced = tokio::select! {
+        biased;
         introduced = timeout(inner.timers.handshake, introduce(&inner, &entrance, tcp)) =>
             introduced.unwrap_or(Err(CloseReason::HandshakeTimeout)),
         _ = stopping.wait_for(|stopping| *stopping) => Err(CloseReason::Shutdown),

@@ -71,13 +71,14 @@ use entrances::Entrance;
 use inner::{Inner, Parts};
 use peer::Peer;
 use rand::{SeedableRng, rngs::StdRng};
+use roadstead_rt::{tcp::TcpListener, time::timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{Lane, Starts, StoreId, Version, negotiation::Local},
 };
 use slots::Class;
 use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, time::Duration};
-use tokio::{net::TcpListener, sync::watch, time::timeout};
+use tokio::sync::watch;
 
 /// Serves HTTP connections: limits of headers and bodies are its own.
 pub type HttpHandler = Box<dyn Fn(HttpConnection)>;

@@ -3,16 +3,14 @@
 
 use super::{Port, inner::Inner, peer::Peer};
 use roadstead_base::watermarks::SharedWatermarks;
+use roadstead_rt::time::{Instant, timeout_at};
 use roadstead_spec::{
     NodeId,
     roll_call::RollCall,
     wire::{Lane, encode_watermark},
 };
 use std::cell::Cell;
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout_at},
-};
+use tokio::sync::watch;
 
 /// Follows the outgoing control connections, which carry all votes and acknowledgements.
 pub(crate) struct Detector {

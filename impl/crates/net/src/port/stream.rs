@@ -4,6 +4,7 @@
 //! two, which knows no sockets; this file moves its records.
 
 use bytes::BufMut;
+use roadstead_rt::tcp::{self, Socket, TcpStream};
 use std::{
     fmt,
     future::poll_fn,
@@ -12,13 +13,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, ready},
 };
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf},
-    net::{
-        TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
-    },
-};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// A session that encrypts, after its handshake. Its buffers have bounds of their own.
 pub trait Cipher: fmt::Debug + Send {
@@ -53,10 +48,16 @@ impl From<TcpStream> for Stream {
     }
 }
 
+impl From<tokio::net::TcpStream> for Stream {
+    fn from(tcp: tokio::net::TcpStream) -> Self {
+        TcpStream::from(tcp).into()
+    }
+}
+
 impl Stream {
     /// The socket, for a handshake.
-    pub(crate) const fn tcp(&self) -> &TcpStream {
-        &self.tcp
+    pub(crate) fn tcp(&self) -> &dyn Socket {
+        &*self.tcp
     }
 
     /// From now on all bytes are encrypted by this session, whose handshake is over.
@@ -69,8 +70,8 @@ impl Stream {
     /// # Errors
     /// When the operating system refuses either.
     pub fn detach(self) -> io::Result<impl FnOnce() -> io::Result<Self> + Send> {
-        let (tcp, cipher) = (self.tcp.into_std()?, self.cipher);
-        Ok(move || Ok(Self { tcp: TcpStream::from_std(tcp)?, cipher }))
+        let (attach, cipher) = (self.tcp.detach()?, self.cipher);
+        Ok(move || Ok(Self { tcp: attach()?, cipher }))
     }
 
     /// The first byte that has not been read, which stays there; `None` at the end of the stream.
@@ -79,7 +80,7 @@ impl Stream {
         match &mut self.cipher {
             None => {
                 let mut byte = [0; 1];
-                if self.tcp.peek(&mut byte).await? > 0 {
+                if poll_fn(|cx| self.tcp.poll_peek(cx, &mut ReadBuf::new(&mut byte))).await? > 0 {
                     first = Some(byte[0]);
                 }
             }
@@ -123,7 +124,7 @@ impl AsyncRead for Stream {
             count
         });
         // An answer that the session owes: what does not fit now goes with the next write.
-        let _ = send_some(&mut **cipher, tcp);
+        let _ = send_some(&mut **cipher, &**tcp);
         read.map_ok(|_| ())
     }
 }
@@ -144,7 +145,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         let Self { tcp, cipher } = self.get_mut();
         let Some(cipher) = cipher else { return Pin::new(tcp).poll_write_vectored(cx, slices) };
-        when_writable(tcp, cx, |tcp| write_some(&mut **cipher, tcp, slices))
+        when_writable(&**tcp, cx, |tcp| write_some(&mut **cipher, tcp, slices))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -154,7 +155,7 @@ impl AsyncWrite for Stream {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { tcp, cipher } = self.get_mut();
         let Some(cipher) = cipher else { return Pin::new(tcp).poll_flush(cx) };
-        when_writable(tcp, cx, |tcp| send_some(&mut **cipher, tcp))
+        when_writable(&**tcp, cx, |tcp| send_some(&mut **cipher, tcp))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -171,7 +172,7 @@ type Shared = Arc<Mutex<Box<dyn Cipher>>>;
 /// What comes.
 #[derive(Debug)]
 pub struct ReadHalf {
-    tcp: OwnedReadHalf,
+    tcp: tcp::ReadHalf,
     cipher: Option<Shared>,
 }
 
@@ -187,7 +188,7 @@ impl ReadHalf {
                 buffer.put_slice(bytes.get(..count).unwrap_or_default());
                 count
             });
-            let _ = send_some(cipher, tcp.as_ref()); // as in `Stream::poll_read`
+            let _ = send_some(cipher, &**tcp); // as in `Stream::poll_read`
             read
         })
         .await
@@ -197,7 +198,7 @@ impl ReadHalf {
 /// What goes.
 #[derive(Debug)]
 pub struct WriteHalf {
-    tcp: OwnedWriteHalf,
+    tcp: tcp::WriteHalf,
     cipher: Option<Shared>,
 }
 
@@ -206,9 +207,7 @@ impl WriteHalf {
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match &self.cipher {
             None => self.tcp.try_write(bytes),
-            Some(cipher) => {
-                write_some(&mut **lock(cipher), self.tcp.as_ref(), &[IoSlice::new(bytes)])
-            }
+            Some(cipher) => write_some(&mut **lock(cipher), &*self.tcp, &[IoSlice::new(bytes)]),
         }
     }
 
@@ -216,7 +215,7 @@ impl WriteHalf {
     pub(crate) fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.cipher {
             None => self.tcp.try_write_vectored(slices),
-            Some(cipher) => write_some(&mut **lock(cipher), self.tcp.as_ref(), slices),
+            Some(cipher) => write_some(&mut **lock(cipher), &*self.tcp, slices),
         }
     }
 
@@ -229,7 +228,7 @@ impl WriteHalf {
     pub(crate) fn try_flush(&self) -> io::Result<()> {
         match &self.cipher {
             None => Ok(()),
-            Some(cipher) => send_some(&mut **lock(cipher), self.tcp.as_ref()),
+            Some(cipher) => send_some(&mut **lock(cipher), &*self.tcp),
         }
     }
 
@@ -254,7 +253,7 @@ impl WriteHalf {
             lock(cipher).finish();
             let _ = self.try_flush();
         }
-        socket2::SockRef::from(self.tcp.as_ref()).shutdown(std::net::Shutdown::Write)
+        self.tcp.shutdown_write()
     }
 }
 
@@ -300,7 +299,7 @@ fn poll_plain(
 /// Encrypts and sends as much as goes without waiting; returns how many bytes were taken.
 fn write_some(
     cipher: &mut dyn Cipher,
-    tcp: &TcpStream,
+    tcp: &dyn Socket,
     slices: &[IoSlice<'_>],
 ) -> io::Result<usize> {
     // What was taken before goes first, so a slow reader costs one buffer of the session.
@@ -312,7 +311,7 @@ fn write_some(
     }
 }
 
-fn send_some(cipher: &mut dyn Cipher, tcp: &TcpStream) -> io::Result<()> {
+fn send_some(cipher: &mut dyn Cipher, tcp: &dyn Socket) -> io::Result<()> {
     while cipher.holds_bytes() {
         cipher.send(&mut Leaving(tcp))?;
     }
@@ -320,9 +319,9 @@ fn send_some(cipher: &mut dyn Cipher, tcp: &TcpStream) -> io::Result<()> {
 }
 
 fn when_writable<T>(
-    tcp: &TcpStream,
+    tcp: &dyn Socket,
     cx: &mut Context<'_>,
-    mut write: impl FnMut(&TcpStream) -> io::Result<T>,
+    mut write: impl FnMut(&dyn Socket) -> io::Result<T>,
 ) -> Poll<io::Result<T>> {
     loop {
         match write(tcp) {
@@ -351,7 +350,7 @@ impl<S: AsyncRead + Unpin> Read for Arriving<'_, '_, S> {
 }
 
 /// A socket as a session writes it, without waiting.
-pub(crate) struct Leaving<'a>(pub(crate) &'a TcpStream);
+pub(crate) struct Leaving<'a>(pub(crate) &'a dyn Socket);
 
 impl Write for Leaving<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

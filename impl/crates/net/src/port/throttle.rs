@@ -1,6 +1,6 @@
 //! Rate-limits log messages: one line per remote address and minute.
 
-use std::{collections::HashMap, net::IpAddr, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 /// Addresses that are remembered; beyond it all are forgotten, so somebody is logged once more.
 const ADDRESSES_MAX: usize = 1024;
@@ -10,7 +10,7 @@ const QUIET: Duration = Duration::from_secs(60);
 /// Remembers who was logged when.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
-    last: HashMap<IpAddr, Duration>,
+    last: BTreeMap<IpAddr, Duration>,
 }
 
 impl Throttle {

@@ -4,8 +4,8 @@
 //! would keep theirs until the deadline.
 
 use super::slots::ConnectionSlot;
+use roadstead_rt::task::{AbortHandle, yield_now};
 use std::{collections::VecDeque, sync::Weak};
-use tokio::task::{AbortHandle, yield_now};
 
 /// Each connection's slot and task, oldest first.
 #[derive(Default)]

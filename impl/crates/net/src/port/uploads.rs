@@ -7,12 +7,10 @@
 //! one whose client is about to give up (Maurer, "Fail at Scale", 2015: adaptive LIFO).
 
 use roadstead_base::flow::DutyCycle;
+use roadstead_rt::time::{Instant, timeout_at};
 use roadstead_spec::GroupId;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
-use tokio::{
-    sync::Notify,
-    time::{Instant, timeout_at},
-};
+use tokio::sync::Notify;
 
 /// A request is an upload if so many of its bytes are still to come. Less than that fits into the
 /// buffers of the socket, whether it is read or not.

@@ -4,9 +4,9 @@
 use super::{Demands, Expiry, Policy, Proof, TlsError, TlsOptions};
 use crate::port::Cipher;
 use roadstead_base::close::CloseReason;
+use roadstead_rt::tcp::Socket;
 use roadstead_spec::NodeId;
 use std::{convert::Infallible, path::Path};
-use tokio::net::TcpStream;
 
 /// A node's TLS: there is none in this build.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl NodeTls {
 
     pub(crate) async fn accept(
         &self,
-        _: &TcpStream,
+        _: &dyn Socket,
         _: impl FnOnce() -> Vec<(NodeId, String)>,
     ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
         match self.0 {}
@@ -46,7 +46,7 @@ impl NodeTls {
         &self,
         _: NodeId,
         _: &str,
-        _: &TcpStream,
+        _: &dyn Socket,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         match self.0 {}
     }
@@ -75,7 +75,7 @@ impl ClientTls {
         &self,
         _: &str,
         _: Option<&[u8]>,
-        _: &TcpStream,
+        _: &dyn Socket,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         match self.0 {}
     }

@@ -3,6 +3,12 @@
 //! Its key lies beside the certificates and nothing can be revoked. In production an authority that
 //! you operate signs certificates with the same names.
 
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "a node never makes certificates"
+)]
+
 use super::{
     certificate::{Named, read_chain},
     options::{DOMAIN, node_name},
@@ -11,14 +17,14 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
-use roadstead_base::input;
+use roadstead_base::{env::clock::unix_time, input};
 use roadstead_spec::NodeId;
 use std::{
-    fmt, fs, io,
-    io::Write,
+    fmt, fs,
+    io::{self, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -159,12 +165,11 @@ fn new_key() -> Result<KeyPair, Error> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
 
-#[expect(clippy::disallowed_methods, reason = "certificates are valid by the calendar")]
 fn params(common_name: &str, names: &[String], days: i32) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = unix_time();
     let span = DAY * days.unsigned_abs();
     let end = if days < 0 { now.saturating_sub(span) } else { now + span };
     let epoch = date_time_ymd(1970, 1, 1);

@@ -5,10 +5,10 @@ use super::{
     options::{Policy, Protection, node_of},
     proof::{ClientName, Proof},
 };
-use roadstead_base::{close::CloseReason, input};
+use roadstead_base::{close::CloseReason, env::fs, input};
 use roadstead_spec::NodeId;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject};
-use std::{fs, io, path::Path, time::Duration};
+use std::{io, path::Path, time::Duration};
 use x509_cert::{
     Certificate,
     der::{Decode, Tag, Tagged, asn1::ObjectIdentifier},

@@ -10,9 +10,9 @@ use super::{
 };
 use crate::port::Cipher;
 use roadstead_base::{close::CloseReason, settings::HostPort};
+use roadstead_rt::tcp::Socket;
 use rustls::{ClientConfig, ClientConnection, pki_types::ServerName};
 use std::{path::Path, sync::Arc};
-use tokio::net::TcpStream;
 
 /// A client's TLS: whose nodes it trusts, and who it is. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ impl ClientTls {
         &self,
         address: &str,
         protocol: Option<&[u8]>,
-        tcp: &TcpStream,
+        tcp: &dyn Socket,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         let host = address.parse::<HostPort>().map_or_else(|_| address.to_owned(), |it| it.host);
         let name = ServerName::try_from(host)

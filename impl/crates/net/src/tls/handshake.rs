@@ -6,14 +6,17 @@
 
 use super::session::reason_of;
 use crate::port::{Cipher, Leaving};
-use roadstead_base::close::CloseReason;
+use roadstead_base::{
+    close::CloseReason,
+    env::{Worker, channel::Sender},
+};
+use roadstead_rt::tcp::Socket;
 use rustls::{Connection, Error};
 use std::{
+    future::poll_fn,
     io::{self, ErrorKind, Read},
-    sync::mpsc::{Receiver, SyncSender, sync_channel},
-    thread,
 };
-use tokio::{net::TcpStream, sync::oneshot};
+use tokio::sync::oneshot;
 
 /// Handshakes of dialled connections that have room to wait for the thread: more than any node has
 /// peers that it dials at once.
@@ -30,13 +33,13 @@ struct Step {
 
 /// The thread. It ends when this is dropped, and holds nothing that anybody waits for.
 #[derive(Debug)]
-pub(super) struct Steps(SyncSender<Step>);
+pub(super) struct Steps(Sender<Step>);
 
 impl Steps {
     /// `accepted_max`: handshakes of accepted connections. Each has one step at a time.
     pub(super) fn start(accepted_max: usize) -> io::Result<Self> {
-        let (inbox, steps) = sync_channel(accepted_max.saturating_add(DIALLED_MAX));
-        thread::Builder::new().name("handshakes".to_owned()).spawn(move || work(&steps))?;
+        let (inbox, _) =
+            Worker::serve("handshakes", accepted_max.saturating_add(DIALLED_MAX), work)?;
         Ok(Self(inbox))
     }
 
@@ -47,12 +50,10 @@ impl Steps {
     }
 }
 
-fn work(steps: &Receiver<Step>) {
-    while let Ok(Step { session, done }) = steps.recv() {
-        // Whoever has given up by now, or in the queue, is not worked for.
-        if !done.is_closed() {
-            let _ = done.send(process(session));
-        }
+fn work(Step { session, done }: Step) {
+    // The connection may have timed out in the queue.
+    if !done.is_closed() {
+        let _ = done.send(process(session));
     }
 }
 
@@ -65,7 +66,7 @@ fn process(mut session: Session) -> (Session, Result<(), Error>) {
 /// it fails the other end has been told, as far as that goes without waiting.
 pub(super) async fn shake(
     session: impl Into<Connection>,
-    tcp: &TcpStream,
+    tcp: &dyn Socket,
     steps: Option<&Steps>,
 ) -> Result<Session, CloseReason> {
     let mut session = Box::new(session.into());
@@ -87,30 +88,34 @@ pub(super) async fn shake(
     }
 }
 
-async fn send(session: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
+async fn send(session: &mut Connection, tcp: &dyn Socket) -> io::Result<()> {
     while session.wants_write() {
         match session.write_tls(&mut Leaving(tcp)) {
             Ok(_) => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.writable().await?,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                poll_fn(|cx| tcp.poll_write_ready(cx)).await?
+            }
             Err(error) => return Err(error),
         }
     }
     Ok(())
 }
 
-async fn receive(session: &mut Connection, tcp: &TcpStream) -> Result<(), CloseReason> {
+async fn receive(session: &mut Connection, tcp: &dyn Socket) -> Result<(), CloseReason> {
     loop {
         match session.read_tls(&mut There(tcp)) {
             Ok(0) => return Err(CloseReason::Ended),
             Ok(_) => return Ok(()),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.readable().await?,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                poll_fn(|cx| tcp.poll_read_ready(cx)).await?
+            }
             Err(error) => return Err(error.into()),
         }
     }
 }
 
 /// A socket as a session reads it: what is there already.
-struct There<'a>(&'a TcpStream);
+struct There<'a>(&'a dyn Socket);
 
 impl Read for There<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

@@ -12,11 +12,12 @@ use super::{
     session::reason_of,
 };
 use crate::port::Cipher;
-use roadstead_base::{close::CloseReason, settings::HostPort};
+use roadstead_base::{close::CloseReason, env::worker::Repeating, settings::HostPort};
+use roadstead_rt::tcp::Socket;
 use roadstead_spec::NodeId;
 use rustls::{ClientConnection, ServerConnection, pki_types::ServerName};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use tokio::{net::TcpStream, sync::Semaphore};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::Semaphore;
 
 /// A node's TLS. Clones are the same one. Two threads belong to it and end with the last clone: one
 /// computes handshakes, one looks at the files.
@@ -33,7 +34,7 @@ struct Shared {
     /// Of accepted connections.
     handshakes: Semaphore,
     /// Nobody sends: that it is dropped ends the thread that looks at the files.
-    _watched: mpsc::Sender<()>,
+    _watched: Repeating,
 }
 
 /// The credentials that new connections get.
@@ -102,7 +103,7 @@ impl NodeTls {
     /// sets the deadline. `peers` lists the peers with their addresses.
     pub(crate) async fn accept(
         &self,
-        tcp: &TcpStream,
+        tcp: &dyn Socket,
         peers: impl FnOnce() -> Vec<(NodeId, String)>,
     ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
         let shared = &*self.0;
@@ -136,7 +137,7 @@ impl NodeTls {
         &self,
         peer: NodeId,
         address: &str,
-        tcp: &TcpStream,
+        tcp: &dyn Socket,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         let shared = &*self.0;
         let is_by_host = shared.policy.role == Role::Peer;

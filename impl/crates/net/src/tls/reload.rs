@@ -6,18 +6,14 @@ use super::{
     options::{Policy, TlsOptions},
     replacement,
 };
+use roadstead_base::env::{Worker, clock::unix_time, fs, worker::Repeating};
 use roadstead_spec::NodeId;
 use rustls::pki_types::UnixTime;
 use std::{
-    fs,
     hash::{DefaultHasher, Hash, Hasher},
     io,
-    sync::{
-        Arc,
-        mpsc::{self, RecvTimeoutError},
-    },
-    thread,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    sync::Arc,
+    time::Duration,
 };
 
 /// A certificate that ends sooner is worth a warning.
@@ -47,9 +43,8 @@ enum Age {
 }
 
 impl Age {
-    #[expect(clippy::disallowed_methods, reason = "certificates are valid by the calendar")]
     fn of(credentials: &Credentials) -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = unix_time();
         match credentials.not_after {
             end if end < now => Self::Expired,
             end if end < now + SOON => Self::EndsSoon,
@@ -106,15 +101,14 @@ struct Watcher {
     age: Option<Age>,
 }
 
-/// Looks at the files until the sender is dropped, on a thread of its own: a disk may take its
+/// Looks at the files until the result is dropped, on a thread of its own: a disk may take its
 /// time. `seen` is what was there before `current` was read.
 pub(super) fn watch(
     (options, policy): (TlsOptions, Policy),
     node: NodeId,
     current: Arc<Current>,
     seen: Seen,
-) -> io::Result<mpsc::Sender<()>> {
-    let (keep, end) = mpsc::channel::<()>();
+) -> io::Result<Repeating> {
     let look_every = options.look_every;
     let mut watcher = Watcher {
         options,
@@ -126,19 +120,17 @@ pub(super) fn watch(
         pending: None,
         age: None,
     };
-    thread::Builder::new().name("certificates".to_owned()).spawn(move || {
+    let (keep, _) = Worker::repeat("certificates", move || {
+        watcher.look();
         watcher.tell_age();
-        while end.recv_timeout(look_every) == Err(RecvTimeoutError::Timeout) {
-            watcher.look();
-            watcher.tell_age();
-        }
+        look_every
     })?;
     Ok(keep)
 }
 
 impl Watcher {
     fn look(&mut self) -> Found {
-        self.look_at(UnixTime::now())
+        self.look_at(UnixTime::since_unix_epoch(unix_time()))
     }
 
     fn look_at(&mut self, now: UnixTime) -> Found {

@@ -11,10 +11,8 @@ pub use save::Saving;
 pub(crate) use save::View;
 pub use schedule::keep_schedule;
 
-use std::{
-    sync::Mutex,
-    time::{Duration, Instant},
-};
+use roadstead_rt::time::Instant;
+use std::{sync::Mutex, time::Duration};
 use tokio::sync::Semaphore;
 
 /// Groups that are saved at once. Each holds a view, which keeps old data from being reclaimed.

@@ -5,8 +5,9 @@
 //! data directory, in the order in which it made them, and deletes no others. If the directory is
 //! lost or rolled back, so is the list, and the backups of the lost data stay.
 
+use roadstead_base::env::fs;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fs, io, io::Write, num::NonZero, path::Path};
+use std::{collections::BTreeMap, io, num::NonZero, path::Path};
 
 /// In the data directory. Releases that do not know the file ignore it.
 const FILE: &str = "scheduled-backups";
@@ -65,11 +66,7 @@ impl Retention {
 
     pub(super) fn store(&self, data: &Path) -> io::Result<()> {
         let bytes = roadstead_store::record::encode(&store_id(data)?, self);
-        let new = data.join(FILE).with_extension("new");
-        let mut file = fs::File::create(&new)?;
-        file.write_all(&bytes.map_err(io::Error::other)?)?;
-        file.sync_all()?;
-        fs::rename(new, data.join(FILE))
+        fs::replace(data, FILE, &bytes.map_err(io::Error::other)?)
     }
 
     pub(super) fn len(&self) -> usize {

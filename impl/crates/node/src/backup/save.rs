@@ -5,7 +5,6 @@ use crate::{
     event_loop::EventLoop,
     handle::{Command, Handle},
     open,
-    wall_clock::since_1970,
 };
 use roadstead_applier::database::Export;
 use roadstead_backup::{
@@ -15,22 +14,23 @@ use roadstead_backup::{
 use roadstead_base::{
     api_types::GroupState,
     engine::{Cursor, Space, cursor},
+    env::{
+        clock::{thread_cpu_time, unix_time},
+        worker,
+    },
     response::Response,
     restore::{self, Message, Origin, Progress},
 };
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use roadstead_store::prefix::{self, Prefix};
-use rustix::time::{ClockId, clock_gettime};
 use std::{
     io::{self, Write},
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::{OwnedSemaphorePermit, oneshot},
-    time::{Instant, sleep},
-};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// How long a member may take to show all that its group has acknowledged.
 const CATCH_UP_TIME: Duration = Duration::from_secs(4);
@@ -145,7 +145,7 @@ impl EventLoop {
             origin: Origin { incarnation, genesis: record.genesis.clone() },
             node: self.parts.options.node.0,
             applied: 0,
-            saved_at: since_1970().as_secs(),
+            saved_at: unix_time().as_secs(),
         };
         let replica = (record.incarnation.0, record.local.0);
         if let Some(mut export) = export {
@@ -187,15 +187,15 @@ impl Saving {
     /// Those of `to`.
     pub fn write_to(self, to: &mut Writer<impl Write>) -> io::Result<bool> {
         let View { header, items, .. } = self.view;
-        let (group, mut rested) = (header.group, computed());
+        let (group, mut rested) = (header.group, thread_cpu_time());
         to.record(&Record::Group(header))?;
         let read = items.scan(|key, value| {
             if to.item(key, value)? {
                 if self.node.commands.is_closed() {
                     return Err(io::Error::other("the node has stopped"));
                 }
-                std::thread::sleep(computed().saturating_sub(rested) * REST);
-                rested = computed();
+                worker::sleep(thread_cpu_time().saturating_sub(rested) * REST);
+                rested = thread_cpu_time();
             }
             Ok(())
         })?;
@@ -203,9 +203,4 @@ impl Saving {
         to.record(&Record::Abandoned)?;
         to.record(&Record::Gap(format!("group {group}: {error}"))).map(|()| false)
     }
-}
-
-/// The processor time of this thread.
-fn computed() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }

@@ -4,23 +4,25 @@ use super::retention::{Backup, Position, Retention};
 use crate::{
     handle::Handle,
     options::{Data, NodeOptions, StartError},
-    wall_clock::since_1970,
 };
 use roadstead_backup::{
     Destination,
     file::{Record, Writer},
 };
+use roadstead_base::env::{clock::unix_time, fs};
 use roadstead_config::BackupSchedule;
+use roadstead_rt::{
+    time::{Instant, timeout},
+    worker::Executor,
+};
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{
     collections::BTreeMap,
-    fs, io,
-    os::unix::fs::DirBuilderExt,
+    io,
     path::{Path, PathBuf},
     sync::PoisonError,
-    time::{Duration, Instant, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
-use tokio::time::timeout;
 
 /// Time after the start in which groups find their leaders.
 const START_PAUSE: Duration = Duration::from_secs(10);
@@ -51,7 +53,7 @@ pub fn keep_schedule(
     plan: BackupSchedule,
     options: &NodeOptions,
 ) -> Result<impl FnOnce(Handle) -> io::Result<()> + use<>, StartError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&plan.folder);
+    let made = fs::create_private_dir(&plan.folder);
     let named = |error: io::Error| {
         io::Error::new(error.kind(), format!("{}: {error}", plan.folder.display()))
     };
@@ -62,14 +64,12 @@ pub fn keep_schedule(
     let prefix = format!("{:08x}-node{}-", options.cluster as u32, options.node);
     let data = options.data.clone();
     Ok(move |node: Handle| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         node.set_backup_age(Duration::ZERO);
-        let span = tracing::Span::current();
-        let run = move || {
+        let run = async move || {
             crate::lower_priority();
-            span.in_scope(|| runtime.block_on(Schedule::new(plan, prefix, data).run(&node)))
+            Schedule::new(plan, prefix, data).run(&node).await;
         };
-        std::thread::Builder::new().name("backups".to_owned()).spawn(run).map(drop)
+        Executor::new("backups").spawn(run).map(drop)
     })
 }
 
@@ -104,12 +104,12 @@ impl Schedule {
 
     async fn run(mut self, node: &Handle) {
         let interval = self.plan.interval;
-        let age = self.age(since_1970()).inspect(|age| node.set_backup_age(*age));
+        let age = self.age(unix_time()).inspect(|age| node.set_backup_age(*age));
         let due = age.map(|age| interval.saturating_sub(age));
         let mut pause = due.unwrap_or_default().max(START_PAUSE.min(interval));
         while timeout(pause, node.commands.closed()).await.is_err() {
             let begun = Instant::now();
-            pause = match self.save(node, since_1970()).await {
+            pause = match self.save(node, unix_time()).await {
                 Ok(file) => {
                     tracing::info!(file = %file.display(), "a backup is made");
                     node.set_backup_age(begun.elapsed());
@@ -130,7 +130,8 @@ impl Schedule {
         loop {
             let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + now).to_string();
             let name = format!("{}{}", self.prefix, time.replace([':', '-'], ""));
-            let exists = |suffix| self.plan.folder.join(format!("{name}{suffix}")).exists();
+            let exists =
+                |suffix| fs::kind(self.plan.folder.join(format!("{name}{suffix}"))).is_ok();
             if !exists(GOOD) && !exists(INCOMPLETE) {
                 return name;
             }
@@ -182,7 +183,7 @@ impl Schedule {
     fn prune(&mut self, new: Backup, groups: &BTreeMap<i32, Position>) -> io::Result<()> {
         let folder = &self.plan.folder;
         let exists =
-            |name: &str| *name != new.name && folder.join(name).try_exists().unwrap_or(true);
+            |name: &str| *name != new.name && fs::exists(folder.join(name)).unwrap_or(true);
         self.retention.retain(exists);
         self.retention.add(new, groups);
         if let Data::Folder(directory) = &self.data
@@ -208,11 +209,10 @@ impl Schedule {
     /// The files with this node's prefix and this suffix, sorted by name.
     fn files(&self, suffix: &str) -> io::Result<Vec<Dated>> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(&self.plan.folder)? {
-            let entry = entry?;
-            let name = entry.file_name().into_string().unwrap_or_default();
+        for path in fs::list(&self.plan.folder)? {
+            let name = path.file_name().and_then(|it| it.to_str()).unwrap_or_default();
             let time = name.strip_prefix(&self.prefix).and_then(|it| it.strip_suffix(suffix));
-            files.extend(time.and_then(time_of).map(|time| (time, entry.path())));
+            files.extend(time.and_then(time_of).map(|time| (time, path)));
         }
         files.sort();
         Ok(files)

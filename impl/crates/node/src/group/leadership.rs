@@ -6,8 +6,8 @@ use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
     restore::Message,
 };
+use roadstead_rt::time::{Instant, sleep, timeout_at};
 use roadstead_spec::{Index, NodeId, Term};
-use tokio::time::{Instant, sleep, timeout_at};
 
 /// This member has led in one term, with a quorum's confirmation. It may lead no more.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use super::{Group, LONGEST_PAUSE};
 use crate::GroupError;
 use roadstead_base::api_types::MembersChange;
+use roadstead_rt::time::sleep;
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
-use tokio::time::sleep;
 
 /// Who is a member, or will be when a change that is under way is over. Edit it, and give it to
 /// [`Group::change_members`].

@@ -15,12 +15,10 @@ use roadstead_base::{
     response::{Rejection, Response},
     sessions::Sessions,
 };
+use roadstead_rt::time::Instant;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 /// A group of this process's node. Cheap to clone; works from any thread.
 #[derive(Clone, Debug)]
@@ -85,7 +83,7 @@ impl Group {
             {
                 return response;
             }
-            tokio::time::sleep(pause).await;
+            roadstead_rt::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }

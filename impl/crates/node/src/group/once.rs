@@ -6,9 +6,9 @@ use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
     sessions::Slot,
 };
+use roadstead_rt::time::Instant;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Receipt};
-use std::time::Instant;
 
 /// A command with its number: however often it is [sent](Group::send), it happens at most once.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Group {
             if begun.elapsed() + LONGEST_PAUSE >= self.timeout {
                 return Response::Unknown { why };
             }
-            tokio::time::sleep(LONGEST_PAUSE).await;
+            roadstead_rt::time::sleep(LONGEST_PAUSE).await;
         }
     }
 

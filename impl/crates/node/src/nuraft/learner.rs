@@ -7,6 +7,7 @@ use roadstead_base::{
     frame::{ConnId, Frame},
     nuraft::{Action, Following},
 };
+use roadstead_rt::time::{Instant, sleep, timeout};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     nuraft::{Append, Heard, Position, Refusal, Verdict},
@@ -20,10 +21,7 @@ use roadstead_spec::{
     },
 };
 use std::{error::Error, time::Duration};
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep, timeout},
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// The leader sends at once again what is not acknowledged. It gets this long to commit it.
 const COMMIT_PAUSE: Duration = Duration::from_millis(5);

@@ -14,12 +14,10 @@ use roadstead_net::{
     port::{PeerOptions, Port, PortEvent, PortStatus, Via},
     tls::Protection,
 };
+use roadstead_rt::worker::Executor;
 use roadstead_spec::{Index, NodeId, wire::ENTRY_BYTES_MAX};
-use std::{collections::BTreeSet, thread::Builder};
-use tokio::{
-    runtime,
-    sync::{mpsc, oneshot, watch},
-};
+use std::collections::BTreeSet;
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Requests that wait for the learner, and their bytes. Beyond either their connection is closed.
 const JOBS_MAX: usize = 4096;
@@ -67,10 +65,7 @@ impl Link {
         let copier = Copier::new(handle, group, options.limits.max_entry_bytes, adapter);
         let (learner, report) = Learner::new(options.node, handle.clone(), copier);
         let system = |source| StartError::System { what: "the thread that follows NuRaft", source };
-        let runtime =
-            runtime::Builder::new_current_thread().enable_time().build().map_err(system)?;
-        let run = move || runtime.block_on(learner.run(inbox));
-        Builder::new().name("nuraft".to_owned()).spawn(run).map_err(system)?;
+        Executor::new("nuraft").spawn(move || learner.run(inbox)).map_err(system)?;
         for (&node, address) in &servers {
             let address = address.to_string();
             port.add_peer(PeerOptions { node, address, store: None, start: None });

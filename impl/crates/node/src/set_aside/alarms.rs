@@ -7,16 +7,17 @@ use crate::{
     handle::{Command, Handle},
     options::Data,
 };
-use roadstead_base::api_types::NamedAlarm;
+use roadstead_base::{api_types::NamedAlarm, env::fs};
+use roadstead_rt::time::Instant;
 use roadstead_spec::{GroupId, NodeId};
 use roadstead_store::format::sync_folder;
 use std::{
     collections::BTreeMap,
-    fs, io,
+    io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-use tokio::{sync::oneshot, time::Instant};
+use tokio::sync::oneshot;
 
 /// Since when each is raised. A node in memory has no file.
 type Raised = BTreeMap<(GroupId, Option<PathBuf>), Instant>;
@@ -29,12 +30,11 @@ impl Alarms {
     pub(crate) fn load(data: &Data) -> io::Result<Self> {
         let alarms = Self::default();
         let Data::Folder(dir) = data else { return Ok(alarms) };
-        let entries = match fs::read_dir(dir.join(DIRECTORY)) {
+        let entries = match fs::list(dir.join(DIRECTORY)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(alarms),
             entries => entries?,
         };
-        for entry in entries {
-            let file = entry?.path();
+        for file in entries {
             if let Some(group) = group_of(&file) {
                 alarms.raise(group, Some(file));
             }
@@ -96,7 +96,7 @@ fn group_of(file: &Path) -> Option<GroupId> {
 }
 
 fn archive(file: &Path) -> io::Result<()> {
-    if !file.try_exists()? {
+    if !fs::exists(file)? {
         return Ok(()); // the operator has taken it away
     }
     let cleared = file.with_file_name("cleared");

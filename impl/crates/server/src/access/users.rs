@@ -13,6 +13,7 @@ use roadstead_kv::{
 };
 use roadstead_net::{access::Credentials, tls::ClientName};
 use roadstead_node::{Handle, NodeOptions};
+use roadstead_rt::time::{sleep, timeout};
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId,
@@ -26,7 +27,6 @@ use std::{
     },
     time::Duration,
 };
-use tokio::time::{sleep, timeout};
 
 /// How long a group may take to answer. An operator who repairs a group without a quorum waits so
 /// long with each request.

@@ -5,19 +5,12 @@
 //! share its socket and its TLS session, so they would gain little from several threads. A thread
 //! starts when a connection finds all others in use.
 
+use roadstead_base::env::worker::Joined;
 use roadstead_net::port::{HttpConnection, HttpHandler};
 use roadstead_node::Handle;
-use std::{
-    cell::RefCell,
-    io,
-    sync::Arc,
-    thread::{self, JoinHandle},
-};
-use tokio::{
-    runtime,
-    sync::mpsc,
-    task::{LocalSet, spawn_local},
-};
+use roadstead_rt::{task::spawn_local, worker::Executor};
+use std::{cell::RefCell, io, sync::Arc};
+use tokio::sync::mpsc;
 
 /// Has `serve` run for each connection on one of so many threads, or on this one if that is 0. The
 /// threads end, with their connections, when the handler is dropped.
@@ -46,11 +39,11 @@ pub(super) fn handler<F: Future<Output = ()> + 'static>(
 type Moving = Box<dyn FnOnce() -> io::Result<HttpConnection> + Send>;
 
 struct Worker {
-    /// `None` ends the thread.
-    queue: mpsc::UnboundedSender<Option<(Moving, Arc<()>)>>,
+    /// Dropping it ends the thread.
+    queue: mpsc::UnboundedSender<(Moving, Arc<()>)>,
     /// Each of its connections holds a clone. Their slots bound the queue.
     load: Arc<()>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Joined,
 }
 
 impl Worker {
@@ -58,30 +51,18 @@ impl Worker {
         node: Handle,
         serve: impl Fn(HttpConnection) -> F + Send + 'static,
     ) -> io::Result<Self> {
-        let (queue, mut queued) = mpsc::unbounded_channel::<Option<(Moving, Arc<()>)>>();
-        let (span, (started, has_started)) = (tracing::Span::current(), std::sync::mpsc::channel());
+        let (queue, mut queued) = mpsc::unbounded_channel::<(Moving, Arc<()>)>();
         let accept = move || async move {
             spawn_local(node.batch_requests());
-            while let Some(Some((moving, load))) = queued.recv().await {
+            while let Some((moving, load)) = queued.recv().await {
                 match moving().map(&serve) {
                     Ok(serving) => drop(spawn_local(async move { (serving.await, load) })),
                     Err(error) => tracing::warn!(%error, "a connection cannot be served"),
                 }
             }
         };
-        let thread = thread::Builder::new().name("clients".to_owned()).spawn(move || {
-            let _entered = span.enter();
-            // Made here, since a runtime must not be dropped within another.
-            match runtime::Builder::new_current_thread().enable_all().build() {
-                Ok(runtime) => {
-                    let _ = started.send(Ok(()));
-                    LocalSet::new().block_on(&runtime, accept());
-                }
-                Err(error) => drop(started.send(Err(error))),
-            }
-        })?;
-        has_started.recv().map_err(io::Error::other)??;
-        Ok(Self { queue, load: Arc::default(), thread: Some(thread) })
+        let (worker, _) = Executor::new("clients").with_sockets().spawn(accept)?;
+        Ok(Self { queue, load: Arc::default(), _worker: worker.joined() })
     }
 
     fn connections(&self) -> usize {
@@ -93,13 +74,6 @@ impl Worker {
         let stream = stream.detach();
         let moving =
             move || Ok(HttpConnection { stream: stream?()?, remote, proof, slot, leaving });
-        let _ = self.queue.send(Some((Box::new(moving), Arc::clone(&self.load))));
-    }
-}
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        let _ = self.queue.send(None);
-        self.thread.take().map(JoinHandle::join);
+        let _ = self.queue.send((Box::new(moving), Arc::clone(&self.load)));
     }
 }

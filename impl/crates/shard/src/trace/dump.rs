@@ -1,5 +1,6 @@
 //! Writes dump files: a node's last trace records before a failure.
 
+use roadstead_base::env::fs;
 use roadstead_spec::{
     NodeId,
     trace::file::{DUMP_MAGIC, DumpHeader, Header, encode_frame},
@@ -7,8 +8,8 @@ use roadstead_spec::{
 use roadstead_store::private_folder;
 use std::{
     ffi::OsStr,
-    fs, io,
-    path::{Path, PathBuf},
+    io,
+    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -70,15 +71,17 @@ impl Dumps {
     fn free_path(&self) -> io::Result<PathBuf> {
         let prefix = format!("node-{:03}-", self.header.node.0);
         let mut there = 0;
-        for entry in fs::read_dir(&self.folder)? {
-            let name = entry?.file_name();
-            let is_ours = Path::new(&name).extension() == Some(OsStr::new(EXTENSION))
+        for entry in fs::list(&self.folder)? {
+            let name = entry.file_name().unwrap_or_default();
+            let is_ours = entry.extension() == Some(OsStr::new(EXTENSION))
                 && name.to_string_lossy().starts_with(&prefix);
             there += usize::from(is_ours);
         }
         let path = |number| self.folder.join(dump_name(self.header.node, self.header.boot, number));
-        let free =
-            (1..=DUMPS_MAX).map(path).find(|path| !path.exists()).filter(|_| there < DUMPS_MAX);
+        let free = (1..=DUMPS_MAX)
+            .map(path)
+            .find(|path| fs::kind(path).is_err())
+            .filter(|_| there < DUMPS_MAX);
         free.ok_or_else(|| {
             let folder = self.folder.display();
             io::Error::other(format!(

@@ -1,9 +1,9 @@
 //! Appends to the trace file of one boot.
 
+use roadstead_base::env::fs::{self, File, Mode};
 use roadstead_spec::trace::file::{Header, MAGIC, encode_frame, file_name};
 use roadstead_store::private_folder;
 use std::{
-    fs::{File, OpenOptions},
     io::{self, Write},
     path::{Path, PathBuf},
 };
@@ -24,7 +24,7 @@ impl TraceFile {
     pub fn create(folder: &Path, header: &Header) -> io::Result<Self> {
         private_folder(folder)?;
         let path = folder.join(file_name(header.node, header.boot));
-        let mut file = OpenOptions::new().write(true).create_new(true).open(&path)?;
+        let mut file = fs::open(&path, Mode::CreateNew(0o666))?;
         let mut bytes = MAGIC.to_vec();
         encode_frame(header, &mut bytes).map_err(io::Error::other)?;
         file.write_all(&bytes)?;

@@ -12,9 +12,10 @@ use super::{FLUSH_LOOK, FjallEngine, lock};
 use fjall::{AbstractTree, Keyspace};
 use roadstead_base::{
     engine::{Batch, Change},
+    env::{Instant, worker},
     memory::SEALED_MEMTABLES_MAX,
 };
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A flush that takes longer is waited for no more.
 const FLUSH_MAX: Duration = Duration::from_secs(10);
@@ -183,7 +184,7 @@ impl FjallEngine {
         }
         let begun = Instant::now();
         while self.is_flushing() && begun.elapsed() < FLUSH_MAX {
-            std::thread::sleep(FLUSH_LOOK);
+            worker::sleep(FLUSH_LOOK);
         }
         self.date_journal()
     }

@@ -2,6 +2,8 @@
 //! the old one has 64 MB; until then a database without data keeps up to that much, and reads it at
 //! each start. It offers no other way, so the journal is filled up.
 
+#![expect(clippy::disallowed_methods, reason = "fjall's files are never simulated")]
+
 use super::{FjallEngine, Spaces, lock};
 use crate::{journal, meta};
 use fjall::{OwnedWriteBatch, PersistMode};

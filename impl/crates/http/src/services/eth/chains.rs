@@ -5,6 +5,7 @@ use roadstead_base::{
     flow::{Account, AtomicQuota},
     memory::ETH_KEPT_BYTES_MAX,
 };
+use roadstead_rt::time::Instant;
 use roadstead_services::contract::B256;
 use roadstead_spec::GroupId;
 use std::{
@@ -12,7 +13,7 @@ use std::{
     sync::{Arc, Mutex, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::sync::Semaphore;
 
 /// Filters and subscriptions of one group on one node.
 pub(super) const FEEDS_MAX: usize = 1_024;

@@ -10,9 +10,10 @@ use super::{
 };
 use alloy_primitives::U128;
 use roadstead_base::{flow::Permit, keys};
+use roadstead_rt::time::Instant;
 use roadstead_services::contract::{Filter, rpc};
 use std::sync::Arc;
-use tokio::{sync::OwnedSemaphorePermit, time::Instant};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Memory of a feed, and of each address or topic of it.
 const FEED_BYTES: usize = 1 << 10;

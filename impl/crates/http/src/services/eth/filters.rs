@@ -6,13 +6,13 @@ use super::{
     lock,
     session::{Json, Session},
 };
+use roadstead_rt::time::Instant;
 use roadstead_services::contract::{Filter, Refusal};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::time::Instant;
 
 /// A filter that is not asked for so long is removed. Source: geth.
 const IDLE: Duration = Duration::from_secs(5 * 60);

@@ -7,15 +7,13 @@ use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
 };
 use roadstead_node::Handle;
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_services::contract::{Data, Refusal, calls, rpc};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::sync::watch;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 

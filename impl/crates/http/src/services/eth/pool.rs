@@ -4,13 +4,13 @@ use super::{chains::Chain, error::Error, lock, member::Member, session::Session}
 use alloy_consensus::{Transaction, TxEnvelope, transaction::Recovered};
 use futures_util::future::join_all;
 use roadstead_base::flow::Permit;
+use roadstead_rt::time::{Instant, sleep, timeout};
 use roadstead_services::contract::{Address, B256, Data, Refusal, U256, calls, envelope, rpc};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout};
 
 /// How far a nonce may be ahead, and so how many transactions of one sender wait.
 const NONCES_AHEAD_MAX: u64 = 256;
@@ -143,7 +143,7 @@ impl Session {
         let _memory = self.chain.memory.acquire(WAITING_BYTES + bytes.len()).map_err(|_| full())?;
         let waiting = Waiting { bytes, hash, fees, since: Instant::now(), _memory };
         if self.chain.pool.insert((sender, signed.nonce()), waiting)? {
-            tokio::spawn(drain(Arc::clone(&self.chain), self.member.clone()));
+            roadstead_rt::spawn(drain(Arc::clone(&self.chain), self.member.clone()));
         }
         Ok(hash)
     }

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::services::group::{ANSWERED, Group, Unserved, WAITING_BYTES};
 use roadstead_base::call::Call;
+use roadstead_rt::time::Instant;
 use roadstead_services::contract::{
     About, Refusal, calls,
     rpc::{self, Status},
@@ -20,7 +21,6 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
-use tokio::time::Instant;
 
 /// Calls of a batch. Source: geth, and what viem sends at most.
 const BATCH_MAX: usize = 1_000;

@@ -10,8 +10,8 @@ use crate::services::{
     group::parsed_bytes,
     socket::{Closed, Socket},
 };
+use roadstead_rt::time::{Instant, sleep_until, timeout};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
-use tokio::time::{Instant, sleep_until, timeout};
 
 /// Subscriptions of one connection. ethers makes one for each event that it listens to.
 const ETH_SUBSCRIPTIONS_MAX: usize = 128;
@@ -77,6 +77,7 @@ impl Session {
                 Some(())
             };
             tokio::select! {
+                biased;
                 message = socket.next() => {
                     let message = message?;
                     self.group.spend(parsed_bytes(message.as_ref())).map_err(|_| (1013, "busy; try again"))?;

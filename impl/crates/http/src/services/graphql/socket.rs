@@ -46,6 +46,7 @@ impl Connection {
     async fn talk(&mut self) -> Result<Infallible, Closed> {
         loop {
             let answer = tokio::select! {
+                biased;
                 text = self.socket.next() => self.hear(text?.as_str())?,
                 Some((id, answer)) = self.answers.next() => Some(self.next(&id, answer)),
             };

@@ -21,8 +21,8 @@ use alloy_consensus::Transaction;
 use alloy_primitives::keccak256;
 use bytes::Bytes;
 use roadstead_base::{
-    call,
-    call::{Stop, decode, encode},
+    call::{self, Stop, decode, encode},
+    env::clock::unix_time,
     state_machine::{
         Command, Describes, Genesis, Predicate, StateMachine, StateMachineError, StateRead,
         StateWrite, Timed,
@@ -30,7 +30,7 @@ use roadstead_base::{
 };
 use roadstead_spec::wire::body::FEATURE_CONTRACTS;
 use serde::Serialize;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// No way to write a command of nodes is longer.
 const NODE_COMMAND_BYTES_MAX: usize = 16;
@@ -242,9 +242,8 @@ impl StateMachine for Contracts {
 
 /// This node's clock, for queries and to notice that a time is due. The shard replaces a proposed
 /// time with that of a quorum.
-#[expect(clippy::disallowed_methods, reason = "it never reaches the log")]
 fn now() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+    unix_time().as_secs()
 }
 
 /// For the event loop, which must not decode transactions.
