@@ -30,8 +30,8 @@ impl DiskSync {
     pub(super) fn measure(folder: &Path) -> io::Result<Self> {
         let path = folder.join(format!("roadstead-bench-sync-{}", std::process::id()));
         let measured = Self::measure_file(&path);
-        fs::remove_file(&path)?;
-        measured
+        let removed = fs::remove_file(&path);
+        measured.and_then(|it| removed.map(|()| it))
     }
 
     fn measure_file(path: &Path) -> io::Result<Self> {

@@ -215,8 +215,12 @@ async fn quiet_machine(settings: &Settings, is_first: bool) -> Result<MachineRep
             break quiet;
         }
     };
-    let disk_sync = DiskSync::measure(&settings.disk)
-        .map_err(|error| Failure::failed(format!("{}: {error}", settings.disk.display())))?;
+    let disk_sync = DiskSync::measure(&settings.disk).map_err(|error| {
+        Failure::failed(format!(
+            "cannot measure fsync in {}: {error}; pass a writable directory with --disk",
+            settings.disk.display()
+        ))
+    })?;
     Ok(MachineReport {
         cores: available_parallelism().map_or(1, usize::from),
         load_average_before: machine::load_average(),
