@@ -41,6 +41,9 @@ pub(crate) struct Options {
     /// Write the records of the nodes into this folder, for `replay`; with one seed only
     #[arg(long)]
     trace: Option<PathBuf>,
+    /// Print the faults and the log of all nodes as one timeline: error, warn, info or debug
+    #[arg(long, value_name = "LEVEL")]
+    log: Option<tracing::Level>,
     /// Print one JSON object per seed instead of a summary
     #[arg(long)]
     json: bool,
@@ -98,6 +101,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
         eprintln!("error: --trace writes the records of one run; name one seed with --seeds");
         return ExitCode::from(2);
     }
+    options.log.into_iter().for_each(sim::print_log);
     let begun = Instant::now();
     let sums = run_all(options, seeds, begun);
     if !options.json {
@@ -238,8 +242,7 @@ fn explain(seed: u64, report: &Report, options: &Options) {
     let mix = options.mix.of(seed);
     let inject = options.inject.map(|bug| format!(" --inject {bug:?}")).unwrap_or_default();
     println!(
-        "  again: roadstead-conformance sim --seeds {seed} --faults {}{mix}{inject} --trace \
-         DIR",
+        "  again: roadstead-conformance sim --seeds {seed} --faults {}{mix}{inject} --log info",
         numbers.join(",")
     );
 }

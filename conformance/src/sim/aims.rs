@@ -8,14 +8,16 @@
 use super::{
     cluster::{Cluster, Event},
     plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
+    world,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use roadstead::{
     api::types::Role,
     applier::{Job, Work},
+    node::probe::View,
     port::Frame,
     shard::{Outputs, ReadFor},
-    store::{Local, Submission, Write},
+    store::{Submission, Write},
 };
 use roadstead_spec::{
     GroupId, NodeId,
@@ -66,6 +68,18 @@ pub(super) enum Thread {
     Answers,
     /// So does what the log's reader has found.
     Reader,
+}
+
+impl Thread {
+    /// The name of the worker to stall. The probe holds back the results of the last two instead.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Storage => "storage",
+            Self::Applier => "applier",
+            Self::Answers => "results of applier",
+            Self::Reader => "results of log-reads",
+        }
+    }
 }
 
 /// What ends while the work is under way.
@@ -172,12 +186,13 @@ impl Cluster {
     }
 
     /// Looks at what a turn wants done.
-    pub(super) fn aim_at_outputs(&mut self, node: NodeId, outputs: &Outputs) {
+    pub(super) fn aim_at_outputs(&mut self, node: NodeId, view: View<'_>, outputs: &Outputs) {
         let found = match self.aim {
             Some(Moment::Proposal) => outputs.submissions.iter().find_map(|submission| {
                 let appends = matches!(submission.write, Write::Persist { append: Some(_), .. });
                 let group = self.group_at(node, submission.local)?;
-                (appends && self.leads(node, group)).then_some((submission.local, node))
+                (appends && view.shard.status(group)?.role == Role::Leader)
+                    .then_some((submission.local, node))
             }),
             Some(Moment::Transfer) => outputs.jobs.iter().find_map(|job| match job {
                 Job::Group(key, Work::SnapshotOpen { to, .. }) => Some((key.local, *to)),
@@ -299,8 +314,11 @@ impl Cluster {
 
     pub(super) fn stall(&mut self, node: NodeId, thread: Thread, lasts: Micros) {
         let until = self.now + lasts;
-        let stalled = self.node(node).stalled.entry(thread).or_default();
-        *stalled = until.max(*stalled);
+        world::machine(node, |machine| {
+            let stalled = machine.stalled.entry(thread.name()).or_default();
+            *stalled = until.max(*stalled);
+        });
+        self.at(until, Event::Wake(node));
     }
 
     /// Writes through a node, all at once.
@@ -314,9 +332,5 @@ impl Cluster {
 
     fn leads(&self, node: NodeId, group: GroupId) -> bool {
         self.status(node, group).is_some_and(|status| status.role == Role::Leader)
-    }
-
-    fn group_at(&self, node: NodeId, local: Local) -> Option<GroupId> {
-        self.nodes[node.0 as usize - 1].life.as_ref()?.group_at(local)
     }
 }

@@ -2,104 +2,50 @@
 //! the plan's seed, so the same plan gives the same run, event by event and byte by byte.
 
 use super::{
-    aims::{Moment, Thread},
+    aims::Moment,
     bug::Bug,
     clients::{Clients, Sent},
-    disk::{Disk, Loss},
+    disk::Disk,
     evidence::Evidence,
-    life::{self, Birth, Life, NoStart},
+    life::Life,
     losses::{Losses, Past},
-    network::{ConnNumber, Network, Side},
     oracle::{Oracle, witnesses::Reach},
     owed::Owed,
     plan::{Fault, Micros, Plan, SECOND},
+    probe::{Taps, observe},
+    process::{self, Exit},
     spoil::Spoiler,
     survey::{SURVEYS, Survey},
     tally::Tally,
+    world,
 };
 use crate::liar::Liar;
-use rand::{RngExt, SeedableRng, rngs::StdRng};
+use rand::{SeedableRng, rngs::StdRng};
 use roadstead::{
     api::types::GroupStatus,
-    applier::GroupKey,
-    config::Protocol,
-    shard::{Input, Operation, Rejection, ReplyTo, Request, Response},
+    config::HeaderPolicy,
+    shard::{Operation, Rejection, Response},
 };
-use roadstead_spec::{
-    GroupId, NodeId,
-    wire::{Lane, negotiation::Policy},
-};
+use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
+    time::Duration,
 };
 
 /// How long a client waits for an answer.
-const PATIENCE_MS: u64 = 3_000;
+const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Requests without a history are numbered from here on, by node.
 const PROBES: u64 = 1 << 62;
 
-/// Marks the second request of a client that asks twice: nobody waits for its answer.
-const TWICE: u64 = 1 << 61;
-
 /// What happens at a moment.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// A node looks at its inbox and its timers.
-    Turn {
-        node: NodeId,
-        life: u64,
-    },
-    /// Something reaches the end of a connection.
-    Arrive {
-        conn: ConnNumber,
-        to: Side,
-    },
-    /// A connection may have waited long enough.
-    Overdue {
-        conn: ConnNumber,
-        side: Side,
-    },
-    /// A node dials a peer.
-    Dial {
-        node: NodeId,
-        life: u64,
-        peer: NodeId,
-        lane: Lane,
-    },
-    /// The disk has done its round.
-    Disk {
-        node: NodeId,
-        life: u64,
-    },
-    /// The applier has time.
-    Apply {
-        node: NodeId,
-        life: u64,
-    },
-    /// The state database is synced.
-    Synced {
-        node: NodeId,
-        life: u64,
-    },
-    /// Entries were read from the log.
-    Read {
-        node: NodeId,
-        life: u64,
-    },
-    /// What a stalled thread has done reaches the event loop.
-    Late {
-        node: NodeId,
-        life: u64,
-        input: Box<Input>,
-    },
-    /// The data of a group with another history is in its file.
-    SetAside {
-        node: NodeId,
-        life: u64,
-        key: GroupKey,
-    },
+    /// A node has inputs that a fault held back.
+    Wake(NodeId),
+    /// A check has failed.
+    Violated(NodeId, String),
     /// All members are asked for their hashes.
     Survey,
     /// An operator has read that a node is refused.
@@ -111,10 +57,11 @@ pub(super) enum Event {
     End(usize),
     /// A node is started.
     Start(NodeId),
-    /// A process that was told to stop does so.
-    Stop {
+    /// A process has ended by itself.
+    Exit {
         node: NodeId,
         life: u64,
+        exit: Exit,
     },
 }
 
@@ -122,15 +69,9 @@ pub(super) enum Event {
 pub(super) struct Node {
     pub(super) disk: Disk,
     pub(super) life: Option<Life>,
-    /// It stalls until then.
-    pub(super) paused_until: Micros,
-    /// So do single threads.
-    pub(super) stalled: BTreeMap<Thread, Micros>,
     pub(super) past: Past,
-    /// Each round of its disk takes so much longer, at most.
-    pub(super) disk_slow: Micros,
     /// How the connections of its next life begin.
-    pub(super) policy: Policy,
+    pub(super) policy: HeaderPolicy,
     /// A bit of its disk was flipped: it may refuse to start, or stop groups.
     pub(super) damaged: Option<String>,
     /// Faults that keep it down.
@@ -138,7 +79,7 @@ pub(super) struct Node {
     /// It may not take part any more.
     pub(super) refused: Option<String>,
     /// A copy of its disk as it was at its previous end: kept for an injected bug.
-    backup: Option<Disk>,
+    pub(super) backup: Option<Disk>,
 }
 
 /// A run.
@@ -148,7 +89,6 @@ pub(super) struct Cluster {
     calendar: BTreeMap<(Micros, u64), Event>,
     events: u64,
     pub(super) nodes: Vec<Node>,
-    pub(super) network: Network,
     pub(super) clients: Clients,
     /// Answers to probes.
     pub(super) probed: Vec<(NodeId, Response)>,
@@ -170,7 +110,7 @@ pub(super) struct Cluster {
     pub(super) liar: Option<Liar>,
     pub(super) hears_twin: BTreeSet<NodeId>,
     pub(super) rng: StdRng,
-    lives: u64,
+    pub(super) lives: u64,
     /// Clients ask, faults begin.
     pub(super) busy: bool,
 }
@@ -181,11 +121,8 @@ impl Cluster {
         let node = |_| Node {
             disk: Disk::new(plan.bug),
             life: None,
-            paused_until: 0,
-            stalled: BTreeMap::new(),
             past: Past::default(),
-            disk_slow: 0,
-            policy: Policy::Auto,
+            policy: HeaderPolicy::Auto,
             damaged: None,
             kept_down: 0,
             refused: None,
@@ -195,13 +132,12 @@ impl Cluster {
         let founded =
             |it: &GroupId| roadstead::GroupOptions::raft(*it, "kv", &plan.founders_of(*it));
         let groups = plan.groups.iter().map(founded).collect();
-        let liar = |node| Liar::new(node, &life::keys(&plan, node), groups, plan.seed);
+        let liar = |node| Liar::new(node, &process::keys(&plan, node), groups, plan.seed);
         let mut cluster = Self {
             now: 0,
             calendar: BTreeMap::new(),
             events: 0,
             nodes: plan.machines().into_iter().map(node).collect(),
-            network: Network::new(plan.tuning.network_max, seeded(0x4e45_7457)),
             clients: Clients::new(&plan),
             probed: Vec::new(),
             evidence: Evidence::new(witnesses.collect(), folder),
@@ -223,6 +159,13 @@ impl Cluster {
             busy: true,
             plan,
         };
+        let tuning = cluster.plan.tuning;
+        world::with(|it| {
+            (it.disk_max, it.network.delay_max) = (tuning.disk_max, tuning.network_max);
+            it.network.window = Some(tuning.window_bytes);
+            it.network.wiretap = Some(&Taps);
+        });
+        cluster.divert_twins();
         for node in cluster.plan.machines() {
             cluster.at(0, Event::Start(node));
         }
@@ -248,13 +191,19 @@ impl Cluster {
 
     /// Executes events until `until`, or until something breaks.
     pub(super) fn run(&mut self, until: Micros) {
-        while self.evidence.broken.is_none()
-            && let Some(entry) = self.calendar.first_entry()
-            && entry.key().0 <= until
-        {
-            let ((moment, _), event) = entry.remove_entry();
-            (self.now, self.evidence.now) = (moment, moment);
-            self.execute(event);
+        while self.evidence.broken.is_none() {
+            let next =
+                self.calendar.keys().next().map(|(moment, _)| *moment).filter(|it| *it <= until);
+            let (worker, now) = world::with(|it| (it.advance(next.unwrap_or(until)), it.now()));
+            (self.now, self.evidence.now) = (now, now);
+            if let Some(worker) = worker {
+                self.events += 1;
+                self.step(worker);
+            } else if let Some((_, event)) = next.and_then(|_| self.calendar.pop_first()) {
+                self.execute(event);
+            } else {
+                break;
+            }
             self.watch_unaware_nodes();
         }
         let now = self.now.max(until);
@@ -263,23 +212,18 @@ impl Cluster {
 
     fn execute(&mut self, event: Event) {
         match event {
-            Event::Turn { node, life } => self.turn_due(node, life),
-            Event::Arrive { conn, to } => self.arrive(conn, to),
-            Event::Overdue { conn, side } => self.overdue(conn, side),
-            Event::Dial { node, life, peer, lane } => self.dial(node, life, peer, lane),
-            Event::Disk { node, life } => self.disk_done(node, life),
-            Event::Apply { node, life } => self.apply(node, life),
-            Event::Synced { node, life } => self.state_synced(node, life),
-            Event::Read { node, life } => self.log_read(node, life),
-            Event::Late { node, life, input } => self.hand_over(node, life, *input),
-            Event::SetAside { node, life, key } => self.set_aside(node, life, key),
+            Event::Wake(node) => self.wake(node),
+            Event::Violated(node, what) => self.violated(Some(node), what),
             Event::Survey => self.ask_for_hashes(),
             Event::Advice(node) => self.follow_advice(node),
             Event::Client(client) => self.client(client),
             Event::Begin(number) => self.begin(number),
             Event::End(number) => self.end(number),
             Event::Start(node) => self.start(node),
-            Event::Stop { node, life } => self.stop(node, life),
+            Event::Exit { node, life, exit } if self.life(node, life).is_some() => {
+                self.exited(node, exit)
+            }
+            Event::Exit { .. } => {}
         }
     }
 
@@ -298,23 +242,7 @@ impl Cluster {
 
     /// What a node says of a group, if it runs and has it.
     pub(super) fn status(&self, id: NodeId, group: GroupId) -> Option<GroupStatus> {
-        self.peek(id).life.as_ref()?.shard.status(group)
-    }
-
-    /// Until when a thread of a node stalls, if it does.
-    pub(super) fn stalls(&mut self, id: NodeId, thread: Thread) -> Option<Micros> {
-        let now = self.now;
-        self.node(id).stalled.get(&thread).copied().filter(|until| *until > now)
-    }
-
-    /// If the node stalls, the event happens when it goes on.
-    pub(super) fn postponed(&mut self, id: NodeId, event: impl FnOnce() -> Event) -> bool {
-        let until = self.node(id).paused_until;
-        let stands = until > self.now;
-        if stands {
-            self.at(until, event());
-        }
-        stands
+        self.inspect(id, |node| node.shard.status(group))
     }
 
     fn client(&mut self, client: usize) {
@@ -330,32 +258,23 @@ impl Cluster {
         if self.is_unaware_in(node, group) {
             self.clients.doubt(token);
         }
-        let is_up = self.node(node).life.as_ref().is_some_and(|life| life.opening.is_empty());
-        if is_up && self.plan.protocol_of(group) == Protocol::Raft {
-            self.owed.asked(token, node, group, &asked);
-        }
+        self.owed.follow(&asked);
         self.request(token, node, group, asked);
     }
 
-    /// Puts a request into a node's inbox.
+    /// Sends a request through the library.
     pub(super) fn request(&mut self, token: u64, node: NodeId, group: GroupId, asked: Operation) {
-        let (now, twice) = (self.now, self.plan.bug == Some(Bug::RequestTwice));
-        let Some(life) = self.node(node).life.as_mut().filter(|life| life.opening.is_empty())
-        else {
-            let refused = Response::Rejected(Rejection::ShuttingDown);
-            return self.answer(token, &refused);
-        };
-        let deadline = life.clock(now).plus(PATIENCE_MS);
-        let request = Request { operation: asked, deadline, reply: ReplyTo::Local(token) };
-        let number = life.number;
-        if twice && matches!(request.operation, Operation::Write(_)) {
-            life.inbox.push(Input::Local {
-                group,
-                request: Request { reply: ReplyTo::Local(TWICE | token), ..request.clone() },
-            });
+        if self.plan.bug == Some(Bug::RequestTwice) && matches!(asked, Operation::Write(_)) {
+            let again = asked.clone();
+            self.call_library(node, async move |node| node.request(group, again, PATIENCE).await);
         }
-        life.inbox.push(Input::Local { group, request });
-        self.wake(node, number);
+        let is_up = self.call_library(node, async move |node| {
+            let response = node.request(group, asked, PATIENCE).await;
+            observe(|cluster, _| cluster.answer(token, &response));
+        });
+        if !is_up {
+            self.answer(token, &Response::Rejected(Rejection::ShuttingDown));
+        }
     }
 
     /// Asks a node something of which no history is kept; the answer comes into `probed`.
@@ -383,82 +302,9 @@ impl Cluster {
         }
     }
 
-    fn client_goes_on(&mut self, client: usize) {
+    pub(super) fn client_goes_on(&mut self, client: usize) {
         let pause = self.clients.pause();
         self.at(self.now + pause, Event::Client(client));
-    }
-
-    /// Starts a node that is down, if nothing keeps it down.
-    pub(super) fn start(&mut self, id: NodeId) {
-        let node = self.node(id);
-        if node.life.is_some() || node.kept_down > 0 || node.refused.is_some() {
-            return;
-        }
-        self.lives += 1;
-        let (number, seed) = (self.lives, self.rng.random());
-        let other = NodeId(id.0 % self.plan.nodes + 1);
-        let is_other =
-            self.plan.bug == Some(Bug::OtherNodesId) && number > u64::from(self.plan.nodes);
-        let birth = Birth {
-            node: if is_other { other } else { self.plan.node_on(id) },
-            number,
-            now: self.now,
-            // Twins start once, and alike: or the others would know one for a copy.
-            seed: if self.plan.twin.is_some() && self.plan.lies(id) { 0 } else { seed },
-            policy: self.node(id).policy,
-            origin: self.node(id).past.origin.clone(),
-        };
-        let begun =
-            Life::begin(&self.nodes[id.0 as usize - 1].disk, &self.plan, &birth, &mut self.oracle);
-        match begun {
-            Ok(life) => {
-                let boot = life.boot;
-                self.node(id).life = Some(life);
-                if self.plan.is_witness(id) {
-                    self.evidence.begin(id, boot);
-                }
-                self.begins_on_folder(id, number, boot);
-                self.open_port(id, number);
-                self.start_disk(id, number);
-                self.wake(id, number);
-            }
-            Err(_) if self.node(id).disk.power.is_out() => {
-                self.crash(id, Loss::Power);
-                self.start_soon(id);
-            }
-            Err(NoStart::Store(error)) if self.node(id).damaged.is_some() => {
-                self.node(id).refused = Some(error.to_string())
-            }
-            Err(error) => {
-                let damage = self.node(id).damaged.clone().unwrap_or_default();
-                self.violated(Some(id), format!("node {id} does not start: {error} {damage}"));
-            }
-        }
-    }
-
-    /// Ends a node's process.
-    pub(super) fn crash(&mut self, id: NodeId, loss: Loss) {
-        let life = self.node(id).life.take();
-        if let Some(life) = &life {
-            self.drop_connections(id, life.number, loss);
-        }
-        let disk = self.nodes[id.0 as usize - 1].disk.after(loss, &mut self.rng);
-        self.node(id).disk = match self.plan.bug {
-            Some(Bug::WipedDisk) => Disk::new(self.plan.bug),
-            Some(Bug::OldBackup) => {
-                let copy = disk.after(Loss::Process, &mut self.rng);
-                self.node(id).backup.replace(copy).unwrap_or(disk)
-            }
-            _ => disk,
-        };
-        if life.is_none() {
-            return;
-        }
-        self.evidence.end(id);
-        self.owed.forget(id);
-        for client in self.clients.forget(id) {
-            self.client_goes_on(client);
-        }
     }
 
     /// Hears what a node recorded.

@@ -50,7 +50,7 @@ impl Plan {
 
 impl Cluster {
     /// Operators want the members that this seed draws. The twin's wants others.
-    pub(super) fn want_members(&mut self, goal: u64) {
+    pub(super) fn want_members(&self, goal: u64) {
         let mut rng = StdRng::seed_from_u64(goal);
         for group in self.plan.groups.clone() {
             let mut draw = || operator::draw(&mut rng, (1..=self.plan.nodes).collect());
@@ -68,7 +68,7 @@ impl Cluster {
 
     /// Asks for all nodes as members. The groups in which some correct one does not vote yet. A
     /// liar need never get ready, so it is not added.
-    pub(super) fn seat_all(&mut self) -> Vec<GroupId> {
+    pub(super) fn seat_all(&self) -> Vec<GroupId> {
         let mut late = self.plan.groups.clone();
         late.retain(|group| {
             let mut seen = self.approvals(*group, None);
@@ -97,22 +97,21 @@ impl Cluster {
     fn approvals(&self, group: GroupId, twin: Option<NodeId>) -> Vec<Approvals> {
         let of = |node| {
             let machine = twin.filter(|_| self.plan.lies(node)).unwrap_or(node);
-            let life = self.nodes[machine.0 as usize - 1].life.as_ref()?;
-            life.shard.approvals(group, life.registry.boots().has_lost_data()).ok()
+            self.inspect(machine, |it| {
+                it.shard.approvals(group, it.registry.boots().has_lost_data()).ok()
+            })
         };
         self.plan.members().into_iter().filter_map(of).collect()
     }
 
     /// Asks all members, or only the twin.
-    fn approve(&mut self, group: GroupId, voters: &[u32], twin: Option<NodeId>) {
+    fn approve(&self, group: GroupId, voters: &[u32], twin: Option<NodeId>) {
         for (node, approval) in operator::requests(&self.approvals(group, twin), voters) {
-            let (now, machine) = (self.now, twin.unwrap_or(NodeId(node)));
-            if self.plan.node_on(machine) == NodeId(node)
-                && let Some(life) = &mut self.node(machine).life
-            {
-                let _ = life.shard.approve(life.clock(now), group, &approval); // many are refused
-                let number = life.number;
-                self.wake(machine, number);
+            let machine = twin.unwrap_or(NodeId(node));
+            if self.plan.node_on(machine) == NodeId(node) {
+                self.call_library(machine, async move |node| {
+                    node.approve_members(group, approval).await
+                });
             }
         }
     }

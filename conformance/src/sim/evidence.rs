@@ -81,7 +81,9 @@ impl Evidence {
 
     /// A node's process is gone.
     pub(super) fn end(&mut self, id: NodeId) {
-        self.boots.remove(&id);
+        if self.boots.remove(&id).is_none() {
+            return;
+        }
         if let Err((seat, broken)) = self.checker.boot_over(id, false) {
             self.violated(Some(id), format!("group {}: {}: {}", seat.1, broken.rule, broken.why));
         }

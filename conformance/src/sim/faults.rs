@@ -5,10 +5,11 @@ use super::{
     cluster::{Cluster, Event},
     disk::Loss,
     plan::{Fault, FaultKind, MILLI, Micros},
+    world::{self, FREE_BYTES, RESERVE_BYTES, machine, network},
 };
 use rand::RngExt;
-use roadstead::store::space::Room;
-use roadstead_spec::{GroupId, NodeId, wire::negotiation::Policy};
+use roadstead::config::HeaderPolicy;
+use roadstead_spec::NodeId;
 
 /// A node takes at least so long to start again.
 const START_MIN: Micros = 5 * MILLI;
@@ -18,6 +19,7 @@ impl Cluster {
         let Some(Fault { node, kind, lasts, .. }) = self.plan.faults.get(number).copied() else {
             return;
         };
+        tracing::warn!(%node, ms = lasts / MILLI, "fault: {kind:?}");
         match kind {
             FaultKind::Kill => {
                 self.node(node).kept_down += 1;
@@ -29,18 +31,18 @@ impl Cluster {
             }
             FaultKind::Restart => {
                 self.node(node).kept_down += 1;
-                self.part(node, lasts / 2);
+                self.shut_down(node, lasts / 2);
             }
             FaultKind::Pause => {
                 let until = self.now + lasts;
-                self.node(node).paused_until = until.max(self.node(node).paused_until);
+                machine(node, |it| it.paused_until = until.max(it.paused_until));
             }
             FaultKind::Partition { .. }
             | FaultKind::Isolated
             | FaultKind::Mute
             | FaultKind::Deaf => {
                 for (from, to) in self.ways(node, kind) {
-                    self.network.block(from, to);
+                    network(|it| it.block(from, to));
                 }
             }
             FaultKind::HearsTwin => self.switch_twins(node),
@@ -50,17 +52,36 @@ impl Cluster {
             FaultKind::Loses(way) => self.begin_loss(number, node, way),
             FaultKind::Aimed(moment) => self.aim(node, moment),
             FaultKind::Burst { group, writes } => self.burst(node, group, writes),
-            FaultKind::Compact(group) => self.compact(node, group),
-            FaultKind::Reset => self.reset(node),
-            FaultKind::Forgotten => self.forget_connections(node),
-            FaultKind::SlowNetwork { by_ms } => drop(self.network.slow.insert(node, by_ms * MILLI)),
-            FaultKind::SlowDisk { by_ms } => self.node(node).disk_slow = by_ms * MILLI,
+            FaultKind::Compact(group) => {
+                self.call_library(node, async move |node| node.snapshot(group).await);
+            }
+            FaultKind::Reset | FaultKind::Forgotten => {
+                self.reach.interrupt(node);
+                network(|it| it.cut(kind == FaultKind::Reset, |one, _| one == node));
+            }
+            FaultKind::WrongDate { by_ms } => machine(node, |it| it.wall_offset_ms = by_ms),
+            FaultKind::Throttled { bytes_per_second } => {
+                network(|it| it.throttled.insert(node, (bytes_per_second, 0)));
+            }
+            FaultKind::Moved => {
+                self.node(node).kept_down += 1;
+                self.crash(node, Loss::Process);
+                network(|it| it.change_address(node));
+            }
+            FaultKind::SlowNetwork { by_ms } => {
+                network(|it| it.slow.insert(node, by_ms * MILLI));
+            }
+            FaultKind::SlowDisk { by_ms } => machine(node, |it| it.disk_slow = by_ms * MILLI),
             FaultKind::StalledDisk => self.stall(node, Thread::Storage, lasts),
             FaultKind::DiskFull => {
-                let room = if self.rng.random_bool(0.5) { Room::Tight } else { Room::Full };
-                self.set_room(node, room);
+                let left = self.rng.random_range(RESERVE_BYTES / 4..RESERVE_BYTES * 3 / 4);
+                machine(node, |it| it.taken_bytes = FREE_BYTES - left);
             }
-            FaultKind::ClockJump { by_ms } => self.jump(node, by_ms),
+            FaultKind::ClockJump { by_ms } => {
+                if let Some(life) = &self.peek(node).life {
+                    world::with(|it| it.jump(life.number, by_ms * MILLI));
+                }
+            }
             FaultKind::BitFlip => {
                 self.node(node).kept_down += 1;
                 self.crash(node, Loss::Process);
@@ -68,7 +89,7 @@ impl Cluster {
                 self.node(node).damaged = Some(place);
             }
             FaultKind::OldRelease => {
-                self.node(node).policy = Policy::Legacy;
+                self.node(node).policy = HeaderPolicy::Legacy;
                 self.crash(node, Loss::Process);
                 self.start_soon(node);
             }
@@ -85,21 +106,24 @@ impl Cluster {
                 }
                 self.back(node);
             }
-            FaultKind::Kill | FaultKind::Restart | FaultKind::BitFlip => self.back(node),
+            FaultKind::Kill | FaultKind::Moved | FaultKind::Restart | FaultKind::BitFlip => {
+                self.back(node)
+            }
             FaultKind::Partition { .. }
             | FaultKind::Isolated
             | FaultKind::Mute
             | FaultKind::Deaf => {
                 for (from, to) in self.ways(node, kind) {
-                    self.network.unblock(from, to);
+                    network(|it| it.unblock(from, to));
                 }
-                self.flow();
             }
-            FaultKind::SlowNetwork { .. } => drop(self.network.slow.remove(&node)),
-            FaultKind::SlowDisk { .. } => self.node(node).disk_slow = 0,
-            FaultKind::DiskFull => self.set_room(node, Room::Enough),
+            FaultKind::SlowNetwork { .. } => drop(network(|it| it.slow.remove(&node))),
+            FaultKind::Throttled { .. } => drop(network(|it| it.throttled.remove(&node))),
+            FaultKind::WrongDate { .. } => machine(node, |it| it.wall_offset_ms = 0),
+            FaultKind::SlowDisk { .. } => machine(node, |it| it.disk_slow = 0),
+            FaultKind::DiskFull => machine(node, |it| it.taken_bytes = 0),
             FaultKind::OldRelease => {
-                self.node(node).policy = Policy::Auto;
+                self.node(node).policy = HeaderPolicy::Auto;
                 self.crash(node, Loss::Process);
                 self.start_soon(node);
             }
@@ -145,59 +169,5 @@ impl Cluster {
             .flat_map(|other| [out.then_some((node, other)), back.then_some((other, node))])
             .flatten()
             .collect()
-    }
-
-    /// What waited at a closed way goes on.
-    fn flow(&mut self) {
-        for (conn, to) in self.network.waiting() {
-            let Some(ends) = self.network.conns.get_mut(&conn) else { continue };
-            let (from, at) = (ends.end(to.other()).node, ends.end(to).node);
-            if self.network.is_open(from, at) {
-                for _ in 0..self.network.count_waiting(conn, to) {
-                    self.at(self.now, Event::Arrive { conn, to });
-                }
-            }
-        }
-    }
-
-    fn reset(&mut self, node: NodeId) {
-        self.reach.interrupt(node);
-        let Some(life) = self.node(node).life.as_ref().map(|life| life.number) else { return };
-        for (conn, side) in self.network.of(node, life) {
-            self.network.lose(conn);
-            self.close(conn, side);
-        }
-    }
-
-    fn forget_connections(&mut self, node: NodeId) {
-        self.reach.interrupt(node);
-        let Some(life) = self.node(node).life.as_ref().map(|life| life.number) else { return };
-        for (conn, _) in self.network.of(node, life) {
-            self.network.forget(conn);
-        }
-    }
-
-    fn set_room(&mut self, node: NodeId, room: Room) {
-        let now = self.now;
-        if let Some(life) = &mut self.node(node).life {
-            let clock = life.clock(now);
-            life.shard.set_room(clock, room);
-        }
-    }
-
-    fn compact(&mut self, node: NodeId, group: GroupId) {
-        if let Some(life) = &mut self.node(node).life {
-            let _ = life.shard.take_snapshot(group); // the group may not run there
-            let number = life.number;
-            self.wake(node, number);
-        }
-    }
-
-    fn jump(&mut self, node: NodeId, by_ms: u64) {
-        if let Some(life) = &mut self.node(node).life {
-            life.jumped += by_ms;
-            let number = life.number;
-            self.wake(node, number);
-        }
     }
 }

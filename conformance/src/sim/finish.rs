@@ -85,9 +85,8 @@ fn judge(cluster: &mut Cluster) {
 
 /// Those against whom somebody has evidence.
 pub(super) fn accused(cluster: &Cluster) -> BTreeSet<NodeId> {
-    let lives = cluster.nodes.iter().filter_map(|node| node.life.as_ref());
-    let all =
-        lives.flat_map(|life| cluster.plan.groups.iter().filter_map(|it| life.shard.status(*it)));
+    let statuses = |id| cluster.plan.groups.iter().filter_map(move |it| cluster.status(id, *it));
+    let all = cluster.plan.machines().into_iter().flat_map(statuses);
     all.flat_map(|status| status.equivocations).map(|it| NodeId(it.member)).collect()
 }
 

@@ -8,16 +8,18 @@
 use super::{
     cluster::{Cluster, Event},
     disk::{Disk, Loss},
-    network::{ConnNumber, Side},
     plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
     rollbacks::Knowledge,
     tally::Check,
 };
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{applier::GroupKey, store::Met};
-use roadstead_spec::{GroupId, NodeId, fence::Fence, wire::Start};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use roadstead::store::{Boots, Met};
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::{Start, StoreId},
+};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An operator reads within this time that a node is refused.
 const OPERATOR_MAX: Micros = 3 * SECOND;
@@ -67,6 +69,17 @@ pub(super) struct Past {
 }
 
 impl Past {
+    pub(super) fn begins_round(&mut self) {
+        self.told.iter_mut().for_each(|it| it.is_writing = true);
+    }
+
+    /// What the node was told before the round must be durable now.
+    pub(super) fn ends_round(&mut self) {
+        if self.told.is_some_and(|it| it.is_writing) {
+            self.knows_of_loss();
+        }
+    }
+
     /// Its disk says that it has lost data.
     fn knows_of_loss(&mut self) {
         self.is_unaware = false;
@@ -77,9 +90,8 @@ impl Past {
 /// An unaware node was refused.
 #[derive(Clone, Copy, Debug)]
 struct Told {
-    life: u64,
-    /// The newest change of its registry then.
-    ticket: u64,
+    /// Its disk has begun a round since.
+    is_writing: bool,
     /// The boot that it went on with, if that is a new one.
     boot: Option<u64>,
 }
@@ -91,8 +103,8 @@ pub(super) struct Losses {
     copies: BTreeMap<usize, (Disk, Origin)>,
     /// Of live copies, by the life that was copied and the number of their fault.
     pub(super) knowledge: BTreeMap<(u64, usize), Knowledge>,
-    /// The life that introduced itself with a start.
-    lives: HashMap<(NodeId, Start), u64>,
+    /// The life that drew the number of a start.
+    lives: BTreeMap<(NodeId, u32), u64>,
     /// Members that have lost data, and have not served since.
     pub(super) lacking: BTreeSet<(NodeId, GroupId)>,
     /// Nodes of which peers have met different stores.
@@ -100,6 +112,12 @@ pub(super) struct Losses {
     /// Folders that were lost.
     pub(super) count: u64,
     pub(super) set_aside: u64,
+}
+
+impl Losses {
+    pub(super) fn life_of(&self, node: NodeId, start: Start) -> Option<u64> {
+        self.lives.get(&(node, start.number)).copied()
+    }
 }
 
 impl Plan {
@@ -226,12 +244,25 @@ impl Cluster {
     }
 
     /// A life begins, on a disk that may have what the one before was told.
-    pub(super) fn begins_on_folder(&mut self, id: NodeId, life: u64, boot: u64) {
+    pub(super) fn begins_on_folder(&mut self, id: NodeId, boot: u64) {
+        self.running(id).boot = boot;
+        let life = self.running(id).number;
         let past = &mut self.node(id).past;
         past.lives.insert(life);
         past.origin.lives.insert(life);
         if past.told.take().and_then(|told| told.boot).is_some_and(|told| boot > told) {
             past.knows_of_loss();
+        }
+    }
+
+    /// Before each turn. A node that learns of a loss may go on under a new start.
+    pub(super) fn note_start(&mut self, id: NodeId, boots: &Boots) {
+        let (life, first) = (self.running(id).number, self.running(id).boot);
+        self.losses.lives.insert((id, boots.starts.back(0)), life);
+        if let Some(told) = &mut self.node(id).past.told
+            && boots.boot != first
+        {
+            told.boot.get_or_insert(boots.boot);
         }
     }
 
@@ -241,69 +272,44 @@ impl Cluster {
         past.is_unaware && past.told.is_none()
     }
 
-    /// A peer says that a node has lost data. The node decides on this fence; with or without one,
-    /// it is excused no longer.
-    pub(super) fn tell_of_loss(&mut self, id: NodeId, life: u64, by: NodeId, fence: Option<Fence>) {
+    /// A peer says that a node has lost data. Whatever the node makes of that, it is
+    /// excused no longer.
+    pub(super) fn tell_of_loss(&mut self, id: NodeId, by: NodeId) {
         if !self.plan.forgets(id) && !self.plan.lies(id) {
             return self.violated(Some(id), format!("node {by} says that node {id} has lost data"));
         }
         self.tally.decide(Check::Detection, self.is_unaware(id).into());
-        let (now, start) = (self.now, self.rng.random());
-        let Some(current) = self.life(id, life) else { return };
-        fence.into_iter().for_each(|fence| current.fence(now, by, fence, start));
-        let boot = Some(current.registry.boots().boot).filter(|boot| *boot != current.boot);
-        let (ticket, is_written) = (current.newest_ticket(), !current.changes_registry());
         self.lacks_data(id);
-        self.node(id).past.told.get_or_insert(Told { life, ticket, boot });
-        if is_written {
-            self.has_written(id, life, ticket);
-        }
+        self.node(id).past.told.get_or_insert(Told { is_writing: false, boot: None });
         let moment = self.now + self.rng.random_range(0..=OPERATOR_MAX);
         self.at(moment, Event::Advice(id));
-        self.start_disk(id, life);
-        self.wake(id, life);
     }
 
     /// A member finds that its history is not the group's. Only a loss can bring that about.
-    pub(super) fn yields(&mut self, id: NodeId, life: u64, key: GroupKey, group: GroupId) {
+    pub(super) fn yields(&mut self, id: NodeId, group: GroupId) {
         let has_lost = self.oracle.group(group).is_some_and(|it| it.has_rollback(id));
         if !has_lost && !self.is_excused(group, |it| it.may_yield(id)) {
             let why =
                 format!("node {id} has lost nothing, and gives up its history of group {group}");
             return self.violated(Some(id), why);
         }
-        let Some(current) = self.life(id, life) else { return };
-        current.yielding.insert(group);
+        self.running(id).yielding.insert(group);
         self.losses.lacking.insert((id, group));
         self.survey.forget(id);
-        let moment = self.disk_moment(id);
-        self.at(moment, Event::SetAside { node: id, life, key });
-    }
-
-    pub(super) fn set_aside(&mut self, id: NodeId, life: u64, key: GroupKey) {
-        let now = self.now;
-        let Some(current) = self.life(id, life) else { return };
-        current.begin_without_data(now, key);
-        self.losses.set_aside += 1;
-        self.start_disk(id, life);
-    }
-
-    /// A change of a node's registry is durable.
-    pub(super) fn has_written(&mut self, id: NodeId, life: u64, ticket: u64) {
-        let past = &mut self.node(id).past;
-        if past.told.is_some_and(|told| told.life == life && told.ticket <= ticket) {
-            past.knows_of_loss();
-        }
     }
 
     /// A node has accepted the introduction of a peer's life. It must not remember more of that
     /// peer than the peer does.
-    pub(super) fn meets(&mut self, id: NodeId, (peer, life): (NodeId, u64), met: Met) {
-        self.losses.lives.insert((peer, met.start), life);
-        let before = self.node(id).life.as_ref().and_then(|it| it.registry.peer(peer));
-        let before = before.and_then(|it| self.losses.lives.get(&(peer, it.start)).copied());
+    pub(super) fn meets(
+        &mut self,
+        id: NodeId,
+        (peer, life): (NodeId, u64),
+        store: StoreId,
+        before: Option<Met>,
+    ) {
+        let before = before.and_then(|it| self.losses.life_of(peer, it.start));
         let past = &mut self.node(peer).past;
-        let wipes = (met.store >> 96) as u32;
+        let wipes = (store.0 >> 96) as u32;
         let is_other = *past.known_as.get_or_insert(wipes) != wipes;
         let is_forgotten = before.is_some_and(|before| !past.origin.lives.contains(&before));
         // An introduction may arrive after the folder that made it is gone.
@@ -316,13 +322,10 @@ impl Cluster {
     }
 
     /// A node's life has accepted the control connection of a peer's life.
-    pub(super) fn accepts_offer(
-        &mut self,
-        (id, life): (NodeId, u64),
-        (peer, theirs): (NodeId, u64),
-    ) {
-        let is_current =
-            self.life(peer, theirs).is_some_and(|it| !it.registry.boots().has_lost_data());
+    pub(super) fn accepts_offer(&mut self, id: NodeId, (peer, theirs): (NodeId, u64)) {
+        let is_current = self.life(peer, theirs).is_some()
+            && self.inspect(peer, |it| Some(it.registry.boots().has_lost_data())) == Some(false);
+        let life = self.running(id).number;
         if is_current && self.node(peer).past.known_by.contains(&life) {
             let why =
                 format!("node {id} has heard of writes that node {peer} has lost, and accepts it");
@@ -331,8 +334,7 @@ impl Cluster {
     }
 
     /// Frames reach a node's shard, so the node has had time to remember their sender.
-    pub(super) fn hears(&mut self, id: NodeId, conn: ConnNumber, side: Side) {
-        let sender = self.network.conns.get_mut(&conn).map(|it| it.end(side.other()).life);
+    pub(super) fn hears(&mut self, id: NodeId, sender: Option<u64>) {
         self.node(id).past.origin.heard.extend(sender);
     }
 

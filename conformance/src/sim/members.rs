@@ -8,10 +8,14 @@ use super::{
 use crate::nemesis::draw_goal;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::api::types::MembersChange;
+use roadstead_rt::time::timeout;
 use roadstead_spec::{GroupId, Index, NodeId};
+use std::time::Duration;
 
 /// Requests in a run. Many are refused.
 const CHANGES: usize = 20;
+/// How long the library may repeat one.
+const PATIENCE: Duration = Duration::from_millis(200);
 
 impl Plan {
     /// Changes of the members. Every node comes back, and speaks version 1.
@@ -49,7 +53,7 @@ impl Cluster {
     }
 
     /// Asks for the nodes that are not faulty as the voters. The groups that have others yet.
-    pub(super) fn restore_members(&mut self) -> Vec<GroupId> {
+    pub(super) fn restore_members(&self) -> Vec<GroupId> {
         if self.plan.has_epochs {
             return self.seat_all();
         }
@@ -69,32 +73,32 @@ impl Cluster {
     }
 
     /// Asks a node for all nodes as voters.
-    pub(super) fn grow(&mut self, node: NodeId) -> Vec<GroupId> {
+    pub(super) fn grow(&self, node: NodeId) -> Vec<GroupId> {
         let nodes = self.plan.nodes;
         self.change(node, |change| (1..=nodes).fold(change, MembersChange::with_voter))
     }
 
     /// The Raft groups that do not run on the node with these members yet.
     fn change(
-        &mut self,
+        &self,
         node: NodeId,
         mut edit: impl FnMut(MembersChange) -> MembersChange,
     ) -> Vec<GroupId> {
-        let (now, mut groups) = (self.now, self.plan.groups.clone());
+        let mut groups = self.plan.groups.clone();
         groups.retain(|group| !self.plan.pbft_groups.contains(group));
-        let Some(life) = &mut self.node(node).life else { return groups };
         for group in &groups.clone() {
-            let Some(status) = life.shard.status(*group) else { continue };
+            let Some(status) = self.status(node, *group) else { continue };
             let Some(seen) = &status.configuration else { continue };
             let goal = edit(seen.unchanged()).goal();
             if goal == seen.goal() {
                 groups.retain(|other| other != group || !status.is_settled());
             } else {
-                let _ = life.shard.change(life.clock(now), *group, Index(seen.index), goal);
+                let (group, on) = (*group, Index(seen.index));
+                self.call_library(node, async move |node| {
+                    timeout(PATIENCE, node.change_members(group, on, &goal)).await
+                });
             }
         }
-        let number = life.number;
-        self.wake(node, number);
         groups
     }
 }

@@ -1,5 +1,5 @@
-//! Deterministic simulation: the shards, stores, appliers, key-value services and port sessions of
-//! production, on a simulated network, clock and disk.
+//! Deterministic simulation of whole nodes: the code of production from `Launcher` down, with all
+//! its workers, on simulated clocks, sockets and disks (`world`).
 //!
 //! A seed draws a cluster, its clients and at least six kinds of fault ([`plan`]). The run is a
 //! calendar of events on one thread, so the same seed gives the same run, record by record, in
@@ -17,9 +17,7 @@ pub mod aims;
 pub mod bug;
 mod clients;
 mod cluster;
-mod control;
 mod disk;
-mod engine;
 mod epochs;
 mod evidence;
 mod faults;
@@ -27,32 +25,34 @@ mod finish;
 pub mod hunt;
 pub mod injected;
 mod life;
-mod links;
 pub mod liveness;
 pub mod losses;
 mod members;
 pub mod mix;
-mod network;
 mod oracle;
 mod owed;
 mod places;
 pub mod plan;
+mod probe;
+mod process;
 mod progress;
 mod rollbacks;
 mod signatures;
 mod spoil;
 mod survey;
 pub mod tally;
-mod turns;
 mod twins;
+mod world;
 
 use cluster::Cluster;
 pub use evidence::Violation;
 use plan::{Micros, Plan};
 use std::{
+    fmt,
     panic::{AssertUnwindSafe, catch_unwind},
     path::PathBuf,
 };
+use tracing_subscriber::fmt::format::Writer;
 
 /// What a run came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +97,10 @@ pub struct Report {
 
 /// Executes a plan. With a folder every node's records are also written there, for `replay`.
 pub fn run(plan: &Plan, folder: Option<PathBuf>) -> Report {
+    world::run(plan.seed, || execute(plan, folder))
+}
+
+fn execute(plan: &Plan, folder: Option<PathBuf>) -> Report {
     let mut cluster = Cluster::new(plan.clone(), folder);
     let panicked = catch_unwind(AssertUnwindSafe(|| finish::run(&mut cluster))).err();
     if let Some(panic) = panicked {
@@ -139,4 +143,18 @@ pub fn shrink(plan: &Plan) -> Vec<usize> {
         }
     }
     kept
+}
+
+/// Prints the log of all nodes, with the simulated time and the node in front of each line.
+pub fn print_log(level: tracing::Level) {
+    let prefix: fn(&mut Writer<'_>) -> fmt::Result = |out| {
+        let (now, running) = world::with(|it| (it.now(), it.running()));
+        write!(out, "{:8.3} s node {}", now as f64 / 1e6, running.map_or(0, |(id, _)| id.0))
+    };
+    tracing_subscriber::fmt()
+        .with_timer(prefix)
+        .with_max_level(level)
+        .with_target(false)
+        .with_ansi(false)
+        .init();
 }

@@ -2,14 +2,15 @@
 //! deadline, which no history contradicts. So the requests to Raft groups are followed through the
 //! inputs and outputs of each turn, and the turn that learns an outcome must answer.
 
-use super::life::Life;
+use super::probe::group_at;
 use bytes::Bytes;
 use roadstead::{
     api::types::Role,
     applier::{Done, Outcome},
+    node::probe::View,
     service::kv::{self, decode},
-    shard::{Input, Operation, Outputs, Response},
-    store::{Append, Write},
+    shard::{Input, Operation, Outputs, ReplyTo, Request, Response},
+    store::{Append, Protocol, Write},
 };
 use roadstead_spec::{
     GroupId, Index, NodeId,
@@ -19,7 +20,7 @@ use roadstead_spec::{
         next_frame,
     },
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How far a request has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,15 +50,21 @@ struct Waiter {
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Owed {
-    /// By token; tokens grow.
-    waiters: BTreeMap<u64, Waiter>,
+    /// By node and token; tokens grow.
+    waiters: BTreeMap<(NodeId, u64), Waiter>,
+    /// The requests of clients. A node makes others for itself, which need not be unique.
+    followed: BTreeSet<Bytes>,
     /// What any node has appended at an index.
     entries: BTreeMap<(GroupId, Index), Vec<Bytes>>,
 }
 
 impl Owed {
-    /// A request goes into a node's inbox.
-    pub(super) fn asked(&mut self, token: u64, node: NodeId, group: GroupId, asked: &Operation) {
+    pub(super) fn follow(&mut self, asked: &Operation) {
+        self.followed.insert(asked.payload().clone());
+    }
+
+    /// A request is in a node's inbox.
+    fn asked(&mut self, token: u64, node: NodeId, group: GroupId, asked: &Operation) {
         let stage = match asked {
             Operation::Query { consistency: Consistency::Stale, .. } => return,
             Operation::Query { .. } => Stage::Read,
@@ -67,7 +74,8 @@ impl Owed {
             },
             Operation::Numbered(_) => Stage::Untraced,
         };
-        self.waiters.insert(token, Waiter { node, group, command: asked.payload().clone(), stage });
+        self.waiters
+            .insert((node, token), Waiter { node, group, command: asked.payload().clone(), stage });
     }
 
     /// A node's process is gone.
@@ -76,9 +84,20 @@ impl Owed {
     }
 
     /// A turn is about to take the inbox.
-    pub(super) fn before_turn(&mut self, node: NodeId, life: &Life) {
-        for input in &life.inbox {
+    pub(super) fn before_turn(&mut self, node: NodeId, view: View<'_>, inbox: &[Input]) {
+        for input in inbox {
             match input {
+                Input::Local {
+                    group,
+                    request: Request { operation, reply: ReplyTo::Local(token), .. },
+                } if self.followed.contains(operation.payload())
+                    && view
+                        .registry
+                        .group(*group)
+                        .is_some_and(|it| it.protocol == Protocol::Raft) =>
+                {
+                    self.asked(*token, node, *group, operation);
+                }
                 Input::PeerDown(peer) | Input::AnswersLost(peer) => {
                     self.settle(
                         node,
@@ -102,7 +121,7 @@ impl Owed {
                 Input::Done(all) => {
                     for done in all {
                         if let Done::Group(key, Outcome::Applied { through, .. }) = done {
-                            let (group, last) = (life.group_at(key.local), through.index);
+                            let (group, last) = (group_at(view, key.local), through.index);
                             self.settle_entries(node, group, "its entry is applied", |it| {
                                 it <= last
                             });
@@ -121,18 +140,18 @@ impl Owed {
     pub(super) fn after_turn(
         &mut self,
         node: NodeId,
-        life: &Life,
+        view: View<'_>,
         outputs: &Outputs,
     ) -> Result<(), String> {
         for submission in &outputs.submissions {
-            let group = life.group_at(submission.local);
+            let group = group_at(view, submission.local);
             match &submission.write {
                 Write::Persist { truncate_from, append, .. } => {
                     if let Some(from) = truncate_from {
                         self.settle_entries(node, group, "its entry is cut off", |it| it >= *from);
                     }
                     if let Some((group, append)) = group.zip(append.as_ref()) {
-                        self.appended(node, life, group, append);
+                        self.appended(node, view, group, append);
                     }
                 }
                 Write::Install { at, keep_suffix, .. } => {
@@ -146,7 +165,7 @@ impl Owed {
             self.sent(node, *to, frames);
         }
         for (token, response) in &outputs.local {
-            self.answered(*token, response)?;
+            self.answered((node, *token), response)?;
         }
         self.waiters.values().try_for_each(|waiter| match waiter.stage {
             Stage::Due(why) => {
@@ -156,7 +175,7 @@ impl Owed {
         })
     }
 
-    fn appended(&mut self, node: NodeId, life: &Life, group: GroupId, append: &Append) {
+    fn appended(&mut self, node: NodeId, view: View<'_>, group: GroupId, append: &Append) {
         for (index, entry) in (append.first.0..).map(Index).zip(&append.entries) {
             let known = self.entries.entry((group, index)).or_default();
             if !known.contains(&entry.payload) {
@@ -164,7 +183,7 @@ impl Owed {
             }
             // A write that went to a leader with the legacy header comes back as its entry.
             let is_own = || {
-                let status = life.shard.status(group);
+                let status = view.shard.status(group);
                 status.is_some_and(|it| it.role == Role::Leader && it.epoch == entry.term.0)
             };
             if let Some(waiter) = self.arrived(node, &entry.payload).filter(|_| is_own()) {
@@ -196,7 +215,7 @@ impl Owed {
         }
     }
 
-    fn answered(&mut self, token: u64, response: &Response) -> Result<(), String> {
+    fn answered(&mut self, token: (NodeId, u64), response: &Response) -> Result<(), String> {
         let Some(Waiter { node, group, command, stage }) = self.waiters.remove(&token) else {
             return Ok(());
         };

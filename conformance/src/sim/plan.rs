@@ -77,6 +77,18 @@ pub enum FaultKind {
         /// Milliseconds.
         by_ms: u64,
     },
+    /// The node's wall clock is wrong.
+    WrongDate {
+        /// Milliseconds ahead, or behind if negative.
+        by_ms: i64,
+    },
+    /// The node's link has little bandwidth.
+    Throttled {
+        /// Of all that reaches the node.
+        bytes_per_second: u64,
+    },
+    /// The node is killed, and comes back with another IP address under the same name.
+    Moved,
     /// The node is killed, and a bit of its log database is another one when it starts again. It
     /// must not take part with what it cannot trust.
     BitFlip,
@@ -184,8 +196,12 @@ pub struct Tuning {
     pub cache_bytes: usize,
     /// Longest way of bytes between two nodes, without a fault.
     pub network_max: Micros,
-    /// Longest round of a disk, without a fault.
+    /// Longest sync of a disk, without a fault.
     pub disk_max: Micros,
+    /// Unread bytes at which a connection pushes back.
+    pub window_bytes: usize,
+    /// The size of the pools; see `threads`.
+    pub threads: usize,
 }
 
 impl Plan {
@@ -203,6 +219,8 @@ impl Plan {
             cache_bytes: if rng.random_bool(0.5) { 0 } else { 1 << 20 },
             network_max: rng.random_range(MILLI / 2..=20 * MILLI),
             disk_max: rng.random_range(MILLI / 2..=20 * MILLI),
+            window_bytes: 1 << rng.random_range(13..=20),
+            threads: rng.random_range(0..=2),
         };
         let faults = faults(&mut rng, nodes, faults_until);
         Self {
@@ -320,6 +338,10 @@ fn faults(rng: &mut StdRng, nodes: u32, until: Micros) -> Vec<Fault> {
         FaultKind::Partition { other: NodeId(1) },
         FaultKind::Isolated,
         FaultKind::Mute,
+        FaultKind::Deaf,
+        FaultKind::Moved,
+        FaultKind::WrongDate { by_ms: 0 },
+        FaultKind::Throttled { bytes_per_second: 0 },
         FaultKind::Reset,
         FaultKind::Forgotten,
         FaultKind::SlowNetwork { by_ms: 0 },
@@ -332,11 +354,13 @@ fn faults(rng: &mut StdRng, nodes: u32, until: Micros) -> Vec<Fault> {
     kinds.shuffle(rng);
     kinds.truncate(rng.random_range(KINDS_MIN..=KINDS_MIN + 4));
     let count = rng.random_range(kinds.len()..=kinds.len() + 6);
+    // Faults that gather on one node meet what the earlier ones have left.
+    let victim = rng.random_bool(0.3).then(|| any(rng));
     let mut faults: Vec<Fault> = (0..count)
         .map(|number| {
             // Each kind at least once.
             let kind = kinds[number % kinds.len()];
-            let node = any(rng);
+            let node = victim.filter(|_| rng.random_bool(0.7)).unwrap_or_else(|| any(rng));
             let kind = match kind {
                 FaultKind::PowerCut { .. } => {
                     FaultKind::PowerCut { after: rng.random_range(0..12) }
@@ -349,6 +373,12 @@ fn faults(rng: &mut StdRng, nodes: u32, until: Micros) -> Vec<Fault> {
                 }
                 FaultKind::SlowDisk { .. } => {
                     FaultKind::SlowDisk { by_ms: rng.random_range(10..3_000) }
+                }
+                FaultKind::WrongDate { .. } => FaultKind::WrongDate {
+                    by_ms: rng.random_range(-1000..1000) << rng.random_range(0..24),
+                },
+                FaultKind::Throttled { .. } => {
+                    FaultKind::Throttled { bytes_per_second: 1 << rng.random_range(12..18) }
                 }
                 FaultKind::ClockJump { .. } => {
                     FaultKind::ClockJump { by_ms: rng.random_range(10..5_000) }

@@ -1,15 +1,15 @@
 //! What the host of a node's machines does wrong, in runs that show that it would be noticed: see
 //! the [`Bug`] of each name. Without a bug nothing here changes anything.
 
-use super::bug::Bug;
+use super::{bug::Bug, plan::Plan};
 use bytes::Bytes;
 use roadstead::{
     applier::{Chunk, Done, GroupKey, Job, Outcome, TransferId, Work},
     port::Frame,
-    shard::Response,
+    shard::{Input, Outputs},
     store::{Completion, Entry, EntryKind, Submission, Write},
 };
-use roadstead_spec::{EntryId, GroupId, Index, NodeId, wire::Header};
+use roadstead_spec::{EntryId, GroupId, NodeId, wire::Header};
 use std::collections::BTreeMap;
 
 /// The bug of a run.
@@ -26,6 +26,57 @@ pub(super) struct Spoiler {
 impl Spoiler {
     pub(super) fn new(bug: Option<Bug>) -> Self {
         Self { bug, ..Self::default() }
+    }
+
+    /// Before a turn. False if the input is lost.
+    pub(super) fn input(&mut self, plan: &Plan, id: NodeId, due: bool, input: &mut Input) -> bool {
+        let Some(bug) = self.bug else { return true };
+        match (bug, input) {
+            (Bug::UpUntold, Input::PeerUp(_) | Input::LegacyUp { .. })
+            | (
+                Bug::DownUntold,
+                Input::PeerDown(_) | Input::BulkDown(_) | Input::LegacyDown { .. },
+            )
+            | (Bug::ReadsLost, Input::LogRead { .. }) => return false,
+            (Bug::ReadsShifted, Input::LogRead { read, .. }) => read.from = read.from.prev(),
+            (Bug::ReadsTorn, Input::LogRead { entries: Ok(entries), .. }) => {
+                entries.iter_mut().for_each(|it| it.payload.truncate(it.payload.len() / 2));
+            }
+            (Bug::WrongSender, Input::PeerFrames { peer, .. }) => {
+                *peer = plan
+                    .members()
+                    .into_iter()
+                    .find(|it| ![id, *peer].contains(it))
+                    .unwrap_or(*peer);
+            }
+            (_, Input::PeerFrames { frames, .. }) => self.frames(due, &plan.groups, frames),
+            (_, Input::Durable(completions)) => self.completions(completions),
+            (_, Input::Done(done)) => self.done(id, due, done),
+            _ => {}
+        }
+        true
+    }
+
+    /// After a turn. Returns an input that the bug makes up for the next one.
+    pub(super) fn outputs(
+        &mut self,
+        life: (NodeId, u64),
+        due: bool,
+        outputs: &mut Outputs,
+    ) -> Option<Input> {
+        match self.bug? {
+            Bug::RepliesExchanged => exchange(&mut outputs.local, |(_, response)| response),
+            Bug::ReadsShifted => {
+                outputs.log_reads.iter_mut().for_each(|it| it.from = it.from.next())
+            }
+            Bug::EarlyDurable if !outputs.submissions.is_empty() => {
+                return Some(Input::Durable(
+                    outputs.submissions.iter().map(Submission::completion).collect(),
+                ));
+            }
+            _ => {}
+        }
+        Some(self.jobs(life, due, &mut outputs.jobs)).filter(|it| !it.is_empty()).map(Input::Done)
     }
 
     /// Before the disk gets a round. Returns what is reported durable although it is taken out of
@@ -60,7 +111,7 @@ impl Spoiler {
     }
 
     /// Between the disk and the event loop.
-    pub(super) fn completions(&self, completions: &mut Vec<Completion>) {
+    fn completions(&self, completions: &mut Vec<Completion>) {
         match self.bug {
             Some(Bug::EarlyDurable) => completions.clear(),
             Some(Bug::DurableLost) => drop(completions.pop()),
@@ -80,12 +131,7 @@ impl Spoiler {
     }
 
     /// Before the applier of a node's life gets jobs. Returns answers to those that are taken out.
-    pub(super) fn jobs(
-        &mut self,
-        (id, life): (NodeId, u64),
-        due: bool,
-        jobs: &mut Vec<Job>,
-    ) -> Vec<Done> {
+    fn jobs(&mut self, (id, life): (NodeId, u64), due: bool, jobs: &mut Vec<Job>) -> Vec<Done> {
         let Some(bug) = self.bug else { return Vec::new() };
         match bug {
             Bug::ReadTooEarly => self.answer_reads_first(life, jobs),
@@ -149,7 +195,7 @@ impl Spoiler {
     }
 
     /// Between the applier and the event loop.
-    pub(super) fn done(&mut self, id: NodeId, due: bool, done: &mut Vec<Done>) {
+    fn done(&mut self, id: NodeId, due: bool, done: &mut Vec<Done>) {
         let Some(bug) = self.bug else { return };
         for one in &*done {
             if let Done::Group(key, Outcome::Staged { at, .. }) = one {
@@ -184,34 +230,15 @@ impl Spoiler {
         }
     }
 
-    /// Between the event loop and the clients of a node.
-    pub(super) fn replies(&self, replies: &mut [(u64, Response)]) {
-        if self.bug == Some(Bug::RepliesExchanged) {
-            exchange(replies, |(_, response)| response);
-        }
-    }
-
-    /// Between the log reader and the event loop; false if it is not told at all.
-    pub(super) fn read(&self, entries: &mut [Entry]) -> bool {
-        if self.bug == Some(Bug::ReadsTorn) {
-            entries.iter_mut().for_each(|entry| entry.payload.truncate(entry.payload.len() / 2));
-        }
-        self.bug != Some(Bug::ReadsLost)
-    }
-
-    /// Where the log is read from.
-    pub(super) fn read_from(&self, from: Index) -> Index {
-        if self.bug == Some(Bug::ReadsShifted) { from.next() } else { from }
-    }
-
     /// Between the port and the event loop.
-    pub(super) fn frames(&self, due: bool, groups: &[GroupId], frames: &mut Vec<Frame>) {
+    fn frames(&self, due: bool, groups: &[GroupId], frames: &mut Vec<Frame>) {
         match self.bug {
             Some(Bug::FramesLost) if due => frames.clear(),
             Some(Bug::FrameFlipped) if due => frames.iter_mut().take(1).for_each(flip),
             Some(Bug::FramesElsewhere) if due => {
                 frames.iter_mut().for_each(|frame| send_elsewhere(frame, groups))
             }
+            Some(Bug::FramesTwice) => frames.extend_from_within(..),
             Some(Bug::FramesReversed) => frames.reverse(),
             _ => {}
         }

@@ -11,6 +11,7 @@
 use super::{
     cluster::Cluster,
     plan::{Fault, FaultKind, MILLI, Plan, SECOND},
+    world::network,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{port::Frame, shard::Input};
@@ -58,6 +59,10 @@ impl Plan {
         self.liar.filter(|_| self.twin == Some(machine)).unwrap_or(machine)
     }
 
+    pub(super) fn is_twin(&self, machine: NodeId) -> bool {
+        self.twin.is_some() && self.lies(machine)
+    }
+
     /// Whether this machine is one of the f.
     pub(super) fn lies(&self, machine: NodeId) -> bool {
         self.liar == Some(self.node_on(machine))
@@ -66,7 +71,7 @@ impl Plan {
 
 impl Cluster {
     /// Where a machine gets to when it dials a node, if anywhere.
-    pub(super) fn reached(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
+    fn reached(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
         let Plan { twin, liar, .. } = self.plan;
         let heard_by = |node| if self.hears_twin.contains(&node) { twin } else { liar };
         match (self.plan.lies(from), self.plan.lies(to)) {
@@ -77,15 +82,24 @@ impl Cluster {
         }
     }
 
+    pub(super) fn divert_twins(&self) {
+        for from in self.plan.machines() {
+            let ways =
+                self.plan.members().into_iter().map(|to| ((from, to), self.reached(from, to)));
+            network(|it| it.diverted.extend(ways));
+        }
+    }
+
     /// Gives the frames that one twin receives to the other, too.
     pub(super) fn overhear(&mut self, machine: NodeId, peer: NodeId, frames: &[Frame]) {
         let Plan { twin: Some(twin), liar: Some(liar), .. } = self.plan else { return };
         let other = if machine == twin { liar } else { twin };
         if self.plan.twins_overhear()
             && self.plan.lies(machine)
-            && let Some(life) = self.node(other).life.as_ref().map(|life| life.number)
+            && let Some(life) = &mut self.node(other).life
         {
-            self.hand_over(other, life, Input::PeerFrames { peer, frames: frames.to_vec() });
+            life.observed.injected.push(Input::PeerFrames { peer, frames: frames.to_vec() });
+            self.wake(other);
         }
     }
 
@@ -94,12 +108,7 @@ impl Cluster {
         if !self.hears_twin.remove(&node) {
             self.hears_twin.insert(node);
         }
-        let Some(life) = self.node(node).life.as_ref().map(|life| life.number) else { return };
-        for (conn, side) in self.network.of(node, life) {
-            let other = self.network.conns.get_mut(&conn).map(|it| it.end(side.other()).node);
-            if other.is_some_and(|other| self.plan.lies(other)) {
-                self.close(conn, side);
-            }
-        }
+        self.divert_twins();
+        network(|it| it.cut(true, |one, other| one == node && self.plan.lies(other)));
     }
 }

@@ -7,6 +7,7 @@
 use crate::sim::{
     cluster::Cluster,
     plan::{Micros, SECOND},
+    world::{machine, network},
 };
 use roadstead_spec::NodeId;
 use std::collections::BTreeMap;
@@ -31,11 +32,12 @@ impl Cluster {
         let (now, before) = (self.now, std::mem::take(&mut self.reach.0));
         for id in (1..=self.plan.nodes).map(NodeId) {
             let life = self.peek(id).life.as_ref().filter(|_| self.is_unaware(id));
-            let Some(started) = life.map(|life| life.started) else { continue };
+            let Some(started) = life.and_then(|life| life.listens_since) else { continue };
             let (mut is_guarded, mut has_partner) = (false, false);
             for peer in (1..=self.plan.nodes).map(NodeId).filter(|peer| *peer != id) {
                 if !self.knows_better(peer, id) {
-                    has_partner |= self.peek(peer).life.is_some() && self.network.is_open(id, peer);
+                    has_partner |=
+                        self.peek(peer).life.is_some() && network(|it| it.is_open(id, peer));
                 } else if self.is_within_reach(id, peer) {
                     let since = before.get(&(id, peer)).copied().unwrap_or(now);
                     self.reach.0.insert((id, peer), since);
@@ -61,11 +63,17 @@ impl Cluster {
 
     fn is_within_reach(&self, id: NodeId, peer: NodeId) -> bool {
         let is_prompt = |(from, to)| {
-            self.network.is_open(from, to)
-                && !self.network.slow.contains_key(&from)
-                && self.peek(from).paused_until <= self.now
+            network(|it| {
+                it.is_open(from, to)
+                    && !it.slow.contains_key(&from)
+                    && !it.throttled.contains_key(&from)
+            }) && self
+                .peek(from)
+                .life
+                .as_ref()
+                .is_some_and(|it| it.listens_since.is_some() && !it.is_leaving)
+                && machine(from, |it| it.paused_until) <= self.now
         };
-        self.peek(peer).life.as_ref().is_some_and(|life| life.opening.is_empty())
-            && [(id, peer), (peer, id)].into_iter().all(is_prompt)
+        [(id, peer), (peer, id)].into_iter().all(is_prompt)
     }
 }

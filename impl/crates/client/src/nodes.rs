@@ -190,7 +190,7 @@ impl Nodes {
     async fn open(&self, address: &str, to: &mut Address) -> Result<Arc<Link>, NoLink> {
         let limit = self.options.connect_timeout;
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
-        let tcp = to.connect(limit).await.map_err(|error| failed(error.to_string()))?;
+        let tcp = to.dial(limit).await.map_err(|error| failed(error.to_string()))?;
         tune(&*tcp).map_err(|error| failed(error.to_string()))?;
         let secured = timeout(limit, self.secure(address, tcp)).await;
         let stream = secured.unwrap_or_else(|_| Err(format!("no TLS handshake within {limit:?}")));

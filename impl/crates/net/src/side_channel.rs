@@ -16,12 +16,12 @@ pub async fn connect(
     limit: Duration,
 ) -> Option<Stream> {
     let mut target = Address::new(address);
-    let tcp = target.connect(limit).await.ok()?;
+    let tcp = target.dial(limit).await.ok()?;
     let Some(tls) = tls else { return Some(tcp.into()) };
     match tls.connect(peer, address, &*tcp).await {
         Ok(cipher) => Some(Stream::from(tcp).encrypted(cipher)),
         Err(CloseReason::TlsRefused) if tls.demands().peers == Protection::Plain => {
-            target.connect(limit).await.ok().map(Stream::from)
+            target.dial(limit).await.ok().map(Stream::from)
         }
         Err(_) => None,
     }

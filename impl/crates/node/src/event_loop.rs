@@ -11,6 +11,7 @@ use super::{
     introductions::Introductions,
     open::{self, millis},
     options::{NodeOptions, StartError},
+    probe::{Inspector, Probe, View},
     survey::Surveyed,
     threads::{Background, LogReads, Signatures},
     watch::Listeners,
@@ -36,7 +37,9 @@ use roadstead_store::{
     space::{Room, SpaceWatch},
 };
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    rc::Rc,
     sync::Arc,
     time::Duration,
 };
@@ -98,6 +101,7 @@ pub(crate) struct Parts {
     pub(crate) trace: Option<TraceFile>,
     /// Where the last records go when something is wrong; `None`: nowhere.
     pub(crate) dumps: Option<Dumps>,
+    pub(crate) probe: Option<Arc<dyn Probe>>,
 }
 
 /// Where the loop gets its inputs, once it is started.
@@ -277,28 +281,32 @@ impl EventLoop {
         let Some(mut inboxes) = self.inboxes.take() else { return Ok(()) };
         let (mut internal, mut port) =
             (Vec::with_capacity(BATCH_MAX), Vec::with_capacity(BATCH_MAX));
-        while !self.is_over() {
-            let wake = self.parts.started
-                + Duration::from_millis(self.next_deadline().0.min(FAR_AHEAD_MS));
-            let wake = self.parts.applying.due().map_or(wake, |due| due.min(wake));
+        let (probe, shared) = (self.parts.probe.clone(), Rc::new(RefCell::new(self)));
+        probe.inspect(|it| it.running(Inspector(Rc::downgrade(&shared))));
+        while !shared.borrow().is_over() {
+            let (wake, backlog) =
+                (shared.borrow().next_wake(), shared.borrow().parts.durability.backlog());
             let mut command = None;
             tokio::select! {
                 biased;
                 _ = inboxes.internal.recv_many(&mut internal, BATCH_MAX) => {}
                 _ = inboxes.port.control.recv_many(&mut port, BATCH_MAX) => {}
                 Some(event) = inboxes.port.clients.recv(),
-                    if self.parts.durability.backlog() < Backlog::Full => port.push(event),
+                    if backlog < Backlog::Full => port.push(event),
                 Some(event) = inboxes.port.bulk.recv(),
-                    if self.parts.durability.backlog() == Backlog::Light => port.push(event),
+                    if backlog == Backlog::Light => port.push(event),
                 Some(asked) = inboxes.commands.recv() => command = Some(asked),
                 () = sleep_until(wake) => {}
             }
-            self.guarded(|node| node.react(&mut inboxes, command, &mut internal, &mut port));
+            shared
+                .borrow_mut()
+                .guarded(|node| node.react(&mut inboxes, command, &mut internal, &mut port));
         }
-        if self.fatal.is_some() && !self.has_cause {
-            self.hear_cause(&mut inboxes.internal).await;
+        let mut node = Rc::into_inner(shared).expect("inspectors are weak").into_inner();
+        if node.fatal.is_some() && !node.has_cause {
+            node.hear_cause(&mut inboxes.internal).await;
         }
-        self.end().await
+        node.end().await
     }
 
     /// The loop may find a thread gone before it has read why. The operator needs the why.
@@ -352,6 +360,12 @@ impl EventLoop {
         }
     }
 
+    fn next_wake(&self) -> Instant {
+        let wake =
+            self.parts.started + Duration::from_millis(self.next_deadline().0.min(FAR_AHEAD_MS));
+        self.parts.applying.due().map_or(wake, |due| due.min(wake))
+    }
+
     fn next_deadline(&self) -> Millis {
         let ending = self.ending.as_ref().map_or(Millis::NEVER, |ending| ending.deadline);
         self.parts.shard.next_deadline().min(ending).min(self.parts.watermarks.due)
@@ -365,8 +379,8 @@ impl EventLoop {
 
     pub(super) fn turn(&mut self) {
         loop {
-            let (now, backlog) = (self.now(), self.parts.durability.backlog());
-            let Parts { port, shard, calls, space, .. } = &mut self.parts;
+            let (now, mut backlog) = (self.now(), self.parts.durability.backlog());
+            let Parts { port, shard, calls, space, registry, probe, .. } = &mut self.parts;
             if let Some(space) = space {
                 shard.set_spare_space(space.disk().free.saturating_sub(space.reserve().bytes()));
             }
@@ -375,7 +389,11 @@ impl EventLoop {
             }
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
             shard.set_wall_clock(now, wall_clock());
-            let outputs = shard.turn(now, backlog, &mut self.inbox);
+            if let Some(probe) = probe {
+                probe.before_turn(View { shard, registry }, &mut self.inbox, &mut backlog);
+            }
+            let mut outputs = shard.turn(now, backlog, &mut self.inbox);
+            probe.iter().for_each(|it| it.after_turn(View { shard, registry }, &mut outputs));
             port.set_busy(shard.busy_groups());
             self.publish_conditions(now);
             outputs

@@ -54,6 +54,7 @@ impl EventLoop {
     }
 
     pub(super) fn take_port(&mut self, event: PortEvent) {
+        self.parts.probe.iter().for_each(|it| it.port_event(self.inspect(), &event));
         let event = match &mut self.nuraft {
             Some(link) => link.take(&self.parts.port, event),
             None => Some(event),

@@ -41,6 +41,8 @@ mod open;
 mod options;
 mod outputs;
 mod plan;
+#[doc(hidden)]
+pub mod probe;
 mod relay;
 mod routes;
 mod set_aside;
@@ -66,7 +68,7 @@ pub use handle::{Handle, Observation};
 #[doc(hidden)]
 pub use members::Remembered;
 #[doc(hidden)]
-pub use open::{Resources, open};
+pub use open::{Resources, open, open_probed};
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
 #[doc(hidden)]
 pub use roadstead_applier::lower_priority;

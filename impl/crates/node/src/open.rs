@@ -10,7 +10,9 @@ use super::{
     handle::{COMMANDS_MAX, Handle},
     nuraft::{Link, NuRaft},
     options::{Data, GroupError, NodeOptions, StartError, founding},
-    plan, set_aside,
+    plan,
+    probe::Probe,
+    set_aside,
     survey::Surveyed,
     threads::{Background, LogReads, Signatures},
     watermarks::Saver,
@@ -74,6 +76,19 @@ pub struct Resources {
 /// gives what answers HTTP and logins on the port, if anything does.
 #[doc(hidden)]
 pub async fn open(
+    options: NodeOptions,
+    listeners: &Listeners,
+    resources: Resources,
+    nuraft: Option<NuRaft>,
+    serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
+) -> Result<(EventLoop, Handle), StartError> {
+    open_probed(None, options, listeners, resources, nuraft, serve).await
+}
+
+/// The same, with the simulation's probe.
+#[doc(hidden)]
+pub async fn open_probed(
+    probe: Option<Arc<dyn Probe>>,
     mut options: NodeOptions,
     listeners: &Listeners,
     resources: Resources,
@@ -89,6 +104,10 @@ pub async fn open(
     surveyed.events.note(Millis(0), Kind::Start, "started".to_owned());
     let room = measure(&options)?;
     let mut store = open_store(&options)?;
+    if let Some(probe) = &probe {
+        probe.opened(&store);
+        store.storage.set_probe(probe.clone());
+    }
     let watermarks = store.storage.watermarks().clone();
     let set_aside = set_aside::Alarms::load(&options.data).map_err(|source| {
         StartError::System { what: "to list set-aside/ in the data directory", source }
@@ -161,7 +180,9 @@ pub async fn open(
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
     let (http, logins) = serve(&handle, &mut options).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
-    port.detect_rollbacks(watermarks.clone());
+    if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
+        port.detect_rollbacks(watermarks.clone());
+    }
     if let Some(logins) = logins {
         port.serve_logins(logins);
     }
@@ -203,6 +224,7 @@ pub async fn open(
         surveyed,
         trace,
         dumps,
+        probe,
     });
     node.use_addresses();
     let follow = |it| Link::start(it, &node.parts.options, &node.parts.port, &handle);

@@ -11,10 +11,14 @@ use roadstead_base::{
 };
 use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
-use roadstead_node::{GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft};
+use roadstead_node::{
+    GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft, probe::Probe,
+};
 use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Incarnation};
-use std::{net::SocketAddr, num::NonZero, thread::available_parallelism, time::Duration};
+use std::{
+    net::SocketAddr, num::NonZero, sync::Arc, thread::available_parallelism, time::Duration,
+};
 use tokio::sync::oneshot;
 
 pub use roadstead_node::{Fatal, Group};
@@ -51,7 +55,7 @@ impl Launcher {
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder { options, extras: Extras::default(), nuraft: None }
+        LauncherBuilder { options, extras: Extras::default(), nuraft: None, probe: None }
     }
 
     /// Where the node listens.
@@ -188,6 +192,7 @@ pub struct LauncherBuilder {
     options: NodeOptions,
     extras: Extras,
     nuraft: Option<NuRaft>,
+    probe: Option<Arc<dyn Probe>>,
 }
 
 impl LauncherBuilder {
@@ -269,9 +274,15 @@ impl LauncherBuilder {
         self
     }
 
+    /// Lets the simulation watch the node.
+    #[doc(hidden)]
+    pub fn probe(self, probe: Arc<dyn Probe>) -> Self {
+        Self { probe: Some(probe), ..self }
+    }
+
     /// With all that a configuration can say.
-    #[cfg(feature = "process")]
-    pub(crate) fn with(self, extras: Extras) -> Self {
+    #[doc(hidden)]
+    pub fn with(self, extras: Extras) -> Self {
         Self { extras, ..self }
     }
 
@@ -314,7 +325,7 @@ async fn run(builder: LauncherBuilder, opened: oneshot::Sender<Opened>) -> Resul
 
 /// Returns the node's handle and address, and what runs it.
 async fn open(
-    LauncherBuilder { mut options, mut extras, nuraft }: LauncherBuilder,
+    LauncherBuilder { mut options, mut extras, nuraft, probe }: LauncherBuilder,
 ) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
     if let Some(bytes) = extras.memory_bytes {
         let fitted =
@@ -342,7 +353,8 @@ async fn open(
         |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));
     #[cfg(not(feature = "http"))]
     let serve = |_: &_, _: &mut _| None;
-    let (node, handle) = node::open(options, &listeners, resources, nuraft, serve).await?;
+    let (node, handle) =
+        node::open_probed(probe, options, &listeners, resources, nuraft, serve).await?;
     let started = schedule.map(|start| start(handle.clone())).transpose();
     started.map_err(|source| StartError::System { what: "the thread for backups", source })?;
     Ok((handle, node.local_addr(), node.run()))

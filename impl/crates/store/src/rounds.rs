@@ -2,15 +2,14 @@
 //! sync per round.
 
 use super::{
-    entry,
-    entry::EntryKind,
+    entry::{self, EntryKind},
     log::GroupLog,
     log_error::Misuse,
     meta,
     prefix::Local,
     registry::{Boots, Change, FIRST_EPOCH, GroupRecord},
     stats::StorageStats,
-    storage::StorageError,
+    storage::{RoundProbe, StorageError},
     submission::{Append, Completion, Submission, Write},
     witness::Mark,
 };
@@ -80,6 +79,7 @@ pub(crate) struct Rounds {
     boots: Boots,
     stats: Arc<StorageStats>,
     pub(crate) watermarks: SharedWatermarks,
+    pub(crate) probe: Option<Arc<dyn RoundProbe>>,
 }
 
 impl Group {
@@ -120,6 +120,7 @@ impl Rounds {
             failed,
             boots,
             stats: Arc::default(),
+            probe: None,
             watermarks: SharedWatermarks::default(),
         }
     }
@@ -138,6 +139,7 @@ impl Rounds {
         &mut self,
         submissions: &mut Vec<Submission>,
     ) -> Result<Committed, StorageError> {
+        self.probe.iter().for_each(|it| it.before_round(submissions));
         let mut batch = Batch::default();
         let mut completions = Vec::with_capacity(submissions.len());
         let mut urgent = false;
@@ -167,6 +169,7 @@ impl Rounds {
             self.watermarks.lock().saved(record);
         }
         StorageStats::add(&self.stats.submissions, completions.len() as u64);
+        self.probe.iter().for_each(|it| it.after_round(&mut completions));
         Ok(Committed { completions, mark: self.mark, urgent })
     }
 

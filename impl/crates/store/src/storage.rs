@@ -55,7 +55,20 @@ pub struct Storage {
     pub(crate) witness: Witness,
 }
 
+/// Lets the simulation watch rounds, and tamper with them.
+pub trait RoundProbe: std::fmt::Debug + Send + Sync {
+    /// These submissions are about to be written.
+    fn before_round(&self, round: &mut Vec<Submission>);
+    /// The log database has synced them.
+    fn after_round(&self, completions: &mut Vec<Completion>);
+}
+
 impl Storage {
+    /// Calls the probe in every further round.
+    pub fn set_probe(&mut self, probe: Arc<dyn RoundProbe>) {
+        self.rounds.probe = Some(probe);
+    }
+
     /// One round: makes all submissions durable with one batch and one sync, and returns their
     /// completions in order. The submissions of a group whose incarnation has ended are dropped
     /// without a completion. The witness is written here, not beside, when the round carries a term

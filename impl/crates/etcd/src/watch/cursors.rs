@@ -51,7 +51,7 @@ impl Waker {
 }
 
 /// Keys that a watch wants: from `key`, alone or up to an end.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in super::super) struct Wanted {
     pub(in super::super) key: Bytes,
     /// As in a range request: empty for `key` alone, a zero byte for everything from `key` on.

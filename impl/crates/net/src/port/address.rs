@@ -60,8 +60,17 @@ impl Address {
         Self { text: text.to_owned(), look_up: tcp::resolve, running: None, known: Vec::new() }
     }
 
+    /// Like [`Self::dial`], for callers that need tokio's type.
+    pub async fn connect(
+        &mut self,
+        limit: Duration,
+    ) -> Result<tokio::net::TcpStream, NotConnected> {
+        let stream = self.dial(limit).await?.into_tokio();
+        stream.ok_or_else(|| NotConnected::Machine("the network is simulated".to_owned()))
+    }
+
     /// Connects; each machine that the name stands for may take `limit` to answer.
-    pub async fn connect(&mut self, limit: Duration) -> Result<TcpStream, NotConnected> {
+    pub async fn dial(&mut self, limit: Duration) -> Result<TcpStream, NotConnected> {
         let mut why = "the name stands for no address".to_owned();
         for address in self.find(limit).await?.into_iter().take(ADDRESSES_TRIED_MAX) {
             match timeout(limit, TcpStream::connect(address)).await {

@@ -72,7 +72,7 @@ async fn attempt(
     let mut stopping = inner.stopping.subscribe();
     let connected = tokio::select! {
         biased;
-        connected = address.connect(inner.timers.connect) => connected,
+        connected = address.dial(inner.timers.connect) => connected,
         _ = stopping.wait_for(|stopping| *stopping) => return CloseReason::Shutdown,
     };
     let address = || peer.address.clone();

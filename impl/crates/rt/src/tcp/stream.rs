@@ -85,6 +85,14 @@ impl TcpStream {
         Ok(move || detached.try_map(net::TcpStream::from_std).map(Self))
     }
 
+    /// `None` in a simulation.
+    pub fn into_tokio(self) -> Option<net::TcpStream> {
+        match self.0 {
+            End::System(stream) => Some(stream),
+            End::Simulated(_) => None,
+        }
+    }
+
     /// Its two directions.
     pub fn into_split(self) -> (ReadHalf, WriteHalf) {
         match self.0 {

@@ -1,10 +1,8 @@
 //! A database of a node's disk: memory, which a power cut takes something from, and what it does
 //! wrong in runs that show that it would be noticed.
 
-use super::{
-    bug::Bug,
-    disk::{Loss, Power},
-};
+use super::{Loss, Power};
+use crate::sim::bug::Bug;
 use bytes::Bytes;
 use rand::{RngExt, rngs::StdRng};
 use roadstead::store::{
@@ -124,7 +122,7 @@ impl SimEngine {
 
 impl Engine for SimEngine {
     fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError> {
-        self.power.spend_on("commit")?;
+        self.power.spend();
         self.write(batch)?;
         match durability {
             Durability::Buffered => Ok(()),
@@ -133,7 +131,7 @@ impl Engine for SimEngine {
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.power.spend_on("sync")?;
+        self.power.spend_on_sync();
         if self.mistake == Some(Mistake::SyncLies) { Ok(()) } else { self.memory.sync() }
     }
 

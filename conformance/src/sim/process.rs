@@ -1,0 +1,130 @@
+//! The program on each machine. It embeds a real node through [`Launcher`], as a user's would.
+
+use super::{
+    bug::Bug,
+    cluster::Event,
+    disk::{DATA, TRACE},
+    losses::Origin,
+    plan::Plan,
+    probe::{Taps, observe},
+    signatures,
+    world::{self, RESERVE_BYTES, network::name_of},
+};
+use roadstead::{
+    GroupOptions, Launcher, NodeOptions,
+    config::{HeaderPolicy, Limits, Timers},
+    keys::{Keyring, SecretKey},
+    node::StartError,
+    store::{Expected, OpenError, Store, format::read_identity, provision},
+};
+use roadstead_spec::{GroupId, NodeId};
+use std::{path::Path, sync::Arc, time::Duration};
+
+const CLUSTER: u128 = 0x0051_0000;
+
+/// Why a process has ended by itself.
+#[derive(Debug)]
+pub(super) enum Exit {
+    /// It was asked to.
+    Stopped,
+    /// The store has refused its disk.
+    Refused(String),
+    Failed(String),
+}
+
+/// The main task of a process.
+pub(super) fn main(
+    plan: &Plan,
+    machine: NodeId,
+    node: NodeId,
+    header: HeaderPolicy,
+    origin: &Origin,
+) -> impl Future<Output = ()> + use<> {
+    let options = NodeOptions { header, ..options(plan, machine, node) };
+    let (listen, replaces) = (options.listen, origin.replaces);
+    let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
+    let builder = Launcher::builder(options)
+        .threads(plan.tuning.threads)
+        .priority(plan.priority(node).unwrap_or(1))
+        .probe(Arc::new(Taps));
+    let run = async move {
+        prepare(node, store, replaces).map_err(|error| Exit::Refused(error.to_string()))?;
+        let mut launcher = builder.bind(listen).await.map_err(|error| match error {
+            StartError::Store { .. } => Exit::Refused(error.to_string()),
+            _ => Exit::Failed(error.to_string()),
+        })?;
+        observe(|cluster, id| cluster.running(id).handle = Some(launcher.handle().clone()));
+        launcher.ended().await.map_err(|error| Exit::Failed(error.to_string()))
+    };
+    async move {
+        let exit = run.await.err().unwrap_or(Exit::Stopped);
+        observe(|cluster, node| {
+            let life = cluster.running(node).number;
+            cluster.at(0, Event::Exit { node, life, exit });
+        });
+    }
+}
+
+/// Creates the store, if there is none, with an id that tells the oracle which one it is.
+fn prepare(node: NodeId, store: u128, replaces: bool) -> Result<(), OpenError> {
+    let (dir, expected) = (Path::new(DATA), Expected { cluster: CLUSTER, node });
+    if read_identity(dir)?.is_some() {
+        Ok(())
+    } else if replaces {
+        Store::replace(dir, expected, store)
+    } else {
+        provision::create(dir).expect("the simulated disk has no errors");
+        provision::prepare(dir, expected, store).map(drop)
+    }
+}
+
+fn options(plan: &Plan, machine: NodeId, node: NodeId) -> NodeOptions {
+    let tuning = plan.tuning;
+    let limits = Limits {
+        snapshot_entries: tuning.snapshot_entries,
+        snapshot_keep_entries: tuning.keep_entries,
+        snapshot_chunk_bytes: 1024,
+        entries_per_message: tuning.entries_per_message,
+        inflight_messages: tuning.inflight_messages,
+        log_cache_bytes: tuning.cache_bytes,
+        // Below what any real process may open, so that its limit has no effect on a run.
+        max_connections: 128,
+        ..Limits::default()
+    };
+    let removed_keep = Duration::from_millis(if plan.has_epochs { 300 } else { 3_600_000 });
+    let peers = plan.members().into_iter().filter(|it| *it != node);
+    let groups = plan.groups.iter().map(|group| founded(plan, *group));
+    NodeOptions {
+        cluster: CLUSTER,
+        peers: peers.map(|it| (it, name_of(it))).collect(),
+        groups: groups.filter(|it| it.members.contains(&node)).collect(),
+        timers: Timers { removed_keep, ..Timers::fast() },
+        limits,
+        reserve_bytes: Some(RESERVE_BYTES),
+        keys: plan.has_pbft().then(|| keys(plan, node)),
+        trace: Some(TRACE.into()),
+        ..NodeOptions::new(node, world::network(|it| it.address_of(machine)), DATA)
+    }
+}
+
+/// A group as its founders configure it.
+pub(super) fn founded(plan: &Plan, group: GroupId) -> GroupOptions {
+    let raft = GroupOptions::raft(group, "kv", &plan.founders_of(group));
+    GroupOptions { protocol: plan.protocol_of(group), ..raft }
+}
+
+/// Each node's key is its id.
+pub(super) fn keys(plan: &Plan, node: NodeId) -> Arc<Keyring> {
+    let key = |node: NodeId| SecretKey::from_bytes([node.0 as u8; 32]);
+    let nodes = plan.members().into_iter().map(|node| (node, key(node).public())).collect();
+    Arc::new(Keyring::new(CLUSTER, key(node), nodes).verifying_with(signatures::verify_once))
+}
+
+/// The speed of a node's clock once it has started.
+pub(super) const fn pace(plan: &Plan) -> u64 {
+    match plan.bug {
+        Some(Bug::ClockStands) => 0,
+        Some(Bug::ClockRaces) => 50,
+        _ => 1,
+    }
+}
