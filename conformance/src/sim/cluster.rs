@@ -17,6 +17,7 @@ use super::{
     spoil::Spoiler,
     survey::{SURVEYS, Survey},
     tally::Tally,
+    workload::Workloads,
     world,
 };
 use crate::liar::Liar;
@@ -104,6 +105,7 @@ pub(super) struct Cluster {
     pub(super) struck: u64,
     pub(super) losses: Losses,
     pub(super) survey: Survey,
+    pub(super) workloads: Workloads,
     /// Groups that wait for an operator, and may.
     pub(super) waiting: BTreeSet<GroupId>,
     pub(super) spoiler: Spoiler,
@@ -150,6 +152,7 @@ impl Cluster {
             struck: 0,
             losses: Losses::default(),
             survey: Survey::default(),
+            workloads: Workloads::default(),
             waiting: BTreeSet::new(),
             spoiler: Spoiler::new(plan.bug),
             liar: plan.liar.filter(|_| plan.twin.is_none()).map(liar),
@@ -166,6 +169,7 @@ impl Cluster {
             it.network.wiretap = Some(&Taps);
         });
         cluster.divert_twins();
+        cluster.start_workloads();
         for node in cluster.plan.machines() {
             cluster.at(0, Event::Start(node));
         }

@@ -30,6 +30,7 @@ pub(super) fn run(cluster: &mut Cluster) {
     }
     cluster.run(until + QUIET);
     cluster.busy = false;
+    cluster.finish_workloads();
     for node in cluster.losses.disputed.clone() {
         cluster.tally.excuse(Excuse::Disputed);
         cluster.retire(node);

@@ -27,6 +27,12 @@ pub struct Mix {
     /// A pbft group beside the Raft groups, on the same nodes
     #[arg(long)]
     pub beside_pbft: bool,
+    /// gRPC clients of etcd's API, with a route, watches, leases and users
+    #[arg(long, conflicts_with_all = EXCUSED)]
+    pub etcd: bool,
+    /// Programs with their own state machines, a native client, backups and restores
+    #[arg(long, conflicts_with_all = EXCUSED)]
+    pub library: bool,
     /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
     #[arg(long)]
     pub aimed: bool,
@@ -46,6 +52,9 @@ pub struct Mix {
 
 /// Options for Raft groups alone.
 const RAFT: [&str; 4] = ["members", "founder", "beside_pbft", "lose"];
+
+/// Options under which clients cannot rely on every node.
+const EXCUSED: [&str; 6] = ["protocol", "twins", "epochs", "lose", "liveness", "vary"];
 
 /// Reads `--protocol`.
 ///
@@ -69,6 +78,10 @@ impl Mix {
         };
         if mix.epochs {
             plan.add_epochs();
+        }
+        (plan.has_etcd_clients, plan.has_programs) = (mix.etcd, mix.library);
+        if mix.etcd || mix.library {
+            plan.make_room_for_workloads();
         }
         if mix.beside_pbft {
             plan.add_pbft_group();
@@ -113,7 +126,9 @@ impl Mix {
             _ => Vec::new(),
         };
         let [members, founder, beside_pbft] = [0.3, 0.3, 0.2].map(|part| rng.random_bool(part));
-        Self { members, founder, beside_pbft, aimed, lose, ..base }
+        let is_reliable = lose.is_empty() && !base.liveness;
+        let [etcd, library] = [10..14, 13..17].map(|it| is_reliable && it.contains(&kind));
+        Self { members, founder, beside_pbft, etcd, library, aimed, lose, ..base }
     }
 }
 
@@ -129,6 +144,8 @@ impl fmt::Display for Mix {
             (self.members, "members"),
             (self.founder, "founder"),
             (self.beside_pbft, "beside-pbft"),
+            (self.etcd, "etcd"),
+            (self.library, "library"),
             (self.aimed, "aimed"),
             (self.liveness, "liveness"),
             (self.vary, "vary"),

@@ -42,6 +42,7 @@ mod spoil;
 mod survey;
 pub mod tally;
 mod twins;
+mod workload;
 mod world;
 
 use cluster::Cluster;

@@ -175,6 +175,10 @@ pub struct Plan {
     pub founder: Option<NodeId>,
     /// The members of the PBFT groups change, see `epochs.rs`.
     pub has_epochs: bool,
+    /// See `workload/etcd`.
+    pub has_etcd_clients: bool,
+    /// See `workload/library`.
+    pub has_programs: bool,
     /// A node that lies, see `liar.rs`.
     pub liar: Option<NodeId>,
     /// A machine on which that node runs a second time, see `twins.rs`. Then that is all its lie.
@@ -238,6 +242,8 @@ impl Plan {
             pbft_groups: Vec::new(),
             founder: None,
             has_epochs: false,
+            has_etcd_clients: false,
+            has_programs: false,
             liar: None,
             twin: None,
         }

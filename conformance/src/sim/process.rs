@@ -8,11 +8,12 @@ use super::{
     plan::Plan,
     probe::{Taps, observe},
     signatures,
+    workload::{etcd, library},
     world::{self, RESERVE_BYTES, network::name_of},
 };
 use roadstead::{
     GroupOptions, Launcher, NodeOptions,
-    config::{HeaderPolicy, Limits, Timers},
+    config::{Extras, HeaderPolicy, Limits, Timers},
     keys::{Keyring, SecretKey},
     node::StartError,
     store::{Expected, OpenError, Store, format::read_identity, provision},
@@ -40,10 +41,20 @@ pub(super) fn main(
     header: HeaderPolicy,
     origin: &Origin,
 ) -> impl Future<Output = ()> + use<> {
-    let options = NodeOptions { header, ..options(plan, machine, node) };
-    let (listen, replaces) = (options.listen, origin.replaces);
+    let mut options = NodeOptions { header, ..options(plan, machine, node) };
+    if plan.has_etcd_clients {
+        etcd::configure(plan, &mut options);
+    }
+    if plan.has_programs {
+        library::configure(plan, &mut options);
+    }
+    options.groups.retain(|it| it.members.contains(&node));
+    let mut extras = Extras::default();
+    extras.etcd.bcrypt_cost = Some(4);
+    let (listen, replaces, has_program) = (options.listen, origin.replaces, plan.has_programs);
     let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
     let builder = Launcher::builder(options)
+        .with(extras)
         .threads(plan.tuning.threads)
         .priority(plan.priority(node).unwrap_or(1))
         .probe(Arc::new(Taps));
@@ -54,6 +65,9 @@ pub(super) fn main(
             _ => Exit::Failed(error.to_string()),
         })?;
         observe(|cluster, id| cluster.running(id).handle = Some(launcher.handle().clone()));
+        if has_program {
+            roadstead_rt::spawn_local(library::program(node, launcher.handle().clone()));
+        }
         launcher.ended().await.map_err(|error| Exit::Failed(error.to_string()))
     };
     async move {
@@ -97,7 +111,7 @@ fn options(plan: &Plan, machine: NodeId, node: NodeId) -> NodeOptions {
     NodeOptions {
         cluster: CLUSTER,
         peers: peers.map(|it| (it, name_of(it))).collect(),
-        groups: groups.filter(|it| it.members.contains(&node)).collect(),
+        groups: groups.collect(),
         timers: Timers { removed_keep, ..Timers::fast() },
         limits,
         reserve_bytes: Some(RESERVE_BYTES),

@@ -39,6 +39,28 @@ pub enum Check {
     LeaseExpiry,
     /// A healthy cluster loses as many nodes as it tolerates.
     Failover,
+    /// A revision is what the model of etcd makes of a request, or of an expired lease.
+    EtcdWrite,
+    /// A response that changes nothing is the model's, and not stale.
+    EtcdRead,
+    /// A watch delivers exactly the model's events.
+    EtcdWatch,
+    /// A lease lives for its TTL, and not after its revocation.
+    EtcdLease,
+    /// Exactly the compacted revisions are gone.
+    EtcdCompaction,
+    /// A user has exactly the permissions that were granted.
+    EtcdPermission,
+    /// A library's write takes effect once, in real-time order, unless it is rejected.
+    ListWrite,
+    /// A library's read is not stale.
+    ListRead,
+    /// After a barrier, a program's own memory is up to date.
+    Barrier,
+    /// A fencing token has one owner, and is not below an earlier one.
+    FencingToken,
+    /// A restored group has all that was acknowledged before its backup.
+    Restore,
 }
 
 /// Why something may go wrong that normally must not.

@@ -27,6 +27,29 @@ fn the_shard_reaches_no_runtime_network_or_service() {
     }
 }
 
+/// Clippy cannot tell the two forms of the macro apart.
+#[test]
+fn no_select_in_a_node_draws_from_tokios_own_generator() {
+    let crates = ["backup", "client", "etcd", "http", "net", "node", "server"];
+    let (mut paths, mut selects) =
+        (Vec::from(crates.map(|it| root().join(format!("impl/crates/{it}/src")))), 0);
+    while let Some(path) = paths.pop() {
+        if path.file_stem().is_some_and(|it| it == "tests") {
+            continue;
+        }
+        if path.is_dir() {
+            paths.extend(fs::read_dir(path).unwrap().map(|it| it.unwrap().path()));
+        } else if path.extension().is_some_and(|it| it == "rs") {
+            for body in read(&path).split("mod tests {").next().unwrap().split("select! {").skip(1)
+            {
+                assert!(body.trim_start().starts_with("biased;"), "{}", path.display());
+                selects += 1;
+            }
+        }
+    }
+    assert!(selects > 10);
+}
+
 #[test]
 fn the_checker_reaches_nothing_of_ours_but_the_spec() {
     let graph = locked();

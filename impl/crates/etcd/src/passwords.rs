@@ -3,7 +3,10 @@
 use super::error;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bcrypt::{HashParts, Version};
-use roadstead_base::flow::{Account, AtomicQuota};
+use roadstead_base::{
+    env::random,
+    flow::{Account, AtomicQuota},
+};
 use roadstead_kv::AuthError;
 use roadstead_rt::worker;
 use std::sync::Arc;
@@ -61,8 +64,9 @@ impl Passwords {
     }
 
     async fn hash(&self, by: &Account, password: String) -> Result<String, Status> {
-        let cost = self.cost;
-        let hash = self.work(by, move || bcrypt::hash_with_result(password, cost)).await?;
+        let (cost, mut salt) = (self.cost, [0; 16]);
+        random::fill(&mut salt).map_err(error::no_randomness)?;
+        let hash = self.work(by, move || bcrypt::hash_with_salt(password, cost, salt)).await?;
         Ok(hash.format_for_version(Version::TwoA))
     }
 

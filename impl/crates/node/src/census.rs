@@ -134,7 +134,35 @@ impl EventLoop {
 mod tests {
     use super::*;
     use crate::tests::{id, raft, run, stepped};
-    use roadstead_spec::{Incarnation, wire::negotiation::Loss};
+    use roadstead_spec::{
+        Incarnation,
+        raft::HardState,
+        wire::{body::Invitation, negotiation::Loss},
+    };
+
+    #[test]
+    fn a_founder_accepts_invitations_only_until_its_census() {
+        run(async {
+            let mut node = stepped(&[raft(1, "text", &[1, 2])]).await;
+            let joins = |node: &mut EventLoop, group| {
+                let invitation = Invitation {
+                    generation: 1,
+                    founders: vec![NodeId(1), NodeId(2)],
+                    service: "text".to_owned(),
+                    genesis: String::new(),
+                    floor: HardState::UNKNOWN,
+                    stores: Vec::new(),
+                };
+                node.invited(id(group), Incarnation(7), invitation);
+                node.parts.registry.group(id(group)).is_some()
+            };
+            node.outdated(NodeId(2), Loss::OlderCopy { met: 9 }, 1, true);
+            assert!(joins(&mut node, 8));
+            let reports = [(NodeId(2), node.census_page(NodeId(2), 1).0)].into();
+            node.take_census(CensusCommand::End { round: 1, reports });
+            assert!(!joins(&mut node, 9));
+        });
+    }
 
     #[test]
     fn a_further_loss_voids_the_census() {

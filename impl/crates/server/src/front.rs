@@ -88,6 +88,8 @@ fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     // A client that stalls keeps its answers in memory; one that does not even answer a ping is
     // gone.
     builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
+    // hyper reads the system clock for it.
+    builder.http2().auto_date_header(roadstead_base::env::simulator().is_none());
     let builder = Arc::new(builder);
     pool::handler(threads, front.node.clone(), move |connection| {
         serve_connection(Arc::clone(&builder), front.clone(), connection)

@@ -40,6 +40,7 @@ async fn run(options: NodeOptions, extras: Extras, exit_with_stdin: bool) -> Res
     #[cfg(not(feature = "etcd"))]
     let importing = std::future::ready(Ok(()));
     tokio::select! {
+        biased;
         Err(failure) = importing => return Err(failure),
         ended = launcher.ended() => return ended.map_err(|error| Failure::logged(1, &error)),
         () = stop.asked() => {}
@@ -60,6 +61,7 @@ fn notify(state: NotifyState<'_>) {
 async fn shut_down(launcher: Launcher, deadline: Duration, mut stop: Stop) -> Result<(), Failure> {
     info!("stopping; groups may finish what they have begun for {deadline:?}");
     tokio::select! {
+        biased;
         ended = launcher.shutdown(deadline) => ended.map_err(|error| Failure::logged(1, &error)),
         () = stop.asked() => Err(Failure::logged(1, &"stopped at once by a second signal; nothing \
                                              acknowledged is lost")),
