@@ -338,7 +338,13 @@ fn add_to_the_files_after_losses(mut cluster: Cluster, lost: &[u32], protocol: &
     }
     let members = Vec::from_iter(1..=cluster.nodes.len());
     let group = format!("id = 9\nmembers = {members:?}\nconsensus_protocol = {protocol:?}\n");
-    for node in &mut cluster.nodes {
+    for id in 1..=members.len() as u32 {
+        if protocol == "raft" && id == 3 {
+            // The others invite it, and it knows that it has not lost this group.
+            done(&cluster, &["kv", "put", "early", "nine", "--group", "9"]);
+            assert_eq!(cluster.node(id).group(9), None);
+        }
+        let node = cluster.node(id);
         node.terminate();
         let text = fs::read_to_string(node.config()).unwrap();
         fs::write(node.config(), format!("{text}[[group]]\n{group}")).unwrap();

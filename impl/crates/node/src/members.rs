@@ -90,6 +90,7 @@ impl EventLoop {
     fn may_have_lost(&self, group: GroupId, incarnation: Incarnation, it: &Invitation) -> bool {
         let registry = &self.parts.registry;
         registry.boots().may_have_held(Protocol::Raft)
+            && !registry.has_census()
             && registry.group(group).is_none()
             && !registry.is_removed(group, incarnation)
             && self.parts.options.services.has(&it.service)
