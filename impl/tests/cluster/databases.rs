@@ -60,7 +60,8 @@ impl Database for Sum {
     ) -> Result<(), DatabaseError> {
         for command in commands {
             match str::from_utf8(&command.payload)? {
-                "panic" if self.is_faulty => panic!("as asked"),
+                // Without the hook, whose backtrace can take longer than the timeout.
+                "panic" if self.is_faulty => std::panic::resume_unwind(Box::new("as asked")),
                 "hang" if self.is_faulty => loop {
                     std::thread::park();
                 },
