@@ -16,6 +16,7 @@
 
 mod agreement;
 mod answers;
+pub mod catch_up;
 mod checkpoint;
 mod effect;
 pub mod epoch;

@@ -1,9 +1,5 @@
-//! Fetches the entries that this member lacks. Any member may send them, so they are verified:
-//!
-//! - Entries up to a position that a quorum signed must hash to its digest. If the quorum signed
-//!   COMMITs, which are forwarded to members that missed them, the entries are committed.
-//! - A longer committed stretch comes in segments. The others sign how far they have committed, and
-//!   a segment is committed when f + 1 have signed for it.
+//! Fetches the entries that this member lacks. Any member may send them, and
+//! [`roadstead_spec::pbft::catch_up`] decides which of them to accept.
 //!
 //! One fetch is in flight at a time, and those of all groups share a [window](crate::transfers).
 //! After no reply, or a wrong one, the next member is asked.
@@ -22,14 +18,16 @@ use super::{
 use crate::{context::Context, timers::Millis};
 use roadstead_spec::{
     Index, NodeId,
-    pbft::{Event, Position, View},
+    pbft::{
+        Event, Paper, Position,
+        catch_up::{self, Proof, Received, Target},
+    },
     wire::{
         ENTRY_BYTES_MAX, Lane,
         body::{Entries, Fetch, PbftBody},
     },
 };
 use roadstead_store::{entry::Entry, space::Room};
-use std::cmp::Reverse;
 
 /// Payload bytes of a segment, unless it is a single larger batch. Part of the protocol: members
 /// that cut in different places would sign different positions.
@@ -56,12 +54,7 @@ const FETCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
-    /// A position that a quorum signed, and that the log is not known to have.
-    wanted: Option<Position>,
-    /// A position for which a quorum signed COMMIT.
-    proved: Option<Position>,
-    /// The latest such position, whether or not it is wanted.
-    latest_commit: Option<Position>,
+    target: Target,
     in_flight: Option<InFlight>,
     /// More is lacking than one reply holds: segments are fetched as far as others have committed.
     by_segments: bool,
@@ -82,94 +75,56 @@ struct InFlight {
     since: Millis,
     /// The source has announced a large reply, which may take long on a slow link.
     is_announced: bool,
-    /// A quorum signed COMMIT for the position that it fetches. It then stays useful when a later
-    /// one is wanted: under steady writes no fetch would otherwise complete.
-    is_proved: bool,
     received: Payload,
-    /// How far each member has signed that it committed.
-    committed: Vec<(NodeId, Position)>,
+    proof: Proof,
 }
 
 impl CatchUp {
     pub(super) const fn is_idle(&self) -> bool {
-        self.wanted.is_none() && self.in_flight.is_none()
+        self.target.wanted().is_none() && self.in_flight.is_none()
     }
 
     pub(super) fn want(&mut self, wanted: Position) {
-        self.wanted = Some(wanted);
-        self.in_flight
-            .take_if(|it| !it.is_proved && it.fetch.wanted.is_some_and(|other| other != wanted));
+        self.target.want(wanted);
+        self.cancel_superseded(wanted);
     }
 
     /// A quorum signed COMMIT for `at`. It is fetched, unless the core wants something else.
     pub(super) fn want_committed(&mut self, core: &Core, at: Position) {
-        self.latest_commit = Some(at);
         if let Some(it) = &mut self.in_flight {
-            it.is_proved |= it.fetch.wanted == Some(at);
+            it.proof.on_commits::<Paper>(at);
         }
-        if at.index > core.committed() && self.wanted.is_none() {
-            self.proved = Some(at);
-            self.want(at);
+        if self.target.on_commits(core.committed(), at) {
+            self.cancel_superseded(at);
         }
+    }
+
+    fn cancel_superseded(&mut self, wanted: Position) {
+        self.in_flight.take_if(|it| it.proof.is_superseded_by(wanted));
     }
 
     /// The event for the core, if the lacking entries are there.
     pub(super) fn poll(&mut self, core: &Core, chain: &Chain) -> Option<(Event, Payload)> {
-        self.wanted.take_if(|wanted| wanted.index < core.committed());
-        if let Some(wanted) = self.wanted.filter(|wanted| chain.holds(*wanted)) {
-            let made = chain.view_at(wanted.index).unwrap_or_default();
-            return Some((self.reached(wanted, made, wanted.index), NO_PAYLOAD));
+        let view_in_log =
+            |at| chain.holds(at).then(|| chain.view_at(at.index).unwrap_or(chain.committed_view()));
+        if let Some(event) = self.target.poll::<Paper>(core.committed(), view_in_log) {
+            return Some((event, NO_PAYLOAD));
         }
-        let event = self.verify(core, chain)?;
+        let InFlight { fetch, received, proof, .. } = self.in_flight.as_ref()?;
+        if received.entries.is_empty() || fetch.wanted.is_some_and(|it| fetch.after < it.index) {
+            return None;
+        }
+        let verified = hash(chain, received)
+            .map(|it| self.target.verify::<Paper>(&core.params, &core.state, proof, &it));
+        let Some(Ok(event)) = verified else {
+            // More was committed meanwhile, or these are not the signed entries.
+            self.in_flight = None;
+            return None;
+        };
+        let event = event?;
         self.timeouts = 0;
         self.last = self.last.map(|(source, since, _)| (source, since, true));
         Some((event, self.in_flight.take()?.received))
-    }
-
-    /// The event for entries through the wanted position `end`; `made` is the last one's view.
-    fn reached(&mut self, end: Position, made: View, fork: Index) -> Event {
-        self.wanted = None;
-        match self.proved.take_if(|proved| *proved == end) {
-            Some(end) => Event::Learned { end, made, fork },
-            None => Event::Fetched { end, fork },
-        }
-    }
-
-    /// The event that the replies so far justify, if any.
-    fn verify(&mut self, core: &Core, chain: &Chain) -> Option<Event> {
-        let InFlight { fetch, received, committed, is_proved, .. } = self.in_flight.as_ref()?;
-        let last = received.entries.last()?;
-        if fetch.wanted.is_some_and(|wanted| fetch.after < wanted.index) {
-            return None;
-        }
-        let branch = chain.branch(received.after, &received.entries);
-        match (branch, fetch.wanted) {
-            (Some(branch), Some(wanted)) if branch.ends.last() == Some(&wanted) => {
-                if *is_proved && self.wanted != Some(wanted) {
-                    return Some(Event::Learned {
-                        end: wanted,
-                        made: last.term,
-                        fork: branch.fork,
-                    });
-                }
-                Some(self.reached(wanted, last.term, branch.fork))
-            }
-            (Some(branch), None) => {
-                // A member that has committed more has committed this as well.
-                let mut ends: Vec<Position> = committed.iter().map(|(_, at)| *at).collect();
-                ends.retain(|end| branch.ends.contains(end));
-                ends.sort_unstable_by_key(|end| Reverse(end.index));
-                let end =
-                    *ends.get(core.weak_quorum() - 1).filter(|it| it.index > core.committed())?;
-                let last = received.entries.get((end.index.0 - received.after.0 - 1) as usize)?;
-                Some(Event::Learned { end, made: last.term, fork: branch.fork.min(end.index) })
-            }
-            // More was committed meanwhile, or these are not the signed entries.
-            _ => {
-                self.in_flight = None;
-                None
-            }
-        }
     }
 
     /// Starts a fetch if entries are lacking, and none is in flight or that one has timed out. A
@@ -202,7 +157,8 @@ impl CatchUp {
         let lacking = peers.committed(core).0.saturating_sub(core.committed().0);
         self.by_segments &= lacking > 0;
         let near = core.committed().plus(OPEN_ENTRIES_MAX);
-        let wanted = self.wanted.filter(|wanted| wanted.index <= near && !self.by_segments);
+        let wanted =
+            self.target.wanted().filter(|wanted| wanted.index <= near && !self.by_segments);
         self.by_segments |= wanted.is_none() && lacking > 0 && stalled;
         if (wanted.is_none() && !self.by_segments)
             || ctx.space.room() == Room::Full
@@ -227,17 +183,15 @@ impl CatchUp {
         let Some(source) = self.sources.choose(ctx, core) else { return };
         let fetch = Fetch { after: core.committed(), wanted, signature_only: false };
         let received = Payload { after: fetch.after, ..NO_PAYLOAD };
-        let is_proved = wanted.is_some() && wanted == self.latest_commit;
-        let (since, committed, is_announced) = (ctx.now, Vec::new(), false);
+        let (since, proof) = (ctx.now, self.target.fetch::<Paper>(wanted));
         self.in_flight = Some(InFlight {
             fetch,
             source,
             replies: 0,
             since,
-            is_announced,
-            is_proved,
+            is_announced: false,
             received,
-            committed,
+            proof,
         });
         self.last = Some((source, since, false));
         ctx.transfers.sent(id(core, core.state.id), FETCH_BYTES);
@@ -280,8 +234,7 @@ impl CatchUp {
         if let Some((at, signature)) = &reply.committed
             && core.signer.has_signed(from, &Statement::committed(*at), signature)
         {
-            it.committed.retain(|(other, _)| *other != from);
-            it.committed.push((from, *at));
+            it.proof.on_claim(from, *at);
         }
         if from != it.source || entries.is_empty() || has_segment {
             return;
@@ -303,6 +256,7 @@ impl CatchUp {
             if self.by_segments && has_batch {
                 // What has arrived is the first segment, and lacks only the signatures.
                 it.fetch = Fetch { after: it.received.after, wanted: None, signature_only: true };
+                it.proof = Proof::default();
                 (it.is_announced, it.since) = (false, ctx.now);
                 core.multicast(ctx, &PbftBody::Fetch(it.fetch));
             } else if self.by_segments
@@ -316,4 +270,12 @@ impl CatchUp {
             }
         }
     }
+}
+
+/// `None` if the entry before the received ones is no longer in the chain.
+fn hash(chain: &Chain, received: &Payload) -> Option<Received> {
+    let branch = chain.branch(received.after, &received.entries)?;
+    let entries = branch.ends.into_iter().zip(&received.entries);
+    let entries = entries.map(|(at, it)| catch_up::Entry::new(at, it.term, it.kind.is_command()));
+    Some(Received::new(branch.fork, entries))
 }

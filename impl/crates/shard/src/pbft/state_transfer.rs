@@ -16,7 +16,7 @@ use crate::{context::Context, timers::Millis, transfers::stream::PROBE};
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_spec::{
     EntryId, Index, NodeId,
-    pbft::{Event, Position, View},
+    pbft::{Event, Paper, Position, View, catch_up::Rules},
     wire::{
         Lane,
         body::{Fetch, PbftBody, StateTransfer},
@@ -167,7 +167,10 @@ impl StateReceiver {
         if self.source != Some(id.sender)
             || at.index <= core.committed()
             || ctx.space.is_short()
-            || core.signer.count(&statement, votes) < core.weak_quorum()
+            || !Paper::accepts_state(
+                core.params.members().len(),
+                core.signer.count(&statement, votes),
+            )
         {
             return;
         }
@@ -229,8 +232,7 @@ impl StateReceiver {
         self.incoming.take_if(|it| it.staging == staging);
     }
 
-    /// Every chunk is durable: the event by which the state replaces the log. A log that has got
-    /// that far meanwhile stays: this member may have signed for what follows.
+    /// Every chunk is durable. Returns the event that reports the state to the core.
     pub(super) fn on_staged(
         &mut self,
         chain: &Chain,
@@ -240,11 +242,7 @@ impl StateReceiver {
         let it = self.incoming.as_mut().filter(|it| it.staging == staging)?;
         it.staged = Some(epoch);
         let Proof { at, view: made, .. } = it.proof;
-        Some(if chain.holds(at) {
-            Event::Learned { end: at, made, fork: at.index }
-        } else {
-            Event::Restored { at, made }
-        })
+        Some(Paper::transferred(at, made, chain.holds(at)))
     }
 
     /// The view of the last entry that the incoming state covers.

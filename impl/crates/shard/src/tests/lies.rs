@@ -2,7 +2,7 @@
 
 use super::group::{Group, Kind::Pbft, between};
 use crate::pbft::{
-    batch::{batch, bundle, pack},
+    batch::{batch, bundle, pack, unpack},
     chain::then,
     seal::Statement,
 };
@@ -17,6 +17,7 @@ use roadstead_spec::{
     },
 };
 use roadstead_store::EntryKind;
+use std::{cell::OnceCell, rc::Rc};
 
 const VIEW: Term = Term(1);
 const PRIMARY: NodeId = NodeId(1);
@@ -253,6 +254,36 @@ fn fetched_entries_must_be_those_that_others_signed_for() {
     });
     group.pass(2_000);
     assert!(!group.sent("Entries").is_empty() && group.status(LAST).commit == 0);
+}
+
+/// The claim is true, but a state machine cannot apply part of a bundle.
+#[test]
+fn a_claim_that_ends_inside_a_bundle_does_not_halt_a_lagging_member() {
+    let mut group = with_one_behind();
+    let served = Rc::new(OnceCell::new());
+    let captured = Rc::clone(&served);
+    group.change(move |from, body, say| match body {
+        PbftBody::Entries(it) if from != PRIMARY && it.committed.is_some() => {
+            let entries = unpack(&Bytes::copy_from_slice(it.entries)).unwrap();
+            // Only one correct member is heard, so its segment waits for a second claim.
+            if !entries.is_empty() && captured.set(entries).is_ok() {
+                say(PbftBody::Entries(it));
+            }
+        }
+        PbftBody::Entries(_) => {}
+        body => say(body),
+    });
+    group.within(8_000, |_| served.get().is_some());
+    let partial = &served.get().unwrap()[..2];
+    assert_eq!(partial[1].kind, EntryKind::Bundle);
+    let at = Position { index: Index(2), digest: partial.iter().fold(Default::default(), then) };
+    let committed = Some((at, group.hosts[&PRIMARY].seal.sign(&Statement::committed(at))));
+    let entries = &pack([]);
+    let claim = Entries { after: Index(0), wanted: None, committed, entries };
+    group.say(PRIMARY, &[LAST], &PbftBody::Entries(claim));
+    assert_eq!((group.status(LAST).state, group.status(LAST).commit), (GroupState::Running, 0));
+    group.change(|_, body, say| say(body));
+    group.within(8_000, |it| it.status(LAST).applied >= 3);
 }
 
 #[test]
