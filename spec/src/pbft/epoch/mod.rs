@@ -6,6 +6,7 @@
 //!
 //! Source: Lamport, Malkhi & Zhou, "Reconfiguring a State Machine" (2010), the stop sign.
 
+pub mod invitation;
 mod roster;
 mod rules;
 

@@ -1,5 +1,4 @@
-//! Checks an invitation. It brings its own members and keys, so a liar could make one up: a node
-//! believes it only for the signatures of keys that its configuration lists.
+//! Verifies the signatures of an invitation for [`invitation::check`], and adds its group.
 
 use super::{super::record::Record, membership::Membership};
 use roadstead_base::{epochs::Epoch, keys::Keyring};
@@ -7,60 +6,64 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     pbft::{
         Paper,
-        epoch::{self, Rules, Seat, Stage},
+        epoch::{
+            self, Seat,
+            invitation::{self, Invitee, Refusal},
+        },
     },
     raft::HardState,
-    wire::body::{EpochInvitation, Founding},
+    wire::body::{EpochInvitation, Founding, Resolution},
 };
 use roadstead_store::{
     Change, Kept, NewGroup, OpenedGroup, Protocol, Recovered, Registry, RegistryError,
     registry::FIRST_EPOCH,
 };
 use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
-
-/// Of seven members two may lie; and of four, three are a quorum.
-const LISTED_MIN: usize = 3;
 
 const FORGED: &str = "the invitation is not what a quorum has signed for this node";
 const UNKNOWN: &str = "fewer than three of the keys that have signed it are known here; \
     give each member a [[peer]] with the `key` that `roadstead group members` shows, and restart";
 
-/// Why an invitation to this group is not believed, if it is not.
+struct Verifier<'a> {
+    keys: &'a Keyring,
+    route: (NodeId, GroupId, Incarnation),
+    /// As the invitation describes them.
+    epochs: Vec<Epoch>,
+}
+
+impl Invitee for Verifier<'_> {
+    fn node(&self) -> NodeId {
+        self.route.0
+    }
+
+    fn group(&self) -> (u128, GroupId, Incarnation) {
+        (self.keys.cluster, self.route.1, self.route.2)
+    }
+
+    fn digest(&self, genesis: &str) -> [u8; 32] {
+        Sha256::digest(genesis).into()
+    }
+
+    fn lists(&self, seat: &Seat) -> bool {
+        self.keys.nodes.get(&seat.node).is_some_and(|key| *key.as_bytes() == seat.key)
+    }
+
+    fn has_voted(&self, epoch: usize, seat: &Seat, resolution: &Resolution) -> bool {
+        self.epochs.get(epoch).is_some_and(|epoch| epoch.has_voted(seat, resolution))
+    }
+}
+
+/// Returns the reason for the operator if an invitation to this group is refused.
 pub(super) fn check(
     keys: &Keyring,
-    (node, group, incarnation): (NodeId, GroupId, Incarnation),
-    EpochInvitation { epochs, genesis, wanted }: &EpochInvitation,
+    route: (NodeId, GroupId, Incarnation),
+    it: &EpochInvitation,
 ) -> Result<(), &'static str> {
-    let of = &epochs.founding;
-    if (of.cluster, of.group, of.incarnation) != (keys.cluster, group, incarnation)
-        || Sha256::digest(genesis)[..] != of.genesis
-    {
-        return Err(FORGED);
-    }
-    // A signature covers all epochs up to its own. Listed ones are checked first, so that a long
-    // chain under made-up keys costs little.
-    let mut listed = BTreeSet::new();
-    for (epoch, resolution) in Epoch::all(epochs).zip(epochs.certificates.iter().chain(wanted)) {
-        for seat in epoch.members.seats().iter().chain(resolution.ballot.next.seats()) {
-            if keys.nodes.get(&seat.node).is_some_and(|key| *key.as_bytes() == seat.key)
-                && !listed.contains(&seat.node)
-                && epoch.has_voted(seat, resolution)
-            {
-                listed.insert(seat.node);
-            }
-        }
-    }
-    if listed.len() < LISTED_MIN {
-        return Err(UNKNOWN);
-    }
-    let last = Epoch::first(of).follow(&epochs.certificates).ok_or(FORGED)?;
-    let is_wanted = wanted.as_ref().is_some_and(|it| {
-        matches!(it.ballot.stage, Stage::Approve | Stage::Release)
-            && it.ballot.next.seat(node).is_some()
-            && Paper::is_approved(&last.members, |seat: &Seat| last.has_voted(seat, it))
-    });
-    (is_wanted || last.members.seat(node).is_some()).then_some(()).ok_or(FORGED)
+    let verifier = Verifier { keys, route, epochs: Epoch::all(&it.epochs).collect() };
+    invitation::check::<Paper>(&verifier, it).map_err(|refusal| match refusal {
+        Refusal::UnknownSigners => UNKNOWN,
+        _ => FORGED,
+    })
 }
 
 /// A believed invitation to a group that this node does not have.
