@@ -96,7 +96,7 @@ impl Replica {
 
     /// Retains the log for the laggards, and reports their progress.
     pub(super) fn track_laggards(&mut self, ctx: &mut Context) {
-        let Self { core, laggards, log, checkpoints, state_sender, .. } = self;
+        let Self { core, laggards, log, checkpoints, epoch, .. } = self;
         if ctx.now.since(laggards.recent.1) >= timeout_ms(ctx) / 2 {
             (laggards.settled, laggards.recent) = (laggards.recent.0, (core.committed(), ctx.now));
         }
@@ -111,7 +111,7 @@ impl Replica {
             let after = laggards.all.get(&node).map(needs).filter(|it| it.next() >= log.first);
             // Entries come from all members, so the primary reports for them.
             let fetches = laggards.all.get(&node).is_some_and(|it| after == Some(it.committed));
-            if state_sender.serves(node) {
+            if epoch.state_sender.serves(node) {
                 ctx.transfers
                     .set_log_bytes(id(core, node), after.map(|it| log.size.bytes_after(it)));
             } else if fetches && core.leads() && ctx.links.contains(&node) {

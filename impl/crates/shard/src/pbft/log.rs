@@ -120,6 +120,11 @@ impl Log {
         }
     }
 
+    /// Opens the log for the next epoch, in which the stored COMMITs prove nothing.
+    pub(super) fn end_epoch(&mut self) {
+        (self.change, self.record.commits) = (None, None);
+    }
+
     pub(super) fn change_index(&self) -> Option<Index> {
         self.change.as_ref().map(|change| change.at.index)
     }

@@ -33,7 +33,7 @@ impl Member for Replica {
         if let Some(rejection) = self.without_vote(&request).or_else(too_new) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
-        let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
+        let (is_cut_off, is_congested) = (self.epoch.timer.is_cut_off, self.outbox.is_congested());
         self.clients.admit(ctx, &self.core, request, &self.apply, (is_cut_off, is_congested));
     }
 
@@ -42,7 +42,7 @@ impl Member for Replica {
     }
 
     fn flush_arrived(&mut self, ctx: &mut Context) {
-        self.clients.flush(ctx, &self.core, &mut self.batcher);
+        self.clients.flush(ctx, &self.core, &mut self.epoch.batcher);
         self.settle(ctx);
     }
 
@@ -73,8 +73,8 @@ impl Member for Replica {
         self.core.trace(ctx, || PbftFact::Durable(ticket));
         let mut actions = Vec::new();
         self.outbox.durable(ticket, &mut actions);
-        self.slow_primary.on_durable(ctx, self.timer.disk_wait);
-        self.timer.disk_wait = (self.outbox.pending() > 0).then_some(ctx.now);
+        self.slow_primary.on_durable(ctx, self.epoch.timer.disk_wait);
+        self.epoch.timer.disk_wait = (self.outbox.pending() > 0).then_some(ctx.now);
         self.execute(ctx, actions, &NO_PAYLOAD);
         self.settle(ctx);
     }
@@ -90,7 +90,7 @@ impl Member for Replica {
                 }
                 self.clients.on_applied(ctx, core, &self.log.tail, through, answers);
                 self.clients.intake.run_reads(ctx, self.apply.given);
-                self.clients.flush(ctx, core, &mut self.batcher);
+                self.clients.flush(ctx, core, &mut self.epoch.batcher);
                 self.log.evict(ctx, self.apply.applied.index, self.is_busy());
             }
             // Of the commands that time brings about, only the primary's are proposed.
@@ -103,8 +103,13 @@ impl Member for Replica {
                         self.request(ctx, Origin::Node, request);
                     }
                 }
-                self.clients.flush(ctx, &self.core, &mut self.batcher);
-                self.clients.order_expiries(ctx, &self.core, &mut self.batcher, &mut self.expiries);
+                self.clients.flush(ctx, &self.core, &mut self.epoch.batcher);
+                self.clients.order_expiries(
+                    ctx,
+                    &self.core,
+                    &mut self.epoch.batcher,
+                    &mut self.expiries,
+                );
             }
             Outcome::OutageNoted => {
                 self.clients.intake.outage.noted();
@@ -124,13 +129,13 @@ impl Member for Replica {
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
                 if !self.checkpoints.is_hashing(Snapshot(transfer.number)) {
-                    self.state_sender.on_chunk(ctx, core, Snapshot(transfer.number), chunk);
+                    self.epoch.state_sender.on_chunk(ctx, core, Snapshot(transfer.number), chunk);
                 } else if let Some(vote) = self.checkpoints.hash(ctx, core, &chunk) {
                     self.count_checkpoint(ctx, core.state.id, vote);
                 }
             }
             Outcome::SnapshotGone { transfer, .. } => {
-                self.state_sender.on_snapshot_gone(ctx, core, Snapshot(transfer.number));
+                self.epoch.state_sender.on_snapshot_gone(ctx, core, Snapshot(transfer.number));
                 self.checkpoints.on_snapshot_gone(Snapshot(transfer.number));
             }
             Outcome::StageWants { transfer, sequence } => {
@@ -183,18 +188,18 @@ impl Member for Replica {
         self.tick_handover(ctx);
         self.track_laggards(ctx);
         let core = &self.core;
-        self.timer.ticks_since_commit += 1;
+        self.epoch.timer.ticks_since_commit += 1;
         if ctx.pace.beats(core.key.local.0) || self.is_busy() {
             self.multicast_standing(ctx);
         }
         self.clients.expire(ctx);
         self.clients.drop_future_times(ctx, core);
-        self.clients.flush(ctx, core, &mut self.batcher);
+        self.clients.flush(ctx, core, &mut self.epoch.batcher);
 
         let needs_state = !self.is_removed()
-            && self.timer.is_stalled()
-            && self.catch_up.needs_state(ctx, core, &self.peers);
-        self.state_sender.tick(ctx, core, self.checkpoints.has_digest_pending());
+            && self.epoch.timer.is_stalled()
+            && self.epoch.catch_up.needs_state(ctx, core, &self.peers);
+        self.epoch.state_sender.tick(ctx, core, self.checkpoints.has_digest_pending());
         self.state_receiver.tick(ctx, core, needs_state);
         if self.is_checkpoint_wanted()
             && self.checkpoints.add_unordered(ctx, &self.log, self.apply.given)
@@ -205,22 +210,28 @@ impl Member for Replica {
         self.checkpoints.check_overdue(ctx, core, &self.log);
 
         let unserved = self.clients.bundles.oldest(self.apply.released);
-        self.timer.update(ctx, core, &self.peers, &self.batcher, unserved);
-        if self.timer.poll_retransmit(ctx, core) {
-            self.sender.retransmit(ctx, core, &self.log);
+        self.epoch.timer.update(ctx, core, &self.peers, &self.epoch.batcher, unserved);
+        if self.epoch.timer.poll_retransmit(ctx, core) {
+            self.epoch.sender.retransmit(ctx, core, &self.log);
         }
-        let change = self.handover.unordered(&self.log).map(|(_, since)| *since);
+        let change = self.epoch.handover.unordered(&self.log).map(|(_, since)| *since);
         let oldest = self.clients.bundles.oldest(core.committed()).into_iter().chain(change).min();
         // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.
-        if core.leads() && (self.timer.is_cut_off || self.timer.is_stuck(ctx, core)) {
+        if core.leads() && (self.epoch.timer.is_cut_off || self.epoch.timer.is_stuck(ctx, core)) {
             self.clients.intake.report_outage(ctx);
         }
         let committed = core.committed().max(self.peers.committed(core));
         let last = core.state.log.last().index;
-        self.lag.tick(ctx, &self.apply, last, committed, self.timer.disk_wait.is_some());
-        self.timer.is_slow = self.slow_primary.check(ctx, self.timer.disk_wait);
+        self.lag.tick(ctx, &self.apply, last, committed, self.epoch.timer.disk_wait.is_some());
+        self.epoch.timer.is_slow = self.slow_primary.check(ctx, self.epoch.timer.disk_wait);
         if core.votes()
-            && self.timer.poll_expired(ctx, core, &self.peers, oldest, self.checkpoints.overdue)
+            && self.epoch.timer.poll_expired(
+                ctx,
+                core,
+                &self.peers,
+                oldest,
+                self.checkpoints.overdue,
+            )
         {
             self.clients.multicast(ctx, core);
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);
@@ -229,7 +240,7 @@ impl Member for Replica {
             self.log.evict(ctx, self.apply.applied.index, false);
             self.log.tail.rest();
             self.outbox.rest();
-            self.sender.proposal = Default::default();
+            self.epoch.sender.proposal = Default::default();
         }
         self.settle(ctx);
     }
@@ -242,7 +253,7 @@ impl Member for Replica {
     // A bundle that the primary never got would be repeated only along with a complaint.
     fn reachable(&mut self, ctx: &mut Context, peer: NodeId) {
         if peer == self.core.primary() {
-            self.clients.resubmit(ctx, &self.core, &mut self.batcher);
+            self.clients.resubmit(ctx, &self.core, &mut self.epoch.batcher);
         }
     }
 
@@ -253,14 +264,14 @@ impl Member for Replica {
     }
 
     fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
-        self.state_sender.on_disconnect(ctx, peer);
-        self.catch_up.on_disconnect(peer);
+        self.epoch.state_sender.on_disconnect(ctx, peer);
+        self.epoch.catch_up.on_disconnect(peer);
     }
 
     fn resume_transfer(&mut self, ctx: &mut Context, _: NodeId) {
-        let wanted_checkpoint = self.state_sender.wants_checkpoint();
-        self.state_sender.pump(ctx, &self.core);
-        if self.state_sender.wants_checkpoint() && !wanted_checkpoint {
+        let wanted_checkpoint = self.epoch.state_sender.wants_checkpoint();
+        self.epoch.state_sender.pump(ctx, &self.core);
+        if self.epoch.state_sender.wants_checkpoint() && !wanted_checkpoint {
             self.multicast_standing(ctx);
         }
         self.settle(ctx);
@@ -309,7 +320,8 @@ impl Member for Replica {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        let is_served = self.core.has_seat() && !self.timer.is_cut_off && !self.timer.is_unserved;
+        let is_served =
+            self.core.has_seat() && !self.epoch.timer.is_cut_off && !self.epoch.timer.is_unserved;
         (self.core.state.hard.entered && is_served).then(|| self.core.primary())
     }
 
@@ -389,7 +401,7 @@ impl Member for Replica {
         status.applied = self.apply.applied.index.0;
         status.snapshot = self.checkpoints.stable().unwrap_or_default().0;
         status.queues = Queues {
-            mailbox: self.batcher.queue.len() as u64,
+            mailbox: self.epoch.batcher.queue.len() as u64,
             persist: self.outbox.pending() as u64,
             apply: commit.0.saturating_sub(self.apply.applied.index.0),
             ..self.clients.intake.queues(self.clients.bundles.len())
@@ -459,7 +471,7 @@ impl Replica {
         let Hard { view, entered, .. } = self.core.state.hard;
         let Extent { first, last, commit: committed } = self.extent();
         let is_overdue = self.checkpoints.overdue.is_some();
-        let wants_checkpoint = is_overdue || self.state_sender.wants_checkpoint();
+        let wants_checkpoint = is_overdue || self.epoch.state_sender.wants_checkpoint();
         Standing { view, entered, committed, last, first, wants_checkpoint }
     }
 
@@ -472,7 +484,7 @@ impl Replica {
         if core.others().count() + 1 - away.len() < quorum {
             let away = away.join(", ");
             Some(format!("{quorum} of {members} members are needed; not reachable: {away}"))
-        } else if self.timer.is_cut_off {
+        } else if self.epoch.timer.is_cut_off {
             Some(format!("{quorum} members are needed, and fewer are heard"))
         } else if !self.log.is_open() && self.leader().is_none() {
             Some(format!("the members change: {}", self.configuration().text))
@@ -480,7 +492,7 @@ impl Replica {
             Some(format!("view {} is about to begin", core.view()))
         } else {
             let why = "this node's requests are not committed; check disks, network and clocks";
-            self.timer.is_unserved.then(|| why.to_owned())
+            self.epoch.timer.is_unserved.then(|| why.to_owned())
         }
     }
 }

@@ -48,7 +48,12 @@ pub mod seal {
     pub use super::signer::{Signer as Seal, Statement};
 }
 
-use self::{core::Core, epochs::Membership, log::Log, signer::Statement};
+use self::{
+    core::Core,
+    epochs::{EpochState, Membership},
+    log::Log,
+    signer::Statement,
+};
 use crate::{condition::Lag, context::Context, intake::Intake, progress::Progress, slot::Opening};
 use roadstead_applier::{GroupKey, StateEpoch};
 use roadstead_base::epochs::Epoch;
@@ -75,29 +80,20 @@ pub(crate) struct Replica {
     log: Log,
     apply: Progress,
     /// Where the state machine's data lies.
-    epoch: StateEpoch,
+    state_epoch: StateEpoch,
+    epoch: EpochState,
     clients: clients::Clients,
-    batcher: batcher::Batcher,
-    sender: send::Sender,
-    votes: votes::Votes,
     peers: peers::Peers,
     laggards: laggards::Laggards,
-    timer: view_change_timer::ViewChangeTimer,
     slow_primary: slow_primary::SlowPrimary,
     lag: Lag,
     checkpoints: checkpoints::Checkpoints,
-    catch_up: catch_up::CatchUp,
     fetch_server: fetch_server::FetchServer,
-    state_sender: state_sender::StateSender,
     state_receiver: state_transfer::StateReceiver,
-    evidence: evidence::Evidence,
     expiries: time::Expiries,
     membership: Membership,
-    handover: epochs::Handover,
     /// What the state machine begins with, for invitations.
     genesis: String,
-    /// Messages whose signatures other threads check.
-    lent_checks: usize,
     /// Why the group must stop.
     broken: Option<String>,
 }
@@ -142,31 +138,23 @@ impl Replica {
         });
         let intake = Intake::new(group, key, classifier);
         let mut replica = Self {
-            timer: view_change_timer::ViewChangeTimer::new(ctx.now),
+            epoch: EpochState::new(ctx.now, &core, &recovered.kept.entries),
             slow_primary: Default::default(),
             lag: Lag::default(),
-            batcher: batcher::Batcher::new(&core, &recovered.kept.entries),
             core,
             outbox: Outbox::new(applied.index),
             log,
             apply: Progress::from(applied),
-            epoch,
+            state_epoch: epoch,
             clients: clients::Clients { intake, bundles: Default::default(), epoch: None },
-            sender: Default::default(),
-            votes: Default::default(),
             peers: Default::default(),
             laggards: Default::default(),
             checkpoints: checkpoints::Checkpoints::new(recovered.base),
-            catch_up: Default::default(),
             fetch_server: Default::default(),
-            state_sender: Default::default(),
             state_receiver: Default::default(),
-            evidence: Default::default(),
             expiries: Default::default(),
             membership,
-            handover: Default::default(),
             genesis: record.genesis.clone(),
-            lent_checks: 0,
             broken: None,
         };
         if new_salt.is_some() {
@@ -180,8 +168,8 @@ impl Replica {
     fn resume(&mut self, ctx: &mut Context) {
         let (core, record) = (&self.core, &self.log.record);
         if let Some(proof) = record.commits.clone().filter(|(it, _)| core.counts(it.view)) {
-            self.catch_up.want_committed(core, proof.0.at);
-            self.votes.recover(proof);
+            self.epoch.catch_up.want_committed(core, proof.0.at);
+            self.epoch.votes.recover(proof);
         }
         let prepare =
             Statement::of(&Message::Prepare { view: record.lock.view, at: record.lock.at });
@@ -214,7 +202,7 @@ impl Replica {
     }
 
     fn is_checkpoint_wanted(&self) -> bool {
-        self.state_sender.wants_checkpoint() || self.peers.want_checkpoint()
+        self.epoch.state_sender.wants_checkpoint() || self.peers.want_checkpoint()
     }
 
     /// Stops the group; the shard sees it at the end of its turn.

@@ -15,6 +15,12 @@ pub(super) struct Peers {
 }
 
 impl Peers {
+    /// Drops the reports of the previous epoch, and the nodes that are no longer members.
+    pub(super) fn end_epoch(&mut self, core: &Core) {
+        self.standings.clear();
+        self.last_heard.retain(|node, _| core.params.members().contains(*node));
+    }
+
     /// How far at least one correct member has committed.
     pub(super) fn committed(&self, core: &Core) -> Index {
         let mut committed: Vec<Index> = self.standings.values().map(|it| it.committed).collect();

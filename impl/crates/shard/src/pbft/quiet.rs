@@ -13,14 +13,14 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
     let Replica { core, checkpoints, log, .. } = replica;
     let is_idle = !replica.is_busy()
         && core.votes()
-        && replica.handover.is_idle()
+        && replica.epoch.handover.is_idle()
         && replica.uninformed(ctx).is_empty()
         && replica.apply.applied.index == core.committed()
-        && replica.batcher.queue.is_empty()
-        && replica.timer.is_idle()
-        && replica.catch_up.is_idle()
+        && replica.epoch.batcher.queue.is_empty()
+        && replica.epoch.timer.is_idle()
+        && replica.epoch.catch_up.is_idle()
         && checkpoints.is_idle()
-        && replica.state_sender.is_idle()
+        && replica.epoch.state_sender.is_idle()
         && replica.state_receiver.is_idle()
         && replica.lag.level() == Level::KeepsUp
         && !replica.is_checkpoint_wanted()
@@ -46,7 +46,7 @@ fn is_agreed(replica: &Replica, ctx: &Context) -> bool {
 
 /// See [`Member::wake`].
 pub(super) fn wake(replica: &mut Replica, ctx: &Context) {
-    replica.timer.on_wake(ctx.now);
+    replica.epoch.timer.on_wake(ctx.now);
     for (member, last_heard) in &mut replica.peers.last_heard {
         *last_heard = ctx.node_heard(*member).unwrap_or_default().max(*last_heard);
     }

@@ -75,12 +75,17 @@ impl Replica {
                 let bundle = unpack(&frame.slice_ref(packed))?;
                 if time::is_confirmation(&bundle) {
                     self.expiries.on_confirmation(ctx.now, core, bundle);
-                    self.clients.order_expiries(ctx, core, &mut self.batcher, &mut self.expiries);
+                    self.clients.order_expiries(
+                        ctx,
+                        core,
+                        &mut self.epoch.batcher,
+                        &mut self.expiries,
+                    );
                 } else if core.leads() {
-                    self.batcher.push(ctx, core, bundle);
-                } else if let Some(header) = self.batcher.admit(ctx, core, &bundle) {
+                    self.epoch.batcher.push(ctx, core, bundle);
+                } else if let Some(header) = self.epoch.batcher.admit(ctx, core, &bundle) {
                     // A backup relays the bundle, and expects to see it in the log.
-                    self.timer.on_relay(ctx.now, header.by, (header.boot, header.number));
+                    self.epoch.timer.on_relay(ctx.now, header.by, (header.boot, header.number));
                     if header.by != core.state.id {
                         self.clients.send_bundle(ctx, core, &[core.primary()], &bundle);
                     }
@@ -93,10 +98,10 @@ impl Replica {
             }
             PbftBody::State(StateTransfer::Wanted) => {
                 let margin = self.laggards.margin(ctx, core, from);
-                self.state_sender.on_wanted(ctx, core, from, margin);
+                self.epoch.state_sender.on_wanted(ctx, core, from, margin);
             }
             PbftBody::State(StateTransfer::Ask { number, sequence }) => {
-                self.state_sender.on_ask(ctx, core, (from, Snapshot(number)), sequence);
+                self.epoch.state_sender.on_ask(ctx, core, (from, Snapshot(number)), sequence);
             }
             PbftBody::State(StateTransfer::Offer { number, at, view, state, votes }) => {
                 let transfer = TransferId { sender: from, number };
@@ -108,7 +113,7 @@ impl Replica {
                 self.state_receiver.stage(ctx, core, transfer, chunk);
             }
             PbftBody::Proposals(one, other) => {
-                self.evidence.on_proposals(
+                self.epoch.evidence.on_proposals(
                     ctx,
                     core,
                     (&mut self.log, &self.membership),
@@ -123,7 +128,7 @@ impl Replica {
             }
             PbftBody::Entries(reply) => {
                 let entries = unpack(&frame.slice_ref(reply.entries))?;
-                self.catch_up.on_reply(ctx, core, &self.peers, (from, &reply), entries);
+                self.epoch.catch_up.on_reply(ctx, core, &self.peers, (from, &reply), entries);
             }
         }
         Ok(())
@@ -133,12 +138,12 @@ impl Replica {
     fn on_message(&mut self, ctx: &mut Context, check: Check) {
         // Those that are being checked may lead to its view, or to its place in the log.
         let message = &check.signed.message;
-        let may_follow = self.lent_checks > 0
+        let may_follow = self.epoch.lent_checks > 0
             && (matches!(message, Message::PrePrepare { .. })
                 || is_ahead(&self.core, message.view()));
         let is_relevant = self.is_relevant(ctx, &check.signed);
         if (is_relevant || may_follow) && ctx.checks.takes(&check) {
-            self.lent_checks += 1;
+            self.epoch.lent_checks += 1;
             ctx.out.checks.push(check);
         } else if is_relevant {
             self.take(ctx, check.run());
@@ -149,7 +154,7 @@ impl Replica {
     pub(crate) fn on_checked(&mut self, ctx: &mut Context, checked: Checked) {
         // Otherwise the group was opened again meanwhile.
         if Arc::ptr_eq(&checked.check.signer, &self.core.signer) {
-            self.lent_checks -= 1;
+            self.epoch.lent_checks -= 1;
             if self.is_relevant(ctx, &checked.check.signed) {
                 self.take(ctx, checked);
                 self.settle(ctx);
@@ -160,7 +165,7 @@ impl Replica {
     fn is_relevant(&self, ctx: &Context, signed: &Signed) -> bool {
         let is_full = ctx.backlog == Backlog::Full || ctx.space.room() == Room::Full;
         let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
-        is_relevant(&self.core, &self.votes, signed, has_room)
+        is_relevant(&self.core, &self.epoch.votes, signed, has_room)
     }
 
     /// Steps a relevant message, unless its check has failed.
@@ -180,18 +185,18 @@ impl Replica {
             if !time::accepts(ctx, &self.core, Duty::Prepare, &entries.entries) {
                 return;
             }
-            self.evidence.remember(Proposal { view, prev, end, signature: signed.signature });
+            self.epoch.evidence.remember(Proposal { view, prev, end, signature: signed.signature });
         }
-        self.votes.insert(self.core.quorum(), &signed);
+        self.epoch.votes.insert(self.core.quorum(), &signed);
         if self.core.votes() && signed.by != self.core.state.id {
             let event = Event::Receive { from: signed.by, message: signed.message.clone() };
             self.step(ctx, event, &entries);
         }
-        if let Some((at, _)) = self.votes.committed(self.core.quorum()) {
-            self.catch_up.want_committed(&self.core, at);
+        if let Some((at, _)) = self.epoch.votes.committed(self.core.quorum()) {
+            self.epoch.catch_up.want_committed(&self.core, at);
         }
         if matches!(signed.message, Message::NewView { view, .. } if view == self.core.view()) {
-            self.votes.new_view = Some(signed);
+            self.epoch.votes.new_view = Some(signed);
         }
     }
 
@@ -199,10 +204,10 @@ impl Replica {
     fn on_standing(&mut self, ctx: &mut Context, from: NodeId, standing: Standing) {
         self.peers.standings.insert(from, standing);
         self.laggards.on_committed(ctx.now, from, standing.committed);
-        self.state_sender.on_committed(ctx, &self.core, from, standing.committed);
-        if let Some((at, commits)) = self.votes.committed(self.core.quorum())
+        self.epoch.state_sender.on_committed(ctx, &self.core, from, standing.committed);
+        if let Some((at, commits)) = self.epoch.votes.committed(self.core.quorum())
             && standing.committed < at.index
-            && self.timer.is_stalled()
+            && self.epoch.timer.is_stalled()
             && (!self.is_dispensable(ctx, from)
                 || self.peers.committed(&self.core) < at.index
                 || self.laggards.is_proof_due(from, at.index))
@@ -218,7 +223,7 @@ impl Replica {
             // If its complaint was lost, this member has left that view alone.
             self.send(ctx, from, Message::Complaint { view: standing.view }, &[]);
         }
-        if let Some(signed) = self.sender.view_proof(&self.core, &self.votes) {
+        if let Some(signed) = self.epoch.sender.view_proof(&self.core, &self.epoch.votes) {
             forward(ctx, &self.core, from, signed);
         }
     }

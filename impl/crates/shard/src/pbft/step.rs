@@ -37,27 +37,32 @@ impl Replica {
         while self.broken.is_none() {
             self.hand_over(ctx);
             if self.clients.enter_epoch(&self.core, self.apply.applied.index) {
-                self.clients.flush(ctx, &self.core, &mut self.batcher);
+                self.clients.flush(ctx, &self.core, &mut self.epoch.batcher);
             }
             if !self.core.votes() {
                 self.learn(ctx);
             }
-            if let Some(signed) = self.sender.loopback.pop_front() {
-                self.votes.insert(self.core.quorum(), &signed);
+            if let Some(signed) = self.epoch.sender.loopback.pop_front() {
+                self.epoch.votes.insert(self.core.quorum(), &signed);
                 if matches!(signed.message, Message::NewView { .. }) {
-                    self.votes.new_view = Some(signed.clone());
+                    self.epoch.votes.new_view = Some(signed.clone());
                 }
                 let event = Event::Receive { from: signed.by, message: signed.message };
                 self.step(ctx, event, &NO_PAYLOAD);
             } else if let Some((event, entries)) =
-                self.propose(ctx).or_else(|| self.catch_up.poll(&self.core, &self.log.chain))
+                self.propose(ctx).or_else(|| self.epoch.catch_up.poll(&self.core, &self.log.chain))
             {
                 self.step(ctx, event, &entries);
             } else if self.is_removed() {
                 return;
             } else {
-                let Self { catch_up, core, peers, laggards, timer, .. } = self;
-                return catch_up.fetch(ctx, core, (peers, laggards), timer.is_stalled());
+                let Self { core, peers, laggards, epoch, .. } = self;
+                return epoch.catch_up.fetch(
+                    ctx,
+                    core,
+                    (peers, laggards),
+                    epoch.timer.is_stalled(),
+                );
             }
         }
     }
@@ -65,9 +70,9 @@ impl Replica {
     /// What a node without a vote does in the place of agreements.
     fn learn(&mut self, ctx: &mut Context) {
         let core = &self.core;
-        self.catch_up.want_committed(core, core.epoch().base);
-        if let Some((at, _)) = self.votes.committed(core.quorum()) {
-            self.catch_up.want_committed(core, at);
+        self.epoch.catch_up.want_committed(core, core.epoch().base);
+        if let Some((at, _)) = self.epoch.votes.committed(core.quorum()) {
+            self.epoch.catch_up.want_committed(core, at);
         }
         if !core.has_seat() {
             self.clients.intake.dismiss(ctx, &Rejection::NotLeader { leader: None });
@@ -78,17 +83,18 @@ impl Replica {
         if !self.log.is_open() {
             return None;
         }
-        let change = self.handover.unordered(&self.log).map(|(change, _)| change);
+        let change = self.epoch.handover.unordered(&self.log).map(|(change, _)| change);
         let is_wanted = self.is_checkpoint_wanted();
         let is_due = self.checkpoints.is_due(ctx, &self.core, &self.log, is_wanted);
-        let mut batch = self.batcher.next_batch(ctx, &self.core, &self.outbox, is_due, change)?;
+        let mut batch =
+            self.epoch.batcher.next_batch(ctx, &self.core, &self.outbox, is_due, change)?;
         let branch = self.log.chain.branch(batch.after, &batch.entries);
         batch.ends = branch.map(|branch| branch.ends).unwrap_or_default();
         let Some(&end) = batch.ends.last() else {
             self.halt("the log and its digests do not fit; this is a defect of Roadstead");
             return None;
         };
-        self.batcher.proposed = end.index;
+        self.epoch.batcher.proposed = end.index;
         Some((Event::Propose { end }, batch))
     }
 
@@ -121,9 +127,11 @@ impl Replica {
         self.slow_primary.after_step(ctx.now, core);
         let pbft::Hard { view, entered, .. } = core.state.hard;
         if (view, entered) != (before.view, before.entered) {
-            self.votes.on_view_change(view);
-            self.batcher.on_view_change(core, self.outbox.issued());
-            self.timer.on_view_change(ctx.now, view != before.view);
+            self.epoch.votes.on_view_change(view);
+            self.epoch.batcher.on_view_change(core, self.outbox.issued());
+            // A view that ends with its epoch has not failed.
+            let has_failed = view != before.view && core.counts(before.view);
+            self.epoch.timer.on_view_change(ctx.now, has_failed);
             (self.slow_primary, self.expiries) = Default::default();
             ctx.counters.elections += u64::from(view != before.view);
             let primary = core.primary();
@@ -131,7 +139,7 @@ impl Replica {
             if entered {
                 // Unlike a term, a view begins without an entry that would tell the machine.
                 self.clients.intake.report_outage(ctx);
-                self.clients.resubmit(ctx, core, &mut self.batcher);
+                self.clients.resubmit(ctx, core, &mut self.epoch.batcher);
             }
         }
     }
@@ -142,10 +150,10 @@ impl Replica {
     fn commit(&mut self, ctx: &mut Context) {
         let (core, log) = (&self.core, &mut self.log);
         let checkpoint = self.checkpoints.newest.max(log.first.prev());
-        log.record.commits = self.votes.proof(core.quorum()).or(log.record.commits.take());
+        log.record.commits = self.epoch.votes.proof(core.quorum()).or(log.record.commits.take());
         let saves_proof = core.has_seat() && self.peers.may_need_state(core, checkpoint);
         log.commit(ctx, core.state.log.committed(), saves_proof);
-        self.timer.on_commit(ctx.now);
+        self.epoch.timer.on_commit(ctx.now);
         self.confirm_founders(ctx);
     }
 
@@ -186,7 +194,7 @@ impl Replica {
                 let send = |to| Effect::Send { to, message: message.clone(), gate };
                 out.extend(core.params.members().iter().map(send));
             }
-            pbft::Effect::Fetch { wanted } => self.catch_up.want(wanted),
+            pbft::Effect::Fetch { wanted } => self.epoch.catch_up.want(wanted),
             pbft::Effect::Apply { through } => out.push(Effect::Apply { through }),
             // The batcher proposes only when the core accepts it.
             pbft::Effect::Refuse { .. } => {}
@@ -213,7 +221,7 @@ impl Replica {
                     self.release_entries(ctx);
                 }
                 Action::Installed { at } => {
-                    ctx.out.job(self.core.key, Work::Install { epoch: self.epoch });
+                    ctx.out.job(self.core.key, Work::Install { epoch: self.state_epoch });
                     self.apply.released = self.apply.released.max(at.index);
                     self.apply.given = at.index;
                     self.apply.reading = false;
@@ -242,31 +250,31 @@ impl Replica {
         if !self.core.votes() || !self.core.counts(message.view()) {
             return;
         }
-        let signed = self.sender.sign(ctx, &self.core, &self.log, &self.votes, message);
+        let signed = self.epoch.sender.sign(ctx, &self.core, &self.log, &self.epoch.votes, message);
         // A laggard could not accept a proposal, and needs its bandwidth to catch up.
         let is_proposal = matches!(signed.message, Message::PrePrepare { .. });
         if !(is_proposal && self.is_dispensable(ctx, to)) {
-            self.sender.send(ctx, &self.core, to, signed, new);
+            self.epoch.sender.send(ctx, &self.core, to, signed, new);
         }
     }
 
     fn write(&mut self, ctx: &mut Context, ticket: Ticket, write: Write, new: &Payload) {
         let lock = self.log.locks.pop_front().flatten();
-        self.timer.disk_wait.get_or_insert(ctx.now);
+        self.epoch.timer.disk_wait.get_or_insert(ctx.now);
         let (hard, truncate_from, append) = match write {
             Write::Persist { hard, truncate_from, append } => (hard, truncate_from, append),
             Write::InstallSnapshot { hard, at, .. } => return self.restore(ctx, ticket, hard, at),
         };
         if let Some(from) = truncate_from {
-            self.evidence.on_truncate(ctx, &self.core, from);
+            self.epoch.evidence.on_truncate(ctx, &self.core, from);
             self.log.truncate(ctx, from);
             self.clients.bundles.on_truncate(from);
             self.checkpoints.ordered.retain(|ordered| ordered.at.index < from);
-            self.batcher.on_truncate();
+            self.epoch.batcher.on_truncate();
         }
         if let Some(lock) = lock {
-            self.log.lock(ctx, lock, self.votes.prepares(lock));
-            self.votes.on_lock(lock);
+            self.log.lock(ctx, lock, self.epoch.votes.prepares(lock));
+            self.epoch.votes.on_lock(lock);
         }
         let append = append.map(|append| self.append(ctx, &append, new));
         let hard = self.log.changed(hard);
@@ -288,7 +296,7 @@ impl Replica {
         for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
             if let Some(header) = header(entry) {
                 if self.core.counts(entry.term) {
-                    self.batcher.on_append(&header);
+                    self.epoch.batcher.on_append(&header);
                 }
                 if (header.by, header.boot) == (self.core.state.id, ctx.options.boot) {
                     self.clients.bundles.on_append(header.number, index);
@@ -312,9 +320,9 @@ impl Replica {
         let why = "a state replaced the log here; the write may be part of it";
         self.clients.abandon_bundles(ctx, why);
         self.checkpoints.ordered.clear();
-        self.batcher.on_truncate();
+        self.epoch.batcher.on_truncate();
         self.log.restore(ctx, position, at.term);
-        self.epoch = epoch;
+        self.state_epoch = epoch;
         let install = submission::Write::Install {
             history: Default::default(),
             hard,
@@ -343,7 +351,7 @@ impl Replica {
 
     pub(super) fn take_checkpoint(&mut self, ctx: &mut Context) {
         if let Some(checkpoint) = self.checkpoints.take(ctx, &self.core, self.apply.given) {
-            self.state_sender.on_checkpoint(ctx, &self.core, checkpoint);
+            self.epoch.state_sender.on_checkpoint(ctx, &self.core, checkpoint);
         }
     }
 
@@ -352,7 +360,7 @@ impl Replica {
     pub(super) fn count_checkpoint(&mut self, ctx: &mut Context, by: NodeId, vote: Checkpoint) {
         let proof = self.checkpoints.count(&self.core, by, vote);
         if proof.votes.len() >= self.core.weak_quorum() {
-            self.state_sender.offer(ctx, &self.core, &proof);
+            self.epoch.state_sender.offer(ctx, &self.core, &proof);
         }
         if let Some(at) = self.checkpoints.outvoted_at(&self.core) {
             ctx.out.job(self.core.key, Work::MarkCorrupt { at });

@@ -39,7 +39,7 @@ impl Replica {
     /// This node's ballots, and perhaps one more.
     pub(super) fn ballots_frame(&self, more: Option<Ballot>) -> EpochBody {
         let (epoch, mut ballots) =
-            (self.core.epoch(), self.handover.ballots.of(self.core.state.id));
+            (self.core.epoch(), self.epoch.handover.ballots.of(self.core.state.id));
         ballots.extend(more.map(|it| (it.clone(), self.core.signer.sign_ballot(&it))));
         EpochBody::Ballots { epoch: epoch.number, name: epoch.name, ballots }
     }
@@ -50,7 +50,7 @@ impl Replica {
             Ordering::Equal => return true,
             Ordering::Greater => self.tell(ctx, node, self.ballots_frame(None)),
             Ordering::Less => {
-                self.handover.informed.remove(&node);
+                self.epoch.handover.informed.remove(&node);
                 self.peers.standings.remove(&node);
                 let lacking = self.membership.epochs.certificates.iter().skip(epoch as usize);
                 let lacking = lacking.take(CERTIFICATES_MAX).cloned().collect();
@@ -70,14 +70,14 @@ impl Replica {
         match body {
             EpochBody::Certificates(first, certificates) => self.follow(ctx, first, &certificates),
             EpochBody::Ballots { epoch, name, ballots } => {
-                self.handover.informed.remove(&from);
+                self.epoch.handover.informed.remove(&from);
                 if self.meet(ctx, from, epoch)
                     && name == self.core.epoch().name
                     && self.audience().contains(&from)
                 {
                     self.peers.absent.remove(&from);
-                    self.handover.informed.insert(from);
-                    self.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots);
+                    self.epoch.handover.informed.insert(from);
+                    self.epoch.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots);
                 }
             }
             EpochBody::Change(epoch, change) => {
@@ -85,10 +85,10 @@ impl Replica {
                     self.core.is_member() || change.ballot.next.seat(self.core.state.id).is_some();
                 if self.meet(ctx, from, epoch)
                     && is_named
-                    && self.handover.released.is_none()
+                    && self.epoch.handover.released.is_none()
                     && self.core.epoch().is_change(&change)
                 {
-                    self.handover.released = Some((change, ctx.now));
+                    self.epoch.handover.released = Some((change, ctx.now));
                 }
             }
             EpochBody::Leaving(epoch) => {
@@ -130,6 +130,7 @@ impl Replica {
             }
             self.membership.epochs.founding = it.epochs.founding.clone();
             self.renew_signer();
+            self.epoch.forget_signatures();
             self.confirm_founders(ctx);
         }
         self.follow(ctx, 0, &it.epochs.certificates);
@@ -140,7 +141,7 @@ impl Replica {
     /// Once per heartbeat interval.
     pub(in crate::pbft) fn tick_handover(&mut self, ctx: &mut Context) {
         let (now, timeout, own) = (ctx.now, timeout_ms(ctx), self.core.state.id);
-        let (handover, epoch) = (&mut self.handover, self.core.epoch());
+        let (handover, epoch) = (&mut self.epoch.handover, self.core.epoch());
         handover.ballots.retain(|node, at| node == own || now.since(at) < LAPSE_TIMEOUTS * timeout);
         let is_in_time = now.since(handover.awaited.1) <= (timeout / 2).max(2 * ctx.heartbeat_ms());
         if self.peers.standings.len() + usize::from(self.core.has_seat()) < self.core.quorum() {
@@ -160,7 +161,7 @@ impl Replica {
             return;
         }
         if ctx.pace.beats(self.core.key.local.0) {
-            if !self.core.has_seat() || !self.handover.ballots.of(own).is_empty() {
+            if !self.core.has_seat() || !self.epoch.handover.ballots.of(own).is_empty() {
                 self.tell_all(ctx, &self.ballots_frame(None));
             }
             if let Some(change) = self.change() {
@@ -175,9 +176,10 @@ impl Replica {
 
     /// If so, that interval starts again.
     fn is_time_to_invite(&mut self, ctx: &Context) -> bool {
-        let is_due = self.handover.invited.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx));
+        let is_due =
+            self.epoch.handover.invited.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx));
         if is_due {
-            self.handover.invited = Some(ctx.now);
+            self.epoch.handover.invited = Some(ctx.now);
         }
         is_due
     }
@@ -192,14 +194,15 @@ impl Replica {
         let is_unheard = |it: &NodeId| is_absent(it) || !self.peers.standings.contains_key(it);
         let all =
             self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
-        all.filter(|it| is_absent(it) || !self.handover.informed.contains(it))
+        all.filter(|it| is_absent(it) || !self.epoch.handover.informed.contains(it))
             .filter(|it| ctx.links.contains(it) && ctx.features.has(*it, FEATURE_EPOCHS))
             .filter(|_| self.core.has_seat())
             .collect()
     }
 
     fn invite(&self, ctx: &mut Context, nodes: &[NodeId]) {
-        let approvals = || Some(self.handover.ballots.resolution(Stage::Approve, self.next()?));
+        let approvals =
+            || Some(self.epoch.handover.ballots.resolution(Stage::Approve, self.next()?));
         let invitation = Members::InviteToEpoch(Box::new(EpochInvitation {
             epochs: self.membership.epochs.clone(),
             genesis: self.genesis.clone(),

@@ -9,11 +9,13 @@ mod exchange;
 mod invitation;
 mod membership;
 mod operator;
+mod state;
 
 pub use invitation::Joining;
 pub(super) use membership::Membership;
 pub(crate) use membership::own_key;
 pub use operator::NotApproved;
+pub(super) use state::EpochState;
 
 use super::{Replica, core::timeout_ms, log::Log, params, step::NO_PAYLOAD, stored};
 use crate::{context::Context, io::Lifecycle, timers::Millis};
@@ -67,12 +69,12 @@ impl Replica {
     /// The change that is in the log, or must get there.
     fn change(&self) -> Option<&Resolution> {
         let logged = self.log.change.as_ref().map(|it| &it.resolution);
-        logged.or(self.handover.released.as_ref().map(|(change, _)| change))
+        logged.or(self.epoch.handover.released.as_ref().map(|(change, _)| change))
     }
 
     /// The next members, once a quorum wants them.
     fn next(&self) -> Option<&Roster> {
-        let (members, ballots) = (&self.core.epoch().members, &self.handover.ballots);
+        let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
         let is_approved =
             |next: &&Roster| Paper::is_approved(members, ballots.says(Stage::Approve, next));
         self.change()
@@ -82,14 +84,15 @@ impl Replica {
 
     /// Whether this node only keeps the data of a group that does not want it.
     pub(crate) const fn is_removed(&self) -> bool {
-        self.handover.removed.is_some()
+        self.epoch.handover.removed.is_some()
     }
 
     /// Since when it is removed, and what must stay of it, if its data may be deleted.
     pub(crate) fn deletable(&self) -> Option<(Millis, HardState)> {
         let is_idle =
             self.outbox.pending() == 0 && self.log.is_saved() && self.log.change.is_none();
-        let since = self.handover.removed.filter(|_| self.membership.is_needless && is_idle)?;
+        let since =
+            self.epoch.handover.removed.filter(|_| self.membership.is_needless && is_idle)?;
         Some((since, HardState::new(self.core.view(), None)))
     }
 
@@ -110,7 +113,7 @@ impl Replica {
     /// The member has come up.
     pub(super) fn start_handover(&mut self, ctx: &mut Context) {
         let is_newcomer = !self.core.is_member() && !self.membership.is_needless;
-        self.handover.wanted = is_newcomer.then_some(ctx.now);
+        self.epoch.handover.wanted = is_newcomer.then_some(ctx.now);
         if self.core.epoch().number > 0 {
             self.report_members(ctx);
         }
@@ -129,16 +132,13 @@ impl Replica {
             params(&signer.epoch().members).unwrap_or_else(|_| self.core.params.clone());
         self.core.signer = Arc::new(signer);
         self.checkpoints.forget_votes();
-        (self.sender, self.lent_checks) = Default::default();
-        self.handover = Handover { removed: self.handover.removed, ..Handover::default() };
     }
 
     /// This node may have forgotten what it signed. It goes on as a learner, under a new key.
     pub(super) fn give_up_key(&mut self, ctx: &mut Context) {
         (self.membership.salt, self.membership.approved) = (Some(ctx.salt), None);
-        let wanted = self.handover.wanted;
         self.renew_signer();
-        self.handover.wanted = wanted;
+        self.epoch.forget_signatures();
         self.save_membership(ctx);
         self.log.unfence(ctx, stored(&self.core.params, self.core.state.hard));
         self.clients.abandon_bundles(ctx, crate::intake::STOPPED);
@@ -146,7 +146,7 @@ impl Replica {
 
     /// Does what the ballots and the log allow.
     pub(super) fn hand_over(&mut self, ctx: &mut Context) {
-        let is_idle = self.handover.is_idle()
+        let is_idle = self.epoch.handover.is_idle()
             && self.log.change.is_none()
             && self.membership.approved.is_none()
             && self.core.learners.is_empty();
@@ -157,7 +157,7 @@ impl Replica {
         let mut has_news = false;
         while self.log.are_members_saved()
             && let ballots = self.own_ballots()
-            && self.handover.ballots.cast(ctx.now, &self.core.signer, ballots)
+            && self.epoch.handover.ballots.cast(ctx.now, &self.core.signer, ballots)
         {
             has_news = true;
         }
@@ -168,7 +168,7 @@ impl Replica {
         if has_news {
             self.tell_all(ctx, &self.ballots_frame(None));
         }
-        let (members, ballots) = (&self.core.epoch().members, &self.handover.ballots);
+        let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
         if let Some((next, change)) = next.as_ref().zip(self.log.change.as_ref())
             && Paper::is_certified(members, next, ballots.says(Stage::End(change.at), next))
         {
@@ -178,7 +178,8 @@ impl Replica {
         if let Some(next) = next.as_ref().filter(|_| self.change().is_none())
             && Paper::is_valid(members, ballots.says(Stage::Release, next))
         {
-            self.handover.released = Some((ballots.resolution(Stage::Release, next), ctx.now));
+            self.epoch.handover.released =
+                Some((ballots.resolution(Stage::Release, next), ctx.now));
         }
         self.check_removed(ctx);
     }
@@ -190,10 +191,10 @@ impl Replica {
         approved.into_iter().for_each(|next| say(Stage::Approve, next));
         let Some(next) = self.next() else { return said };
         let is_next = next.has(&core.signer.seat());
-        if is_next && self.handover.keeps_up {
+        if is_next && self.epoch.handover.keeps_up {
             say(Stage::Ready, next);
         }
-        let is_ready = self.handover.ballots.says(Stage::Ready, next);
+        let is_ready = self.epoch.handover.ballots.says(Stage::Ready, next);
         if Paper::releases(approved == Some(next), &core.epoch().members, next, is_ready) {
             say(Stage::Release, next);
         }
@@ -206,7 +207,7 @@ impl Replica {
     }
 
     fn check_removed(&mut self, ctx: &mut Context) {
-        let (core, handover) = (&self.core, &mut self.handover);
+        let (core, handover) = (&self.core, &mut self.epoch.handover);
         if core.learners.contains(&core.state.id) {
             handover.wanted = Some(ctx.now);
         }
@@ -245,13 +246,10 @@ impl Replica {
         self.renew_signer();
         self.save_membership(ctx);
         let (number, base) = (self.core.epoch().number, self.core.epoch().base);
-        (self.votes, self.catch_up, self.evidence, self.batcher) = Default::default();
-        (self.log.change, self.log.record.commits) = (None, None);
+        self.epoch.replace(ctx, &self.core);
+        self.log.end_epoch();
+        self.peers.end_epoch(&self.core);
         super::evidence::prune(&self.core, &self.membership, &mut self.log);
-        self.peers.standings.clear();
-        self.peers.last_heard.retain(|node, _| self.core.params.members().contains(*node));
-        self.state_sender.close_all(ctx, &self.core);
-        ctx.transfers.end_group(self.core.key.local);
         self.state_receiver.abort(ctx, &self.core);
 
         let (before, mut effects) = (self.core.state.hard, Vec::new());
@@ -259,7 +257,6 @@ impl Replica {
         let params = Box::new(self.core.params.clone());
         self.core.trace(ctx, || PbftFact::Began { params, epoch: number, base });
         self.carry_out(ctx, before, effects, &NO_PAYLOAD);
-        self.timer = super::view_change_timer::ViewChangeTimer::new(ctx.now);
         self.report_members(ctx);
         let members = operator::list(self.core.params.members().iter());
         let group = self.core.group;

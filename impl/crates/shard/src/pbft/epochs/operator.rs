@@ -154,12 +154,12 @@ impl Replica {
 
     /// All changes that somebody wants.
     fn wanted(&self) -> BTreeSet<&Roster> {
-        let approved = self.handover.ballots.approved(&self.core.epoch().members);
+        let approved = self.epoch.handover.ballots.approved(&self.core.epoch().members);
         approved.chain(self.next()).chain(&self.membership.approved).collect()
     }
 
     fn pending(&self, next: &Roster) -> PendingChange {
-        let (members, ballots) = (&self.core.epoch().members, &self.handover.ballots);
+        let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
         let (approves, is_ready) =
             (ballots.says(Stage::Approve, next), ballots.says(Stage::Ready, next));
         let released = self.change().is_some_and(|it| it.ballot.next == *next);
