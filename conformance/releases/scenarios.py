@@ -1,9 +1,10 @@
 """Makes the fixtures of states that the cluster of fixture.py lacks, with the programs of release 0.3 or later.
 
-    python3 conformance/releases/scenarios.py RELEASE [SCENARIO...]
+    python3 conformance/releases/scenarios.py RELEASE[=PROGRAM] [SCENARIO...]
 
 Each scenario ends with kill -9, and becomes impl/tests/released/data/RELEASE-SCENARIO.tar.gz. What it returns is the
-archive's `answers.json`. Run fixture.py first. `etcd` and `etcdctl` must be in the PATH.
+archive's `answers.json`. Run fixture.py first. `etcd` and `etcdctl` must be in the PATH. A release that is not
+frozen yet needs its PROGRAM.
 """
 
 import json
@@ -162,13 +163,37 @@ def database(cluster: Cluster, release: str) -> Any:
     return {"sha256": cluster.http(1, "/v1/groups/1/digest", {})["sha256"]}
 
 
+def start_traced(cluster: Cluster, node: int) -> None:
+    cluster.launch(node, cluster.program, "node", "--config", "node.toml", "--trace", "../trace")
+    cluster.wait_until_up(node)
+
+
+def epoch_trace(cluster: Cluster, _release: str) -> Any:
+    """Node 5 replaces node 4 of a PBFT group. That node is down, so all others must sign. Then node 2 restarts."""
+    fixture = Fixture(cluster)
+    cluster.configure(TABLES, keys=True)
+    for node in cluster.addresses:
+        start_traced(cluster, node)
+    fixture.add(1, "1,2,3,4", "pbft")
+    put(cluster, "first epoch")
+    cluster.kill(4)
+    cluster.run("group", "members", 1, "replace", 4, 5, "--wait")
+    put(cluster, "second epoch")
+    cluster.settle()
+    cluster.kill(2)
+    start_traced(cluster, 2)
+    put(cluster, "after the restart")
+    cluster.settle()
+    for node in list(cluster.processes):
+        cluster.kill(node)
+    for node in cluster.addresses:
+        shutil.rmtree(cluster.home(node))
+    return {"groups": fixture.groups}
+
+
 def trace(cluster: Cluster, _release: str) -> Any:
     """A Raft group on three nodes and a PBFT group on four. The leader of each is killed, and restarted."""
-
-    def start(node: int) -> None:
-        cluster.launch(node, cluster.program, "node", "--config", "node.toml", "--trace", "../trace")
-        cluster.wait_until_up(node)
-
+    start = partial(start_traced, cluster)
     fixture = Fixture(cluster)
     cluster.configure(TABLES, keys=True)
     for node in cluster.addresses:
@@ -199,16 +224,17 @@ SCENARIOS: dict[str, tuple[int, Callable[[Cluster, str], Any]]] = {
     "backup": (4, backup),
     "database": (3, database),
     "trace": (4, trace),
+    "epoch-trace": (5, epoch_trace),
     "etcd": (3, etcd_scenarios.members),
     "snapshot": (1, etcd_scenarios.snapshot),
     "import": (1, etcd_scenarios.interrupted_import),
 }
 
 
-def make(release: str, name: str) -> None:
+def make(release: str, binary: Path, name: str) -> None:
     nodes, scenario = SCENARIOS[name]
     with tempfile.TemporaryDirectory() as scratch:
-        with Cluster(program(release), Path(scratch), nodes) as cluster:
+        with Cluster(binary, Path(scratch), nodes) as cluster:
             answers = scenario(cluster, release)
         (cluster.folder / "answers.json").write_text(json.dumps(answers, indent=1))
         pack(cluster, f"{release}-{name}")
@@ -216,7 +242,9 @@ def make(release: str, name: str) -> None:
 
 if __name__ == "__main__":
     supported = list(RELEASES)[2:]
-    if len(sys.argv) < 2 or sys.argv[1] not in supported or not set(sys.argv[2:]) <= set(SCENARIOS):
+    version, _, path = "".join(sys.argv[1:2]).partition("=")
+    is_valid = version not in RELEASES if path else version in supported
+    if not is_valid or not set(sys.argv[2:]) <= set(SCENARIOS):
         sys.exit(f"name one release of {', '.join(supported)}, and optionally some of {', '.join(SCENARIOS)}")
     for chosen in sys.argv[2:] or SCENARIOS:
-        make(sys.argv[1], chosen)
+        make(version, Path(path).resolve() if path else program(version), chosen)

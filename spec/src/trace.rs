@@ -32,10 +32,12 @@
 //! that a stream that a kill ends has nothing missing before its end.
 
 mod digest;
+mod epoch;
 pub mod file;
 mod pbft;
 
 pub use digest::Digest;
+pub use epoch::EpochFact;
 pub use pbft::PbftFact;
 
 use crate::dispatch::{NotRegistered, Unroutable};
@@ -48,7 +50,11 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the records; it changes with the meaning or the shape of any of them (or of the
 /// core's types within).
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;
+
+/// The formats that this release reads. Releases 0.2 and 0.3 wrote format 6, which differs only in
+/// that it has no [`EpochFact`].
+pub const READABLE_FORMATS: core::ops::RangeInclusive<u32> = 6..=FORMAT;
 
 /// One record of a node's stream; as JSON, one line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use crate::print::escaped;
 use roadstead_spec::{
     NodeId,
     trace::{
-        FORMAT,
+        READABLE_FORMATS,
         file::{BadFrame, Header, parse_any_head, parse_head},
     },
 };
@@ -60,10 +60,12 @@ pub enum Unreadable {
     },
     /// An older or newer format.
     #[error(
-        "{}: trace format {}, but this release reads format {}; use roadstead {}, which wrote it",
+        "{}: trace format {}, but this release reads formats {} to {}; use roadstead {}, which \
+         wrote it",
         path.display(),
         header.format,
-        FORMAT,
+        READABLE_FORMATS.start(),
+READABLE_FORMATS.end(),
         header.release.escape_debug()
     )]
     OtherFormat {
@@ -105,7 +107,9 @@ impl Unreadable {
     pub(crate) fn head(path: &Path, head: &[u8], why: BadFrame) -> Self {
         let path = path.to_owned();
         match parse_any_head(head) {
-            Some(header) if header.format != FORMAT => Self::OtherFormat { path, header },
+            Some(header) if !READABLE_FORMATS.contains(&header.format) => {
+                Self::OtherFormat { path, header }
+            }
             _ => Self::Head { path, why },
         }
     }

@@ -243,11 +243,12 @@ impl Replay {
         for stream in &mut self.streams {
             while stream.peek()?.is_some() {
                 let Some(Next::Record(_, later)) = stream.take() else { continue };
-                let served = stuck.iter().filter(|(_, (.., waits))| Checker::sends(&later, waits));
+                let served =
+                    stuck.iter().filter(|(_, (.., waits))| self.checker.sends(&later, waits));
                 delayed.extend(served.map(|(node, _)| *node));
             }
         }
-        let sender = |node: &NodeId| Checker::waits_for(&stuck.get(node)?.2);
+        let sender = |node: &NodeId| self.checker.waits_for(&stuck.get(node)?.2);
         let gap = |node: &NodeId| self.gaps.of_sender(*node, sender(node)?);
         // Following the senders leads to a node that waits for a finished one, or into a cycle.
         let cause = |node: &NodeId| {

@@ -10,7 +10,7 @@
 //! The length has a checksum of its own: otherwise one flipped bit in it would look like a record
 //! that a kill cut off, and the rest of the file like no evidence.
 
-use super::{FORMAT, What};
+use super::{FORMAT, READABLE_FORMATS, What};
 use crate::NodeId;
 use alloc::{borrow::ToOwned, format, string::String, vec::Vec};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -162,7 +162,7 @@ fn parse_headed<H: DeserializeOwned>(
     };
     let (payload, length) = parse_frame(rest)?;
     let header: H = postcard::from_bytes(payload).map_err(|_| BadFrame::Foreign)?;
-    if format(&header) != FORMAT {
+    if !READABLE_FORMATS.contains(&format(&header)) {
         return Err(BadFrame::Foreign);
     }
     Ok((header, expected.len() + length))

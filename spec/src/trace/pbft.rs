@@ -1,7 +1,7 @@
 //! The records of a PBFT group. A signed message binds its signer whoever brings it, and however
 //! often: so signing is recorded, and sending is not.
 
-use super::{Content, Digest};
+use super::{Content, Digest, EpochFact};
 use crate::{
     EntryId,
     outbox::Ticket,
@@ -47,5 +47,12 @@ pub enum PbftFact {
         epoch: u64,
         /// The log with which it begins.
         base: crate::pbft::Position,
+    },
+    /// A step of a membership change. Since format 7.
+    Epoch {
+        /// The digest that names the epoch. Every signature of a ballot covers it.
+        name: [u8; 32],
+        /// What happened.
+        fact: Box<EpochFact>,
     },
 }

@@ -29,6 +29,7 @@ use history::History;
 use links::Links;
 use mail::{Mail, Parcel};
 use member::Member;
+use pbft::Statement;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     invariants::check_pair,
@@ -78,6 +79,8 @@ pub struct Checker {
     committed: HashMap<(GroupId, Incarnation), Committed>,
     mail: Mail,
     pbft: HashMap<(GroupId, Incarnation), pbft::Group>,
+    /// Nodes that have run a release whose traces have no ballots.
+    without_ballots: BTreeSet<NodeId>,
     /// What the run made use of.
     pub coverage: Coverage,
     /// Recoveries that were compared with what the boot before left.
@@ -107,6 +110,7 @@ impl Checker {
             committed: HashMap::new(),
             mail: Mail::default(),
             pbft: HashMap::new(),
+            without_ballots: BTreeSet::new(),
             coverage: Coverage::default(),
             recoveries: 0,
             steps: 0,
@@ -127,12 +131,21 @@ impl Checker {
         !self.is_next(record) || (is_sent() && self.is_signed(record))
     }
 
-    /// Whether all that a PBFT core hears was signed before, as far as its signers left records.
+    /// Whether all that a PBFT replica accepts was signed before, as far as its signers left records.
     fn is_signed(&self, record: &Record) -> bool {
-        let What::Pbft { group, incarnation, fact } = &record.what else { return true };
+        self.unsigned(record).is_none()
+    }
+
+    /// The first signature that a record relies on, and that its signer has not recorded so far.
+    fn unsigned(&self, record: &Record) -> Option<(NodeId, Statement)> {
+        let What::Pbft { group, incarnation, fact } = &record.what else { return None };
         let group = self.pbft.get(&(*group, *incarnation));
-        pbft::heard(fact).iter().all(|(by, message)| {
-            !self.witnesses.contains(by) || group.is_some_and(|it| it.has_signed(*by, message))
+        Statement::accepted_in(fact).into_iter().find(|(by, statement)| {
+            let is_unrecorded =
+                matches!(statement, Statement::Ballot(..)) && self.without_ballots.contains(by);
+            self.witnesses.contains(by)
+                && !is_unrecorded
+                && !group.is_some_and(|it| it.has_signed(*by, statement))
         })
     }
 
@@ -147,18 +160,17 @@ impl Checker {
     }
 
     /// The node whose records a record waits for.
-    pub fn waits_for(record: &Record) -> Option<NodeId> {
+    pub fn waits_for(&self, record: &Record) -> Option<NodeId> {
         match &record.what {
             What::Group { fact: Fact::Received { from, .. }, .. } => Some(*from),
-            What::Pbft { fact, .. } => pbft::heard(fact).first().map(|(by, _)| *by),
-            _ => None,
+            _ => self.unsigned(record).map(|(by, _)| by),
         }
     }
 
     /// Whether `record` sends or signs the message that `waiting` receives.
-    pub(crate) fn sends(record: &Record, waiting: &Record) -> bool {
+    pub(crate) fn sends(&self, record: &Record, waiting: &Record) -> bool {
         let group = |record| seat(record).map(|(_, group, incarnation)| (group, incarnation));
-        if group(record) != group(waiting) || Self::waits_for(waiting) != Some(record.node) {
+        if group(record) != group(waiting) || self.waits_for(waiting) != Some(record.node) {
             return false;
         }
         match (&record.what, &waiting.what) {
@@ -168,8 +180,8 @@ impl Checker {
                 },
                 What::Group { fact: Fact::Received { message, content, .. }, .. },
             ) => (*to, sent, entries) == (waiting.node, message, content),
-            (What::Pbft { fact: PbftFact::Signed(signed), .. }, What::Pbft { fact, .. }) => {
-                pbft::heard(fact).first().is_some_and(|(_, message)| message == signed)
+            (What::Pbft { fact, .. }, What::Pbft { .. }) => {
+                Statement::signed_in(fact) == self.unsigned(waiting).map(|(_, statement)| statement)
             }
             _ => false,
         }
@@ -183,10 +195,8 @@ impl Checker {
                 crate::print::message(message)
             ),
             What::Pbft { fact, .. } => {
-                let describe = |(by, message)| {
-                    format!("{} by node {by}", crate::print::pbft::message(&message))
-                };
-                let all: Vec<_> = pbft::heard(fact).into_iter().map(describe).collect();
+                let describe = |(by, statement)| format!("{statement} by node {by}");
+                let all: Vec<_> = Statement::accepted_in(fact).into_iter().map(describe).collect();
                 let why = format!("never signed: {}", all.join(", or "));
                 return Broken { rule: Rule::Duty7, why };
             }
@@ -207,7 +217,8 @@ impl Checker {
         ensure(Rule::Duty7, self.is_signed(&record), || Self::nobody_sent(&record).why)?;
         let Record { node, boot, what, .. } = record;
         match what {
-            What::Booted { .. } => {
+            What::Booted { format } => {
+                self.without_ballots.extend((format < pbft::BALLOTS_FORMAT).then_some(node));
                 self.dispatchers.insert(node, Dispatcher::default());
                 self.links.boots(node);
                 Ok(())

@@ -1,9 +1,13 @@
 //! The records of PBFT groups. A position is printed as `index#digest`.
 
 use roadstead_spec::{
-    pbft::{Effect, Event, Hard, Message, Position},
+    pbft::{
+        Effect, Event, Hard, Message, Position,
+        epoch::{Roster, Seat, Stage},
+    },
     raft::Gate,
-    trace::PbftFact,
+    trace::{EpochFact, PbftFact},
+    wire::body::Ballot,
 };
 
 pub(super) fn fact(fact: &PbftFact) -> String {
@@ -22,7 +26,50 @@ pub(super) fn fact(fact: &PbftFact) -> String {
         PbftFact::Began { epoch, base, .. } => {
             format!("begins epoch {epoch} at {}", position(base))
         }
+        PbftFact::Epoch { fact, .. } => epoch_fact(fact),
     }
+}
+
+pub(crate) fn epoch_fact(fact: &EpochFact) -> String {
+    match fact {
+        EpochFact::Entered { epoch: number, base, members, own, .. } => {
+            format!("enters {} as {}", epoch(*number, base, members), seats(&[*own]))
+        }
+        EpochFact::Saving { ticket, approved } => {
+            let approved = approved.as_ref().map_or("no change".to_owned(), |it| seats(it.seats()));
+            format!("membership write {ticket}: the operator approves {approved}")
+        }
+        EpochFact::Saved(through) => format!("membership write {through} is durable"),
+        EpochFact::Signed(_, signed) => format!("signs {}", ballot(signed)),
+        EpochFact::Received { from, ballots } => {
+            let ballots: Vec<_> = ballots.iter().map(|(_, it)| ballot(it)).collect();
+            format!("receives the ballots [{}] from node {from}", ballots.join("; "))
+        }
+        EpochFact::Ordered { at, ballot: it, signers } => {
+            format!("appends {} at {}, signed by {}", ballot(it), position(at), seats(signers))
+        }
+        EpochFact::Certified { ballot: it, signers } => {
+            format!("accepts the certificate {}, signed by {}", ballot(it), seats(signers))
+        }
+        _ => format!("{fact:?}"),
+    }
+}
+
+pub(crate) fn epoch(number: u64, base: &Position, members: &Roster) -> String {
+    format!("epoch {number} (base {}, members {})", position(base), seats(members.seats()))
+}
+
+pub(crate) fn ballot(Ballot { stage, next }: &Ballot) -> String {
+    match stage {
+        Stage::End(at) => format!("End({}, members {})", position(at), seats(next.seats())),
+        _ => format!("{stage:?}(members {})", seats(next.seats())),
+    }
+}
+
+/// Each as `node/key`, with the first two bytes of the key.
+fn seats(seats: &[Seat]) -> String {
+    let seat = |Seat { node, key }: &Seat| format!("{node}/{:02x}{:02x}", key[0], key[1]);
+    seats.iter().map(seat).collect::<Vec<_>>().join(" ")
 }
 
 fn position(at: &Position) -> String {

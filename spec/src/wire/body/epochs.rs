@@ -19,7 +19,7 @@ pub const FEATURE_EPOCHS: u64 = 32768;
 const CHANGE_TAG: &[u8] = b"pbft";
 
 /// What a member signs about a change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// What it says.
     pub stage: Stage,

@@ -1,6 +1,9 @@
 //! One boot of one member: its core executed again, and what its disk holds meanwhile.
 
-use super::signed::hash;
+use super::{
+    handover::{Epoch, Handover},
+    signed::hash,
+};
 use crate::{
     print::pbft as print,
     verdict::{Broken, Rule, ensure},
@@ -35,6 +38,8 @@ pub(super) struct Member {
     /// Hashes of what the core wants signed, and the last write before that.
     said: BTreeMap<u64, u64>,
     applied: Index,
+    /// `None` in a trace of format 6.
+    handover: Option<Handover>,
 }
 
 impl Member {
@@ -50,6 +55,7 @@ impl Member {
             pending: VecDeque::new(),
             said: again.into_iter().collect(),
             applied,
+            handover: None,
         }
     }
 
@@ -79,9 +85,32 @@ impl Member {
         })
     }
 
+    /// Checks a fact against the rules of membership changes; see [`Handover::check`].
+    pub(super) fn check_epoch(&mut self, fact: &PbftFact) -> Result<Option<Epoch>, Broken> {
+        let committed = self.committed();
+        if let (None, PbftFact::Epoch { fact, .. }) = (&self.handover, fact) {
+            self.handover = Handover::entered(fact);
+            ensure(Rule::Stream, self.handover.is_some(), || {
+                "a replica acts in an epoch that it has not entered".to_owned()
+            })?;
+        }
+        let Some(handover) = &mut self.handover else { return Ok(None) };
+        match fact {
+            PbftFact::Epoch { fact, .. } => {
+                return handover.check(fact, committed, self.durable.1.last);
+            }
+            PbftFact::Began { params, epoch, base } => {
+                handover.check_begin(*epoch, *base, params)?
+            }
+            PbftFact::Signed(message) => handover.check_vote(message, committed.index)?,
+            _ => {}
+        }
+        Ok(None)
+    }
+
     pub(super) fn hear(&mut self, fact: PbftFact) -> Result<(), Broken> {
         match fact {
-            PbftFact::Recovered { .. } => Ok(()),
+            PbftFact::Recovered { .. } | PbftFact::Epoch { .. } => Ok(()),
             PbftFact::Stepped { event, effects, after } => self.stepped(&event, &effects, after),
             PbftFact::Began { params, epoch, base } => {
                 let mut effects = Vec::new();

@@ -1,18 +1,23 @@
 //! One PBFT group on all nodes that left records. A node that lies must leave none here.
 
+mod handover;
 mod member;
 mod signed;
+mod statement;
+
+pub(super) use statement::{BALLOTS_FORMAT, Statement};
 
 use super::{contents::Contents, history::History};
 use crate::verdict::{Broken, Rule, ensure};
+use handover::Epoch;
 use member::Member;
 use roadstead_spec::{
     Index, NodeId,
-    pbft::{ChainDigest, Event, Message, Params, Position, epoch},
+    pbft::{ChainDigest, Params, Position, epoch},
     trace::PbftFact,
 };
 use signed::Signed;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Group {
@@ -22,25 +27,18 @@ pub(super) struct Group {
     applied: (History, Contents),
     /// Where each epoch but the first begins, and its members.
     epochs: BTreeMap<u64, (Position, Params)>,
-}
-
-/// Who must have signed what, before the core hears of it (DUTY-7).
-pub(super) fn heard(fact: &PbftFact) -> Vec<(NodeId, Message)> {
-    let PbftFact::Stepped { event: Event::Receive { from, message }, .. } = fact else {
-        return Vec::new();
-    };
-    let mut heard = vec![(*from, message.clone())];
-    if let Message::NewView { view, changes } = message {
-        heard.extend(
-            changes.iter().map(|it| (it.by, Message::ViewChange { view: *view, lock: it.lock })),
-        );
-    }
-    heard
+    /// The same with the members' keys, as End ballots and certificates describe it.
+    certified: BTreeMap<u64, Epoch>,
+    /// All signed ballots: a few for each node and change.
+    ballots: HashSet<Statement>,
 }
 
 impl Group {
-    pub(super) fn has_signed(&self, by: NodeId, message: &Message) -> bool {
-        self.signed.get(&by).is_some_and(|signed| signed.may_contain(message))
+    pub(super) fn has_signed(&self, by: NodeId, statement: &Statement) -> bool {
+        match statement {
+            Statement::Message(it) => self.signed.get(&by).is_some_and(|all| all.may_contain(it)),
+            Statement::Ballot(..) => self.ballots.contains(statement),
+        }
     }
 
     /// Keeps the newest `window` entries, and a quarter as many commits, which are larger.
@@ -81,11 +79,16 @@ impl Group {
                     format!("I-E2 is violated: epoch {epoch} begins as {first:?} and as {begun:?}")
                 })?;
             }
+            PbftFact::Epoch { .. } => self.ballots.extend(Statement::signed_in(&fact)),
             PbftFact::Stepped { .. } | PbftFact::Durable(_) => {}
         }
         let why = || "a group acts that has not recovered".to_owned();
         let member =
             self.members.get_mut(&node).ok_or_else(|| Broken { rule: Rule::Stream, why: why() })?;
+        if let Some(epoch) = member.check_epoch(&fact)? {
+            epoch
+                .agrees_with(self.certified.entry(epoch.number).or_insert_with(|| epoch.clone()))?;
+        }
         member.hear(fact)?;
         let (at, epoch) = (member.committed(), epoch::of(member.view()));
         let end = self.epochs.get(&(epoch + 1)).map(|(base, _)| base.index);

@@ -156,8 +156,9 @@ impl Log {
         self.submit(ctx, self.last_save, write);
     }
 
-    pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) {
+    pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) -> Ticket {
         self.save(ctx, None, Write::KeepMembers(members));
+        self.last_save
     }
 
     pub(super) fn is_saved(&self) -> bool {

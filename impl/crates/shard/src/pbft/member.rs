@@ -19,7 +19,7 @@ use roadstead_spec::{
     outbox::Ticket,
     pbft::{Event, Hard},
     quiet::{self, Rest},
-    trace::PbftFact,
+    trace::{EpochFact, PbftFact},
     wire::{
         ExtendedHeader, WireError,
         body::{Consistency, FEATURE_EPOCHS, PbftBody, Standing},
@@ -66,7 +66,11 @@ impl Member for Replica {
     }
 
     fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
+        let is_saving_members = !self.log.are_members_saved();
         if self.log.on_durable(ticket) {
+            if is_saving_members {
+                self.trace_epoch(ctx, || EpochFact::Saved(ticket));
+            }
             self.release_entries(ctx);
             return self.settle(ctx);
         }

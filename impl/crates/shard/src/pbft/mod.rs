@@ -157,6 +157,7 @@ impl Replica {
             genesis: record.genesis.clone(),
             broken: None,
         };
+        replica.trace_entered(ctx);
         if new_salt.is_some() {
             replica.give_up_key(ctx);
         }

@@ -293,6 +293,7 @@ impl Replica {
         }
         let ends = new.ends.get(known..).unwrap_or_default();
         self.log.append(ctx, first, &entries, ends, self.core.epoch().number);
+        self.trace_ordered(ctx, first);
         for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
             if let Some(header) = header(entry) {
                 if self.core.counts(entry.term) {

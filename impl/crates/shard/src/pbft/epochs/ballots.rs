@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// One for each stage.
 const BALLOTS_MAX: usize = 5;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct Cast {
     by: Seat,
     ballot: Ballot,
@@ -41,14 +41,15 @@ impl Ballots {
         }
     }
 
-    /// Takes those that a node has signed with its present or its next key.
+    /// Takes those that a node has signed with its present or its next key. Returns whether they
+    /// differ from its previous ones.
     pub(super) fn hear(
         &mut self,
         now: Millis,
         epoch: &Epoch,
         from: NodeId,
         said: Vec<(Ballot, Signature)>,
-    ) {
+    ) -> bool {
         let verified = |(ballot, signature): (Ballot, Signature)| {
             let is_same = |it: &&Cast| it.ballot == ballot && it.signature == signature;
             self.casts(from).iter().find(is_same).cloned().or_else(|| {
@@ -58,8 +59,10 @@ impl Ballots {
                 Some(Cast { by, ballot: ballot.clone(), signature })
             })
         };
-        let casts = said.into_iter().take(BALLOTS_MAX).filter_map(verified).collect();
+        let casts: Vec<_> = said.into_iter().take(BALLOTS_MAX).filter_map(verified).collect();
+        let differ = casts != self.casts(from);
         self.set(now, from, casts);
+        differ
     }
 
     /// Signs this node's own; whether they differ from those before.
@@ -81,6 +84,11 @@ impl Ballots {
     /// What a node says, for a frame.
     pub(super) fn of(&self, node: NodeId) -> Vec<(Ballot, Signature)> {
         self.casts(node).iter().map(|it| (it.ballot.clone(), it.signature)).collect()
+    }
+
+    /// A node's ballots with their signers, for a trace.
+    pub(super) fn signed_by(&self, node: NodeId) -> Vec<(Seat, Ballot)> {
+        self.casts(node).iter().map(|it| (it.by, it.ballot.clone())).collect()
     }
 
     fn all(&self) -> impl Iterator<Item = &Cast> {

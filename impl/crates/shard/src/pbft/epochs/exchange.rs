@@ -9,6 +9,7 @@ use crate::context::Context;
 use roadstead_spec::{
     NodeId,
     pbft::epoch::Stage,
+    trace::EpochFact,
     wire::{
         Lane,
         body::{Ballot, EpochBody, EpochInvitation, FEATURE_EPOCHS, Members, PbftBody, Resolution},
@@ -77,7 +78,10 @@ impl Replica {
                 {
                     self.peers.absent.remove(&from);
                     self.epoch.handover.informed.insert(from);
-                    self.epoch.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots);
+                    if self.epoch.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots) {
+                        let ballots = self.epoch.handover.ballots.signed_by(from);
+                        self.trace_epoch(ctx, || EpochFact::Received { from, ballots });
+                    }
                 }
             }
             EpochBody::Change(epoch, change) => {
@@ -98,6 +102,8 @@ impl Replica {
                 {
                     let begun =
                         Ballot { stage: Stage::Begun, next: self.core.epoch().members.clone() };
+                    let own = self.core.signer.seat();
+                    self.trace_epoch(ctx, || EpochFact::Signed(own, begun.clone()));
                     self.tell(ctx, from, self.ballots_frame(Some(begun)));
                 }
             }
@@ -129,7 +135,7 @@ impl Replica {
                 return Err("the group has another service here");
             }
             self.membership.epochs.founding = it.epochs.founding.clone();
-            self.renew_signer();
+            self.renew_signer(ctx);
             self.epoch.forget_signatures();
             self.confirm_founders(ctx);
         }

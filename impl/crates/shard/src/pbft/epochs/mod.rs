@@ -10,6 +10,7 @@ mod invitation;
 mod membership;
 mod operator;
 mod state;
+mod trace;
 
 pub use invitation::Joining;
 pub(super) use membership::Membership;
@@ -27,7 +28,7 @@ use roadstead_spec::{
         epoch::{self, Roster, Rules, Stage},
     },
     raft::HardState,
-    trace::PbftFact,
+    trace::{EpochFact, PbftFact},
     wire::body::{Ballot, EpochBody, Resolution},
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -100,7 +101,9 @@ impl Replica {
         if self.core.epoch().number > 0 || self.membership.salt.is_some() {
             self.log.bar_0_2(ctx);
         }
-        self.log.save_members(ctx, self.membership.to_bytes());
+        let ticket = self.log.save_members(ctx, self.membership.to_bytes());
+        let approved = &self.membership.approved;
+        self.trace_epoch(ctx, || EpochFact::Saving { ticket, approved: approved.clone() });
     }
 
     /// Others have signed under the founders' keys, so the configuration may change from now on.
@@ -126,18 +129,19 @@ impl Replica {
         ctx.out.lifecycle.push(Lifecycle::Signers(self.core.group, nodes));
     }
 
-    fn renew_signer(&mut self) {
+    fn renew_signer(&mut self, ctx: &mut Context) {
         let signer = self.membership.signer(self.core.signer.keys(), self.core.state.id, u64::MAX);
         self.core.params =
             params(&signer.epoch().members).unwrap_or_else(|_| self.core.params.clone());
         self.core.signer = Arc::new(signer);
         self.checkpoints.forget_votes();
+        self.trace_entered(ctx);
     }
 
     /// This node may have forgotten what it signed. It goes on as a learner, under a new key.
     pub(super) fn give_up_key(&mut self, ctx: &mut Context) {
         (self.membership.salt, self.membership.approved) = (Some(ctx.salt), None);
-        self.renew_signer();
+        self.renew_signer(ctx);
         self.epoch.forget_signatures();
         self.save_membership(ctx);
         self.log.unfence(ctx, stored(&self.core.params, self.core.state.hard));
@@ -160,6 +164,9 @@ impl Replica {
             && self.epoch.handover.ballots.cast(ctx.now, &self.core.signer, ballots)
         {
             has_news = true;
+            for (by, ballot) in self.epoch.handover.ballots.signed_by(self.core.state.id) {
+                self.trace_epoch(ctx, || EpochFact::Signed(by, ballot));
+            }
         }
         let next = self.next().cloned();
         let nodes = next.iter().flat_map(Roster::nodes);
@@ -243,11 +250,12 @@ impl Replica {
         let Membership { epochs, salt, .. } = &self.membership;
         self.membership = Membership::new(epochs.clone(), true, *salt);
         self.membership.epochs.certificates.extend_from_slice(certificates);
-        self.renew_signer();
+        self.trace_certificates(ctx);
+        self.log.end_epoch();
+        self.renew_signer(ctx);
         self.save_membership(ctx);
         let (number, base) = (self.core.epoch().number, self.core.epoch().base);
         self.epoch.replace(ctx, &self.core);
-        self.log.end_epoch();
         self.peers.end_epoch(&self.core);
         super::evidence::prune(&self.core, &self.membership, &mut self.log);
         self.state_receiver.abort(ctx, &self.core);

@@ -1,0 +1,63 @@
+//! Records membership changes for trace replay. The signatures of changes and certificates are
+//! verified again, but only if the run is traced.
+
+use super::super::Replica;
+use crate::context::Context;
+use roadstead_base::epochs::Epoch;
+use roadstead_spec::{
+    Index,
+    pbft::epoch::Seat,
+    trace::{EpochFact, PbftFact},
+    wire::body::Resolution,
+};
+use std::collections::BTreeSet;
+
+impl Replica {
+    /// Records a fact of the current epoch.
+    pub(in crate::pbft) fn trace_epoch(&self, ctx: &mut Context, fact: impl FnOnce() -> EpochFact) {
+        let name = self.core.epoch().name;
+        self.core.trace(ctx, || PbftFact::Epoch { name, fact: Box::new(fact()) });
+    }
+
+    pub(in crate::pbft) fn trace_entered(&self, ctx: &mut Context) {
+        let epoch = self.core.epoch();
+        self.trace_epoch(ctx, || EpochFact::Entered {
+            epoch: epoch.number,
+            base: epoch.base,
+            members: epoch.members.clone(),
+            own: self.core.signer.seat(),
+            approved: self.membership.approved.clone(),
+            change: self.log.change.as_ref().map(|it| (it.at, it.resolution.ballot.next.clone())),
+        });
+    }
+
+    /// Records the change, if it is among the entries that were appended from `first` on.
+    pub(in crate::pbft) fn trace_ordered(&self, ctx: &mut Context, first: Index) {
+        if let Some(change) = self.log.change.as_ref().filter(|it| it.at.index >= first) {
+            self.trace_epoch(ctx, || EpochFact::Ordered {
+                at: change.at,
+                ballot: change.resolution.ballot.clone(),
+                signers: signers(self.core.epoch(), &change.resolution),
+            });
+        }
+    }
+
+    /// Records the certificates of the current epoch and of later ones.
+    pub(super) fn trace_certificates(&self, ctx: &mut Context) {
+        if !ctx.records.is_whole() {
+            return;
+        }
+        let certified = Epoch::all(self.epochs()).zip(&self.epochs().certificates);
+        for (epoch, certificate) in certified.skip(self.core.epoch().number as usize) {
+            let (ballot, signers) = (certificate.ballot.clone(), signers(&epoch, certificate));
+            let fact = Box::new(EpochFact::Certified { ballot, signers });
+            self.core.trace(ctx, || PbftFact::Epoch { name: epoch.name, fact });
+        }
+    }
+}
+
+fn signers(epoch: &Epoch, resolution: &Resolution) -> Vec<Seat> {
+    let seats = epoch.members.seats().iter().chain(resolution.ballot.next.seats());
+    let seats: BTreeSet<Seat> = seats.copied().collect();
+    seats.into_iter().filter(|seat| epoch.has_voted(seat, resolution)).collect()
+}
