@@ -15,7 +15,7 @@ use crate::{
 use roadstead_spec::{
     Index, NodeId,
     invariants::Broken,
-    pbft::{Paper, Rules, StateVotes},
+    pbft::{Paper, Rules, StateVotes, catch_up::Rules as _},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -28,10 +28,10 @@ const CHECKPOINTS: u64 = 3;
 #[derive(Clone, Copy, Debug)]
 struct Checkpoints {
     stable: fn(usize) -> usize,
-    installed: fn(usize) -> usize,
+    installs: fn(usize, usize) -> bool,
 }
 
-const PAPER: Checkpoints = Checkpoints { stable: Paper::quorum, installed: Paper::weak_quorum };
+const PAPER: Checkpoints = Checkpoints { stable: Paper::quorum, installs: Paper::accepts_state };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct State {
@@ -116,7 +116,7 @@ impl Model for Checkpoints {
             }
             Action::Offer { to, at, is_right } => {
                 let honest = state.signed.iter().filter(|(_, of)| *of == at && is_right).count();
-                if honest + 1 < (self.installed)(MEMBERS) {
+                if !(self.installs)(MEMBERS, honest + 1) {
                     return Ok(Moved::No);
                 }
                 seen.note_if(INSTALLED, is_right);
@@ -168,7 +168,7 @@ const BUGS: &[Bug<Checkpoints>] = &[
         mechanism: "a state is installed on the word of one member",
         source: "ResilientDB",
         invariants: &["I-B7"],
-        put_in: |model| model.installed = |_| 1,
+        put_in: |model| model.installs = |_, signers| signers > 0,
     },
     Bug {
         id: "B-B7.weak",

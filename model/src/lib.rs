@@ -8,6 +8,7 @@
 
 pub mod bug;
 pub mod catalog;
+pub mod catch_up;
 pub mod checkpoint;
 pub mod cli;
 pub mod clients;
@@ -15,8 +16,10 @@ pub mod composed;
 pub mod database;
 pub mod dispatcher;
 pub mod engine;
+pub mod epoch_start;
 pub mod epochs;
 pub mod histories;
+pub mod invitations;
 pub mod lease;
 mod model;
 pub mod negotiation;

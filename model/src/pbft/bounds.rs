@@ -29,6 +29,11 @@ pub struct Bounds {
     pub length: u8,
     /// Crashes.
     pub crashes: u8,
+    /// How often view-change timers expire. With `None`, all members complain whenever that has an
+    /// effect, which allows more view changes with fewer states.
+    pub timeouts: Option<u8>,
+    /// State transfers.
+    pub transfers: u8,
     /// How long disks take.
     pub pace: Pace,
     /// Whether members hear COMMITs. What is committed is decided by what was signed, so without
@@ -49,6 +54,8 @@ const QUICK: Bounds = Bounds {
     views: 2,
     length: 1,
     crashes: 0,
+    timeouts: None,
+    transfers: 0,
     pace: Pace::AtOnce,
     commits: true,
     mixed: false,
@@ -98,6 +105,27 @@ const LONG: Bounds = Bounds { views: 6, length: 8, crashes: 4, ..WIDE };
 /// For walks: after each step faults may stop.
 const LIVE: Bounds = Bounds { liveness: true, ..WIDE };
 
+/// A timeout and a state transfer, under correct primaries. Members learn of commits only from it.
+const TIMEOUT: Bounds = Bounds { timeouts: Some(1), transfers: 1, commits: false, ..BACKUP };
+
+/// The same with more of each; the Byzantine member leads the second view.
+const TRANSFER: Bounds = Bounds { timeouts: Some(2), transfers: 2, ..SECOND };
+
+/// A state may arrive after the next batch.
+const LATE: Bounds = Bounds { transfers: 2, ..BRANCHES };
+
+/// Faults may stop in every state; the Byzantine member leads the first view.
+const TIMEOUT_LIVE: Bounds = Bounds { liars: &[1], liveness: true, ..TIMEOUT };
+
+/// For walks: timeouts and state transfers with all other faults.
+const RECOVERY: Bounds = Bounds { timeouts: Some(8), transfers: 4, ..WIDE };
+
+/// For walks: the same without crashes and slow disks; the Byzantine member leads the first view.
+const RECOVERY_DEEP: Bounds = Bounds { liars: &[1], crashes: 0, pace: Pace::AtOnce, ..RECOVERY };
+
+/// For walks: timeouts and state transfers, and faults may stop after each step.
+const RECOVERY_LIVE: Bounds = Bounds { liveness: true, ..RECOVERY };
+
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model("pbft", "members of which some lie, and all that was ever signed");
@@ -117,6 +145,12 @@ pub fn register(catalog: &mut Catalog) {
     exhaust("pbft-branches", quick, "4 members, 1 view, 2 batches", BRANCHES, 28_366, 16);
     exhaust("pbft-five", quick, "5 members, 2 views, a batch", FIVE, 78_193, 24);
     exhaust("pbft-crash", Tier::Ci, "as pbft-quick; slow disks, a crash", CRASH, 794_738, 40);
+    exhaust("pbft-timeout", quick, "as pbft-backup; a timeout, a transfer", TIMEOUT, 6, 1);
+    let words = "as pbft-second; 2 timeouts, 2 transfers";
+    exhaust("pbft-transfer", Tier::Ci, words, TRANSFER, 7, 1);
+    exhaust("pbft-late-state", Tier::Ci, "as pbft-branches; 2 transfers", LATE, 96_978, 16);
+    let words = "as pbft-timeout; the first lies; faults stop in each state";
+    exhaust("pbft-timeout-live", Tier::Ci, words, TIMEOUT_LIVE, 9, 1);
     exhaust("pbft-views", Tier::Nightly, "4 members, 3 views, a batch", VIEWS, 0, 0);
     exhaust("pbft-log", Tier::Nightly, "4 members, 2 views, 2 batches", LOG, 0, 0);
     let mut walk = |name, words, bounds, steps| {
@@ -128,6 +162,9 @@ pub fn register(catalog: &mut Catalog) {
     walk("pbft-walk-log", "as pbft-log, not exhausted", LOG, 300_000);
     walk("pbft-walk-7", "as pbft-walk; 7 members, two lie", SEVEN, 300_000);
     walk("pbft-walk-live", "as pbft-walk; faults stop after each step", LIVE, 100_000);
+    walk("pbft-walk-transfer", "as pbft-walk; 8 timeouts, 4 transfers", RECOVERY, 1_000_000);
+    walk("pbft-walk-restore", "the same; the first lies, no crash", RECOVERY_DEEP, 1_000_000);
+    walk("pbft-walk-timeout", "as pbft-walk-live; 8 timeouts, 4 transfers", RECOVERY_LIVE, 30_000);
     let (words, plan) = ("4 members, 6 views, 8 batches, 4 crashes", Plan::steps(1, 300_000));
     model.walks("pbft-walk-long", Tier::Ci, words, PbftModel::new(LONG), plan.length(600));
     bug::register(model, mutants::ALL, |mutant, put_in| {
@@ -152,6 +189,24 @@ pub fn register(catalog: &mut Catalog) {
                 ("B-X3", "as pbft-crash"),
                 ("B-X4", "as pbft-crash"),
                 ("B-X25", "as pbft-walk-deep"),
+            ]);
+    });
+    bug::register(model, mutants::RECOVERY, |mutant, put_in| {
+        let mut build = Build::PAPER;
+        put_in(&mut build);
+        let model = |bounds| PbftModel::of(bounds, build);
+        mutant
+            .breadth("as pbft-timeout", model(TIMEOUT), Limits::DEFAULT)
+            .breadth("as pbft-late-state", model(LATE), Limits::DEFAULT)
+            .breadth("as pbft-timeout-live", model(TIMEOUT_LIVE), Limits::DEFAULT)
+            .walks("as pbft-walk-timeout", model(RECOVERY_LIVE), Plan::steps(1, 100))
+            .walks("as pbft-walk-restore", model(RECOVERY_DEEP), Plan::steps(1, 1_000_000))
+            .begins_with(&[
+                ("B-ST.late", "as pbft-late-state"),
+                ("B-ST.view", "as pbft-walk-restore"),
+                ("B-VC.quorum", "as pbft-timeout-live"),
+                ("B-VC.stay", "as pbft-timeout-live"),
+                ("B-VC.timer", "as pbft-walk-timeout"),
             ]);
     });
 }

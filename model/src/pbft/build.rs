@@ -2,7 +2,8 @@
 
 use super::Disk;
 use roadstead_spec::pbft::{
-    Certificate, Change, Effect, Event, Hard, Paper, Params, Rules, State, step_with,
+    Certificate, Change, Effect, Event, Hard, Paper, Params, Position, Rules, State, View,
+    catch_up::Rules as _, step_with,
 };
 
 /// Functions of production, or with a bug.
@@ -14,6 +15,8 @@ pub struct Build {
     pub quorum: fn(usize) -> usize,
     /// Its rule for the beginning of a view.
     pub begins: fn(&[Change]) -> Certificate,
+    /// The event for a transferred state.
+    pub transferred: fn(Position, View, bool) -> Event,
     /// What a start reads from the disk.
     pub reads: fn(Disk) -> Hard,
     /// Whether certificates are checked before the core hears of them.
@@ -30,6 +33,7 @@ impl Build {
             step: step_with::<R>,
             quorum: R::quorum,
             begins: R::begins,
+            transferred: Paper::transferred,
             reads: |disk| disk.hard,
             proves: true,
         }

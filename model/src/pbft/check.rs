@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{Invariant, Seen};
 use roadstead_spec::{
+    Term,
     invariants::Broken,
     pbft::{Paper, Rules, Stage},
 };
@@ -60,9 +61,21 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         statement: "what is written is exactly what changed, and a member can start with it",
         source: "Castro & Liskov 1999 §4.2, \"in its log\"",
     },
+    Invariant {
+        id: "I-B18",
+        statement: "no correct member leaves the view of a correct primary before some correct \
+                    member has timed out in it",
+        source: "Castro & Liskov 1999 §4.5.2",
+    },
+    Invariant {
+        id: "I-B19",
+        statement: "a member appends no batch of an earlier view after a committed entry that it \
+                    has fetched or restored",
+        source: "ours",
+    },
 ];
 
-pub(super) fn holds(
+pub(crate) fn holds(
     invariant: &'static str,
     fact: bool,
     values: impl FnOnce() -> String,
@@ -100,7 +113,36 @@ pub(super) fn stands(model: &PbftModel, group: &Group, seen: &mut Seen) -> Resul
             format!("R{} commits {own} without a quorum of COMMITs", member.state.id)
         })?;
     }
+    if model.bounds.timeouts.is_some() {
+        view_changes_are_justified(model, group, seen)?;
+    }
     Ok(())
+}
+
+fn view_changes_are_justified(
+    model: &PbftModel,
+    group: &Group,
+    seen: &mut Seen,
+) -> Result<(), Broken> {
+    let newest = group.members.iter().map(|it| small(it.state.hard.view)).max().unwrap_or(0);
+    for view in 1..newest {
+        let primary = Paper::primary(&model.params, Term(view.into()));
+        if group.members.iter().any(|it| it.state.id == primary) {
+            seen.note(sometimes::TIMED_OUT);
+            holds("I-B18", group.signers(Said::Complaint(view)) > 0, || {
+                format!("view {view} of R{primary} ends, but no correct replica has timed out")
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// A member has appended a batch. The store refuses a log whose views decrease.
+pub(super) fn appends(member: &Member) -> Result<(), Broken> {
+    let (log, committed) = (member.log(), Content::of(member.state.log.committed()));
+    holds("I-B19", log.last_view() >= committed.last_view(), || {
+        format!("R{} has committed {committed}, and extends it to {log}", member.state.id)
+    })
 }
 
 /// The invariants of something that is committed.
@@ -147,6 +189,7 @@ pub(super) fn enters(member: &Member, legal: &[Content], seen: &mut Seen) -> Res
 pub(super) fn signs(member: &Member, said: Said) -> Result<(), Broken> {
     let id = member.state.id;
     match said {
+        Said::Complaint(_) => Ok(()),
         Said::Vote(view, ..) => {
             let is_left = |said: &Said| matches!(said, Said::Change(later, ..) if *later > view);
             holds("I-B10", !member.said.iter().any(is_left), || {

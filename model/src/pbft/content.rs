@@ -2,7 +2,7 @@
 //! the log: a byte for each entry.
 
 use roadstead_spec::{
-    Index,
+    Index, Term,
     pbft::{ChainDigest, Position},
 };
 use serde::{Deserialize, Serialize};
@@ -65,6 +65,11 @@ impl Content {
     /// How many entries both begin with.
     pub fn common(self, other: Self) -> u8 {
         ((self.0 ^ other.0).trailing_zeros() / 8).min(self.len().min(other.len()).into()) as u8
+    }
+
+    /// The view that made its last entry, or 0.
+    pub fn last_view(self) -> Term {
+        Term(self.entries().last().map_or(0, |entry| entry >> 4).into())
     }
 
     /// Its entries.

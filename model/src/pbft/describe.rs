@@ -19,7 +19,11 @@ pub(super) fn legend(model: &PbftModel) -> String {
 pub(super) fn describe(model: &PbftModel, before: &Group, action: Action, after: &Group) -> Step {
     let (Action::Propose(member)
     | Action::Leave(member)
+    | Action::Timeout(member)
+    | Action::Fetched(member)
     | Action::Sync(member)
+    | Action::Join { member, .. }
+    | Action::Transfer { member, .. }
     | Action::Follow { member, .. }
     | Action::Hear { member, .. }
     | Action::Learn { member, .. }
@@ -39,6 +43,14 @@ pub(super) fn describe(model: &PbftModel, before: &Group, action: Action, after:
             local(&format!("has {} from {}", message(vote), signers(model, before, vote)))
         }
         Action::Learn { log, .. } => local(&format!("fetches the committed log {log}")),
+        Action::Transfer { log, .. } => local(&format!("receives the state after {log}")),
+        Action::Fetched(_) => local(&format!("fetches the log that view {view} begins with")),
+        Action::Timeout(_) => local("times out"),
+        Action::Join { view, .. } => local(&format!("has VIEW-CHANGEs for view {view} or later")),
+        Action::Leave(_) if model.bounds.timeouts.is_some() => {
+            let complaint = Said::Complaint(view);
+            local(&format!("has {} from {}", message(complaint), signers(model, before, complaint)))
+        }
         Action::Leave(_) => local(&format!("suspects the primary of view {view}")),
         Action::Begin { view, .. } if primary(view) == was.state.id => {
             local(&format!("collects VIEW-CHANGE(v={view})"))
@@ -98,6 +110,7 @@ pub(super) fn message(said: Said) -> String {
         }
         Said::Change(view, 0, log) if log.is_empty() => format!("VIEW-CHANGE(v={view}, P=[])"),
         Said::Change(view, of, log) => format!("VIEW-CHANGE(v={view}, P={log} of view {of})"),
+        Said::Complaint(view) => format!("COMPLAINT(v={view})"),
         Said::Beginning(view, _, log) => format!("NEW-VIEW(v={view}, O={log})"),
     }
 }

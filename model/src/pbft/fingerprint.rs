@@ -11,9 +11,9 @@ use roadstead_spec::{
 use std::hash::{Hash, Hasher};
 
 pub(super) fn fingerprint(model: &PbftModel, group: &Group) -> u64 {
-    let Group { members, crashes } = group;
+    let Group { members, crashes, transfers } = group;
     let mut hasher = crate::model::hasher();
-    crashes.hash(&mut hasher);
+    (crashes, transfers).hash(&mut hasher);
     if members.iter().any(names_others) {
         members.iter().for_each(|member| hash_of(member, true).hash(&mut hasher));
         return hasher.finish();
@@ -33,11 +33,8 @@ pub(super) fn fingerprint(model: &PbftModel, group: &Group) -> u64 {
 }
 
 fn names_others(member: &Member) -> bool {
-    let State { votes, complaints, changes, phase, .. } = &member.state;
-    votes.iter().len() > 0
-        || !complaints.is_empty()
-        || !changes.is_empty()
-        || matches!(phase, Phase::Entering { .. })
+    let State { votes, complaints, changes, .. } = &member.state;
+    votes.iter().len() > 0 || !complaints.is_empty() || !changes.is_empty()
 }
 
 fn hash_of(member: &Member, is_named: bool) -> u64 {
@@ -47,7 +44,12 @@ fn hash_of(member: &Member, is_named: bool) -> u64 {
     if is_named {
         (id, votes, complaints, changes).hash(&mut hasher);
     }
-    (hard, log, learned, phase, disk, said).hash(&mut hasher);
+    match phase {
+        // Only the beginning matters, not whose VIEW-CHANGEs have shown it.
+        Phase::Entering { changes } => Paper::begins(changes).hash(&mut hasher),
+        _ => phase.hash(&mut hasher),
+    }
+    (hard, log, learned, disk, said).hash(&mut hasher);
     for Write { then, held } in writes {
         (then, held).hash(&mut hasher);
     }

@@ -14,6 +14,8 @@ pub struct Disk {
     pub hard: Hard,
     /// The log.
     pub log: Content,
+    /// How many of its entries a transferred state has replaced.
+    pub restored: u8,
 }
 
 /// A write under way.
@@ -57,6 +59,8 @@ pub struct Group {
     pub members: Vec<Member>,
     /// Crashes.
     pub crashes: u8,
+    /// State transfers.
+    pub transfers: u8,
 }
 
 impl Group {
@@ -64,11 +68,15 @@ impl Group {
         let honest = (1..=bounds.members).filter(|id| !bounds.liars.contains(id));
         let member = |id: u8| Member {
             state: found(NodeId(id.into())),
-            disk: Disk { hard: Hard::FIRST, log: Content::default() },
+            disk: Disk { hard: Hard::FIRST, log: Content::default(), restored: 0 },
             writes: VecDeque::new(),
             said: Vec::new(),
         };
-        Self { members: honest.map(member).collect(), crashes: bounds.crashes }
+        Self {
+            members: honest.map(member).collect(),
+            crashes: bounds.crashes,
+            transfers: bounds.transfers,
+        }
     }
 }
 

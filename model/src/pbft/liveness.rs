@@ -1,8 +1,8 @@
 //! No state is a dead end (I-B12). Faults stop, those that lie fall silent, and the others move to
 //! the next view whose primary is one of them. Then all of them must commit a new batch.
 //!
-//! That timers bring them into one view for long enough is assumed here, and seen in the
-//! simulation.
+//! They get there by their own timeouts, complaints and VIEW-CHANGEs. The model assumes only that a
+//! timer expires in each earlier view, and not in that one; the simulation checks the real timers.
 
 use super::{
     Action, Bounds, Content, Group, PbftModel, check::holds, possible, signed::small, turn,
@@ -27,10 +27,19 @@ pub(super) fn recovers(model: &PbftModel, group: &Group) -> Result<(), Broken> {
         view += 1;
     }
     let length = model.bounds.length + 1;
-    let bounds =
-        Bounds { liars: &[], views: view, length, commits: true, mixed: false, ..model.bounds };
-    let (model, mut group) =
-        (PbftModel { bounds, ..model.clone() }, Group { crashes: 0, ..group.clone() });
+    let bounds = Bounds {
+        liars: &[],
+        views: view,
+        length,
+        commits: true,
+        mixed: false,
+        timeouts: Some(u8::MAX),
+        ..model.bounds
+    };
+    let (model, mut group) = (
+        PbftModel { bounds, ..model.clone() },
+        Group { crashes: 0, transfers: 0, ..group.clone() },
+    );
     for _ in 0..STEPS_MAX {
         if has_committed(&group, view) || !step(&model, &mut group)? {
             break;
@@ -50,7 +59,11 @@ fn has_committed(group: &Group, view: u8) -> bool {
 fn step(model: &PbftModel, group: &mut Group) -> Result<bool, Broken> {
     let mut actions = Vec::new();
     possible::actions(model, group, &mut actions);
-    actions.sort_by_key(|action| !matches!(action, Action::Leave(_)));
+    actions.sort_by_key(|action| match action {
+        Action::Timeout(_) | Action::Sync(_) => 0,
+        Action::Leave(_) | Action::Join { .. } => 1,
+        _ => 2,
+    });
     for action in actions {
         if turn::take(model, group, action, &mut Seen::default())? == Moved::Yes {
             return Ok(true);

@@ -10,13 +10,13 @@
 //! - [`Group`] is its state.
 //! - [`steps`] shows its steps to `model/proof/check runs`.
 //!
-//! What it leaves out: bytes and signatures, time, catching up, and whether fetched entries are
-//! still there. Votes that complete no quorum change nothing that others see, so a quorum is heard
-//! in one action.
+//! What it leaves out: bytes and signatures, time, how fetched entries are verified (see
+//! [`crate::catch_up`]), and whether they are still there. Votes that complete no quorum change
+//! nothing that others see, so a quorum is heard in one action.
 
 mod bounds;
 mod build;
-mod check;
+pub(crate) mod check;
 mod content;
 mod describe;
 mod fingerprint;
@@ -80,8 +80,26 @@ pub enum Action {
         /// What is committed.
         log: Content,
     },
-    /// It hears that enough others complain about its view.
+    /// A state transfer completes. It may have begun at any earlier time.
+    Transfer {
+        /// Who.
+        member: u8,
+        /// The committed log that leads to the state.
+        log: Content,
+    },
+    /// The entries arrive that it needs to enter its view.
+    Fetched(u8),
+    /// Its view-change timer expires.
+    Timeout(u8),
+    /// It hears the complaints about its view.
     Leave(u8),
+    /// It hears the VIEW-CHANGEs of members that are ahead.
+    Join {
+        /// Who.
+        member: u8,
+        /// The lowest view that they are for.
+        view: u8,
+    },
     /// It hears VIEW-CHANGEs as the next primary, or a NEW-VIEW.
     Begin {
         /// Who.
@@ -149,11 +167,11 @@ impl Model for PbftModel {
             Action::Propose(_) => 0,
             Action::Follow { .. } => 1,
             Action::Hear { .. } => 2,
-            Action::Leave(_) => 3,
-            Action::Begin { .. } => 4,
+            Action::Timeout(_) | Action::Leave(_) | Action::Join { .. } => 3,
+            Action::Begin { .. } | Action::Fetched(_) => 4,
             Action::Sync(_) => 5,
             Action::Crash { .. } => 6,
-            Action::Learn { .. } => 7,
+            Action::Learn { .. } | Action::Transfer { .. } => 7,
         }
     }
 

@@ -6,9 +6,10 @@ use crate::bug::Bug;
 use roadstead_spec::{
     NodeId,
     pbft::{
-        Certificate, Change, Hard, Log, Paper, Params, Phase, Position, Rules, Stage, State, View,
+        Certificate, Change, Event, Hard, Log, Paper, Params, Phase, Position, Rules, Stage, State,
+        View, catch_up::Rules as _, step,
     },
-    raft::Gate,
+    raft::{Gate, NodeSet},
 };
 
 const RESILIENTDB: &str = "ResilientDB";
@@ -133,6 +134,99 @@ pub const ALL: &[Bug<Build>] = &[
         put_in: |build| *build = Build::of::<Resumes>(),
     },
 ];
+
+/// Bugs that only searches with timeouts or state transfers can find.
+pub(super) const RECOVERY: &[Bug<Build>] = &[
+    Bug {
+        id: "B-ST.late",
+        mechanism: "a late state replaces a longer log, and the member prepares another batch",
+        source: "Roadstead 0.2",
+        invariants: &["I-B1"],
+        put_in: |build| build.transferred = |at, made, _| Event::Restored { at, made },
+    },
+    Bug {
+        id: "B-ST.keep",
+        mechanism: "a state is reported as if the log contained its entries",
+        source: "a rule, changed",
+        invariants: &["I-B13"],
+        put_in: |build| build.transferred = |at, made, _| Paper::transferred(at, made, true),
+    },
+    Bug {
+        id: "B-ST.view",
+        mechanism: "a state is reported without the view of its last entry",
+        source: "a rule, changed",
+        invariants: &["I-B19"],
+        put_in: |build| {
+            build.transferred =
+                |at, _, is_in_log| Paper::transferred(at, View::default(), is_in_log)
+        },
+    },
+    Bug {
+        id: "B-VC.one",
+        mechanism: "one complaint ends a view",
+        source: "a rule, changed",
+        invariants: &["I-B18"],
+        put_in: |build| *build = Build::of::<LeavesAfter<1>>(),
+    },
+    Bug {
+        id: "B-VC.quorum",
+        mechanism: "only the primary or a quorum of complaints ends a view",
+        source: "a rule, changed",
+        invariants: &["I-B12"],
+        put_in: |build| *build = Build::of::<LeavesAfter<3>>(),
+    },
+    Bug {
+        id: "B-VC.follow",
+        mechanism: "a member follows a single VIEW-CHANGE",
+        source: "a rule, changed",
+        invariants: &["I-B18"],
+        put_in: |build| *build = Build::of::<JoinsAnybody>(),
+    },
+    Bug {
+        id: "B-VC.stay",
+        mechanism: "a member never follows the VIEW-CHANGEs of others",
+        source: "a rule, changed",
+        invariants: &["I-B12"],
+        put_in: |build| *build = Build::of::<JoinsNobody>(),
+    },
+    Bug {
+        id: "B-VC.timer",
+        mechanism: "a timeout is ignored during a view change",
+        source: "a rule, changed",
+        invariants: &["I-B12"],
+        put_in: |build| {
+            build.step = |params, state, event, out| {
+                if state.hard.entered || event != Event::Impatient {
+                    step(params, state, event, out);
+                }
+            }
+        },
+    },
+];
+
+struct LeavesAfter<const COMPLAINTS: usize>;
+
+impl<const COMPLAINTS: usize> Rules for LeavesAfter<COMPLAINTS> {
+    fn leaves(params: &Params, view: View, complaints: &NodeSet) -> bool {
+        complaints.len() >= COMPLAINTS || complaints.contains(Self::primary(params, view))
+    }
+}
+
+struct JoinsAnybody;
+
+impl Rules for JoinsAnybody {
+    fn joins(_: &Params, own: View, changes: &[(View, Change)]) -> Option<View> {
+        changes.iter().map(|(view, _)| *view).find(|view| *view > own)
+    }
+}
+
+struct JoinsNobody;
+
+impl Rules for JoinsNobody {
+    fn joins(_: &Params, _: View, _: &[(View, Change)]) -> Option<View> {
+        None
+    }
+}
 
 struct ReportsCommitted;
 

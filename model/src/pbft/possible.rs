@@ -25,6 +25,13 @@ pub(super) fn actions(model: &PbftModel, group: &Group, out: &mut Vec<Action>) {
         }
         if small(member.state.hard.view) < model.bounds.views {
             out.push(Action::Leave(place));
+            timeouts(model, group, place, member, out);
+        }
+        if group.transfers > 0 {
+            transfers(&committed, place, out);
+        }
+        if matches!(member.state.phase, Phase::Entering { .. }) {
+            out.push(Action::Fetched(place));
         }
         beginnings(model, group, place, member, out);
         if !member.writes.is_empty() {
@@ -108,6 +115,25 @@ fn learnt(committed: &[Lock], place: u8, member: &Member, out: &mut Vec<Action>)
         }
     }
     out.extend(logs.into_iter().map(|log| Action::Learn { member: place, log }));
+}
+
+/// The state after any committed entry, even one that the member has passed.
+fn transfers(committed: &[Lock], place: u8, out: &mut Vec<Action>) {
+    let longest = committed.iter().map(|(_, log)| *log).max_by_key(|log| log.len());
+    let log = longest.unwrap_or_default();
+    out.extend((1..=log.len()).map(|at| Action::Transfer { member: place, log: log.upto(at) }));
+}
+
+/// Without complaints at will, a member needs its timer, or the VIEW-CHANGEs of others.
+fn timeouts(model: &PbftModel, group: &Group, place: u8, member: &Member, out: &mut Vec<Action>) {
+    let Some(budget) = model.bounds.timeouts else { return };
+    let own = small(member.state.hard.view);
+    let said = group.members.iter().flat_map(|it| &it.said);
+    let used = said.filter(|it| matches!(it, Said::Complaint(_))).count();
+    if used < budget.into() && !member.said.contains(&Said::Complaint(own)) {
+        out.push(Action::Timeout(place));
+    }
+    out.extend((own + 1..=model.bounds.views).map(|view| Action::Join { member: place, view }));
 }
 
 /// Views that it may enter.

@@ -9,7 +9,7 @@ use roadstead_spec::{
 /// A certificate in few bytes; ordered as certificates are.
 pub(super) type Lock = (u8, Content);
 
-/// Something that was signed and sent. Complaints promise nothing, so they are always there.
+/// Something that was signed and sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Said {
     /// PRE-PREPARE of a view, for the log with the new batch.
@@ -20,12 +20,14 @@ pub enum Said {
     Change(u8, u8, Content),
     /// NEW-VIEW, with the highest lock of its VIEW-CHANGEs.
     Beginning(u8, u8, Content),
+    /// A complaint about a view.
+    Complaint(u8),
 }
 
 impl Said {
     /// A message in few bytes.
-    pub(super) fn of(message: &Message, begins: fn(&[Change]) -> Certificate) -> Option<Self> {
-        Some(match message {
+    pub(super) fn of(message: &Message, begins: fn(&[Change]) -> Certificate) -> Self {
+        match message {
             Message::PrePrepare { view, end, .. } => {
                 Self::Proposal(small(*view), Content::of(*end))
             }
@@ -35,7 +37,7 @@ impl Said {
             Message::Commit { view, at } => {
                 Self::Vote(small(*view), Stage::Commit, Content::of(*at))
             }
-            Message::Complaint { .. } => return None,
+            Message::Complaint { view } => Self::Complaint(small(*view)),
             Message::ViewChange { view, lock } => {
                 let (of, log) = lock_of(*lock);
                 Self::Change(small(*view), of, log)
@@ -44,7 +46,7 @@ impl Said {
                 let (of, log) = lock_of(begins(changes));
                 Self::Beginning(small(*view), of, log)
             }
-        })
+        }
     }
 }
 

@@ -21,6 +21,8 @@ const SMALL: Bounds = Bounds {
     views: 2,
     length: 1,
     crashes: 0,
+    timeouts: None,
+    transfers: 0,
     pace: Pace::AtOnce,
     commits: true,
     mixed: false,
@@ -95,7 +97,7 @@ fn seen(before: &Group, after: &Group) -> Vec<Value> {
     for (was, is) in before.members.iter().zip(&after.members) {
         let id = is.state.id;
         if was.disk != is.disk {
-            let Disk { hard, log } = is.disk;
+            let Disk { hard, log, .. } = is.disk;
             let lock = json!([hard.lock.view, entries(Content::of(hard.lock.at))]);
             out.push(json!(["disk", id, hard.view, hard.entered, lock, entries(log)]));
         }
@@ -111,7 +113,7 @@ fn seen(before: &Group, after: &Group) -> Vec<Value> {
                     Some(json!(["changes", id, view, [of, entries(*log)]]))
                 }
                 // These bind nobody.
-                Said::Proposal(..) | Said::Beginning(..) => None,
+                Said::Proposal(..) | Said::Beginning(..) | Said::Complaint(_) => None,
             }
         }));
         let committed = |member: &Member| Content::of(member.state.log.committed());

@@ -10,7 +10,9 @@ use crate::{Moved, Seen};
 use roadstead_spec::{
     Index, NodeId, Term,
     invariants::Broken,
-    pbft::{Append, Change, Effect, Event, Log, Message, Paper, Rules, Stage, recover},
+    pbft::{
+        Append, Change, Effect, Event, Log, Message, Paper, Phase, Position, Rules, Stage, recover,
+    },
     raft::Gate,
 };
 
@@ -26,9 +28,18 @@ pub(super) fn take(
         Action::Hear { member, stage, log } => (member, votes(model, group, member, stage, log)),
         Action::Learn { member, log } => {
             let fork = Index(group.members[usize::from(member)].log().common(log).into());
-            let made = Term(log.entries().last().map_or(0, |entry| entry >> 4).into());
-            (member, vec![Event::Learned { end: log.position(), made, fork }])
+            (member, vec![Event::Learned { end: log.position(), made: log.last_view(), fork }])
         }
+        Action::Transfer { member, log } => {
+            (member, vec![transferred(model, &group.members[usize::from(member)], log, seen)])
+        }
+        Action::Fetched(at) => {
+            let member = &group.members[usize::from(at)];
+            let Phase::Entering { changes } = &member.state.phase else { return Ok(Moved::No) };
+            (at, vec![member.fetched((model.build.begins)(changes).at)])
+        }
+        Action::Timeout(at) => (at, vec![Event::Impatient]),
+        Action::Join { member, view } => (member, view_changes(model, group, view)),
         Action::Leave(at) => (at, complaints(model, group, at)),
         Action::Begin { member, view, choice } => {
             (member, beginning(model, group, member, view, choice.into()))
@@ -45,7 +56,7 @@ pub(super) fn take(
             return Ok(Moved::Yes);
         }
     };
-    let legal = legal_beginnings(model, group, action);
+    let legal = legal_beginnings(model, group, at, action);
     let member = &mut group.members[usize::from(at)];
     let before = member.state.clone();
     let mut moved = Moved::No;
@@ -60,15 +71,42 @@ pub(super) fn take(
     if moved == Moved::No {
         // Nobody sees what it heard, and it can hear that again.
         member.state = before;
-    } else if is_new && member.state.hard.entered {
+        return Ok(moved);
+    }
+    if is_new && is.entered {
         check::enters(member, &legal, seen)?;
+    }
+    if matches!(action, Action::Join { .. }) || matches!(member.state.phase, Phase::Entering { .. })
+    {
+        // `Begin` and `Join` deliver them again, in every combination.
+        member.state.changes.clear();
+    }
+    match action {
+        Action::Propose(_) | Action::Follow { .. } if model.bounds.transfers > 0 => {
+            check::appends(member)?
+        }
+        Action::Join { .. } => seen.note(sometimes::JOINED),
+        Action::Transfer { .. } => {
+            seen.note_if(sometimes::RESTORED_ENTERS, is_new && is.entered);
+            group.transfers -= 1;
+        }
+        _ => {}
     }
     Ok(moved)
 }
 
-/// Where the view may begin that an action shows to somebody.
-fn legal_beginnings(model: &PbftModel, group: &Group, action: Action) -> Vec<Content> {
-    let Action::Begin { view, .. } = action else { return Vec::new() };
+/// Where the view may begin that an action lets a member enter.
+fn legal_beginnings(model: &PbftModel, group: &Group, member: u8, action: Action) -> Vec<Content> {
+    let state = &group.members[usize::from(member)].state;
+    let view = match (action, &state.phase) {
+        (Action::Begin { view, .. }, _) => view,
+        (_, Phase::Entering { changes })
+            if Paper::is_new_view(&model.params, state.hard.view, changes) =>
+        {
+            return vec![Content::of(Paper::begins(changes).at)];
+        }
+        _ => return Vec::new(),
+    };
     let bounds = Bounds { mixed: false, ..model.bounds };
     let honest = PbftModel { params: model.params.clone(), bounds, build: Build::PAPER };
     let quorum = Paper::quorum(model.bounds.members.into());
@@ -135,12 +173,47 @@ fn votes(model: &PbftModel, group: &Group, member: u8, stage: Stage, log: Conten
     strange.into_iter().chain(lies).chain(right).collect()
 }
 
-/// Complaints of all others.
+/// The event that the driver reports for the state after `log`.
+fn transferred(model: &PbftModel, member: &Member, log: Content, seen: &mut Seen) -> Event {
+    let committed = length(member.state.log.committed().index);
+    // The driver has no digests before its commit point.
+    let is_in_log = member.log().extends(log) && log.len() >= committed;
+    seen.note_if(sometimes::OVERTAKEN, is_in_log && log.len() > committed && log != member.log());
+    (model.build.transferred)(log.position(), log.last_view(), is_in_log)
+}
+
+/// The complaints that were signed or that Byzantine members can sign. Without timeouts, those of
+/// all other members.
 fn complaints(model: &PbftModel, group: &Group, member: u8) -> Vec<Event> {
     let state = &group.members[usize::from(member)].state;
-    let message = Message::Complaint { view: state.hard.view };
-    let others = model.params.members().iter().filter(|id| *id != state.id);
-    others.map(|from| heard(from, message.clone())).collect()
+    let (view, said) = (state.hard.view, Said::Complaint(small(state.hard.view)));
+    let complains = |id: &NodeId| match model.bounds.timeouts {
+        None => *id != state.id,
+        Some(_) => {
+            model.bounds.liars.iter().any(|liar| u32::from(*liar) == id.0)
+                || group.members.iter().any(|it| it.state.id == *id && it.said.contains(&said))
+        }
+    };
+    let senders = model.params.members().iter().filter(complains);
+    senders.map(|from| heard(from, Message::Complaint { view })).collect()
+}
+
+/// Each member's first VIEW-CHANGE for `view` or a later one.
+fn view_changes(model: &PbftModel, group: &Group, view: u8) -> Vec<Event> {
+    let change = |from, view: u8, lock| {
+        heard(from, Message::ViewChange { view: Term(view.into()), lock: certificate(lock) })
+    };
+    let forged =
+        model.bounds.liars.iter().map(|id| change(NodeId((*id).into()), view, Lock::default()));
+    let signed = group.members.iter().filter_map(|member| {
+        member.said.iter().find_map(|said| match *said {
+            Said::Change(of, lock, log) if of >= view => {
+                Some(change(member.state.id, of, (lock, log)))
+            }
+            _ => None,
+        })
+    });
+    forged.chain(signed).collect()
 }
 
 /// The next primary hears VIEW-CHANGEs, everybody else its NEW-VIEW.
@@ -189,19 +262,25 @@ impl Member {
                 Effect::Broadcast { message, gate } => {
                     let said = Said::of(&message, model.build.begins);
                     match self.writes.back_mut() {
-                        Some(write) if gate == Gate::AfterPersist => write.held.extend(said),
-                        _ => said.into_iter().try_for_each(|said| self.say(said))?,
+                        Some(write) if gate == Gate::AfterPersist => write.held.push(said),
+                        _ => self.say(said)?,
                     }
                 }
                 Effect::Fetch { wanted } => {
                     // What a quorum signed for, somebody has.
                     seen.note(sometimes::FETCHED);
-                    let fork = self.log().common(Content::of(wanted));
-                    let fetched = Event::Fetched { end: wanted, fork: Index(fork.into()) };
-                    self.take(model, fetched, seen)?;
+                    // Where states are transferred, one may overtake this fetch.
+                    if self.state.hard.entered || model.bounds.transfers == 0 {
+                        self.take(model, self.fetched(wanted), seen)?;
+                    }
                 }
-                // Nobody tells it of a state.
-                Effect::Apply { .. } | Effect::Restore { .. } => {}
+                Effect::Restore { at } => {
+                    let (log, hard) = (Content::of(at), self.written().hard);
+                    seen.note_if(sometimes::RESTORED_CHANGING, !hard.entered);
+                    seen.note_if(sometimes::RESTORED_AHEAD, log.last_view() > hard.view);
+                    self.write(model, Disk { hard, log, restored: log.len() })?;
+                }
+                Effect::Apply { .. } => {}
                 Effect::Halt { invariant } => {
                     let values = format!("R{} halts: {invariant:?}", self.state.id);
                     return Err(Broken { invariant: "I-B4", values });
@@ -214,6 +293,10 @@ impl Member {
             format!("R{} has {:?} and {}, and writes {written:?}", state.id, state.hard, self.log())
         })?;
         Ok(moved)
+    }
+
+    fn fetched(&self, end: Position) -> Event {
+        Event::Fetched { end, fork: Index(self.log().common(Content::of(end)).into()) }
     }
 
     fn write(&mut self, model: &PbftModel, then: Disk) -> Result<(), Broken> {
@@ -237,20 +320,21 @@ impl Member {
         check::signs(self, said)
     }
 
-    /// Starts with what is on its disk. Nothing is committed for it: its state machine has stored
-    /// nothing.
+    /// Starts with what is on its disk. Its state machine has stored nothing but a transferred
+    /// state.
     fn crash(&mut self, model: &PbftModel, kept: u8) -> Result<(), Broken> {
         self.writes.truncate(kept.into());
         while !self.writes.is_empty() {
             self.sync()?;
         }
-        let ends = (1..=self.disk.log.len()).map(|length| self.disk.log.upto(length).position());
-        let log = Log::new(Content::default().position(), ends.collect());
+        let restored = self.disk.log.upto(self.disk.restored);
+        let ends = (restored.len() + 1..=self.disk.log.len())
+            .map(|length| self.disk.log.upto(length).position());
+        let log = Log::new(restored.position(), ends.collect());
         let hard = (model.build.reads)(self.disk);
         self.disk.hard = hard;
-        self.state = recover(self.state.id, hard, log, Term(0)).map_err(|lost| Broken {
-            invariant: "I-B13",
-            values: format!("R{}: {lost}", self.state.id),
+        self.state = recover(self.state.id, hard, log, restored.last_view()).map_err(|lost| {
+            Broken { invariant: "I-B13", values: format!("R{}: {lost}", self.state.id) }
         })?;
         Ok(())
     }

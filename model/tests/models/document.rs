@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 16] = [
+const MODELS: [(&str, &str); 19] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -20,6 +20,9 @@ const MODELS: [(&str, &str); 16] = [
     ("lease", "## Leases"),
     ("checkpoint", "## Checkpoints"),
     ("epochs", "## Epochs"),
+    ("catch-up", "## Fetched entries"),
+    ("epoch-start", "## The start of an epoch"),
+    ("invitations", "## Invitations to a PBFT group"),
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
     ("database", "## A state machine's own database"),

@@ -8,6 +8,7 @@ mod counterexamples;
 mod dice;
 mod document;
 mod engines;
+mod pbft_recovery;
 mod raft;
 mod raft_document;
 mod raft_symmetry;
