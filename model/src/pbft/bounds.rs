@@ -145,12 +145,12 @@ pub fn register(catalog: &mut Catalog) {
     exhaust("pbft-branches", quick, "4 members, 1 view, 2 batches", BRANCHES, 28_366, 16);
     exhaust("pbft-five", quick, "5 members, 2 views, a batch", FIVE, 78_193, 24);
     exhaust("pbft-crash", Tier::Ci, "as pbft-quick; slow disks, a crash", CRASH, 794_738, 40);
-    exhaust("pbft-timeout", quick, "as pbft-backup; a timeout, a transfer", TIMEOUT, 6, 1);
+    exhaust("pbft-timeout", quick, "as pbft-backup; a timeout, a transfer", TIMEOUT, 12_960, 17);
     let words = "as pbft-second; 2 timeouts, 2 transfers";
-    exhaust("pbft-transfer", Tier::Ci, words, TRANSFER, 7, 1);
+    exhaust("pbft-transfer", Tier::Ci, words, TRANSFER, 290_122, 21);
     exhaust("pbft-late-state", Tier::Ci, "as pbft-branches; 2 transfers", LATE, 96_978, 16);
     let words = "as pbft-timeout; the first lies; faults stop in each state";
-    exhaust("pbft-timeout-live", Tier::Ci, words, TIMEOUT_LIVE, 9, 1);
+    exhaust("pbft-timeout-live", Tier::Ci, words, TIMEOUT_LIVE, 48_772, 17);
     exhaust("pbft-views", Tier::Nightly, "4 members, 3 views, a batch", VIEWS, 0, 0);
     exhaust("pbft-log", Tier::Nightly, "4 members, 2 views, 2 batches", LOG, 0, 0);
     let mut walk = |name, words, bounds, steps| {

@@ -98,20 +98,18 @@ pub(super) fn take(
 /// Where the view may begin that an action lets a member enter.
 fn legal_beginnings(model: &PbftModel, group: &Group, member: u8, action: Action) -> Vec<Content> {
     let state = &group.members[usize::from(member)].state;
-    let view = match (action, &state.phase) {
-        (Action::Begin { view, .. }, _) => view,
-        (_, Phase::Entering { changes })
-            if Paper::is_new_view(&model.params, state.hard.view, changes) =>
-        {
-            return vec![Content::of(Paper::begins(changes).at)];
-        }
+    let (view, shown) = match (action, &state.phase) {
+        (Action::Begin { view, .. }, _) => (view, None),
+        (_, Phase::Entering { changes }) => (small(state.hard.view), Some(changes)),
         _ => return Vec::new(),
     };
+    // A Byzantine member's VIEW-CHANGE stays valid in the liveness phase, in which it is silent.
+    let shown = shown.filter(|it| Paper::is_new_view(&model.params, state.hard.view, it));
     let bounds = Bounds { mixed: false, ..model.bounds };
     let honest = PbftModel { params: model.params.clone(), bounds, build: Build::PAPER };
     let quorum = Paper::quorum(model.bounds.members.into());
     let choices = group.choices(&honest, view, quorum);
-    choices.iter().map(|changes| Content::of(Paper::begins(changes).at)).collect()
+    choices.iter().chain(shown).map(|changes| Content::of(Paper::begins(changes).at)).collect()
 }
 
 fn heard(from: NodeId, message: Message) -> Event {
