@@ -4,10 +4,14 @@
 //! that has forgotten a term without knowing it may lead it again. So the entry with which a leader
 //! opens its term carries a random number ([`Opening`]). A member keeps these with its log and its
 //! snapshots ([`History`]), and sends them with what it asks of others ([`Summary`]). The receiver
-//! compares them before the core sees the message.
+//! compares them before the core sees the message ([`Trust`]).
 //!
 //! Terms that an earlier release led have no opening. What is not known proves nothing, so two
 //! histories that differ only there count as one.
+
+mod trust;
+
+pub use trust::{Check, Peer, Trust};
 
 use crate::{
     EntryId, Index, NodeId, Term,
@@ -25,7 +29,8 @@ pub const OPENINGS_MAX: usize = 24;
 /// two checks of the quorum, up to two timeouts apart, and one timeout of silence.
 pub const LEADER_LASTS_TIMEOUTS: u64 = 5;
 
-/// The first entry of a leader's term. It is also that entry's payload.
+/// The first entry of a leader's term. It is also that entry's payload, unless it is
+/// [detached](Opening::detached).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Opening {
     /// The entry before it.
@@ -40,6 +45,14 @@ impl Opening {
     /// The entry itself.
     pub fn entry(&self) -> EntryId {
         EntryId { term: self.term, index: self.after.index.next() }
+    }
+
+    /// The opening of an entry that must stay empty, since the legacy header may carry it. Followers
+    /// take it from the [`Summary`] that comes with the entry, so some never learn it. The nonce of a
+    /// log's first entry is part of the cluster id that clients see, and is therefore left out.
+    #[must_use]
+    pub fn detached(self) -> Self {
+        if self.after.index == Index(0) { Self { nonce: [0; 8], ..self } } else { self }
     }
 
     /// The payload of its entry.
@@ -157,8 +170,8 @@ impl History {
     }
 
     /// What goes with a message to member `to`. An answer needs nothing, since its request was
-    /// compared. A follower that has accepted the whole summary gets only the opening of the entry
-    /// that its log must match.
+    /// compared. A follower that has accepted the whole summary gets only the openings of the entry
+    /// that its log must match, and of the new entries.
     pub fn summary_with(
         &self,
         params: &Params,
@@ -169,8 +182,9 @@ impl History {
         let flow = state.as_leader().and_then(|leader| Some(leader.peers.get(to)?.flow));
         match (message, flow) {
             (Message::AppendEntries { slice, .. }, Some(Flow::Replicate { .. })) => {
-                let opening = self.0.iter().rev().find(|it| it.term == slice.prev.term);
-                let history = Self(opening.copied().into_iter().collect());
+                let terms = slice.prev.term..=slice.last_id().term;
+                let history =
+                    Self(self.0.iter().filter(|it| terms.contains(&it.term)).copied().collect());
                 Some(history.into_summary(params, state, to, EntryId::default()))
             }
             (
@@ -185,18 +199,11 @@ impl History {
     }
 }
 
-fn committed(state: &State) -> EntryId {
+pub(crate) fn committed(state: &State) -> EntryId {
     match state.log.term_at(state.commit) {
         TermAt::Known(term) => EntryId { term, index: state.commit },
         TermAt::Compacted | TermAt::Beyond => EntryId::default(),
     }
-}
-
-/// Whether `message` acknowledges entries that the group's only voter does not have. Alone, it can
-/// lead a term again that it has forgotten, and answers to its earlier start may be under way.
-pub fn answers_forgotten(params: &Params, state: &State, message: &Message) -> bool {
-    matches!(message, Message::AppendEntriesResponse { result: Ok(at), .. } if *at > state.log.last())
-        && params.config(&state.log).voters().eq([state.id])
 }
 
 /// What a member tells another one of its history.

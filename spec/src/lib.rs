@@ -12,6 +12,9 @@
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
 //! - [`balance`]: who should lead which group.
 //! - [`priority`]: which voters should lead, and which should not.
+//! - [`reach`]: which voter should lead during a partial partition.
+//! - [`invitation`]: how a node enters and leaves a Raft group.
+//! - [`history`]: whether two members hold the same history, and whom a member trusts.
 //! - [`corruption`]: who is outvoted when the states of members differ.
 //! - [`quiet`]: when an idle group stops its timers, and when it wakes.
 //! - [`dispatch`]: which group a frame belongs to.
@@ -37,6 +40,7 @@ pub mod fence;
 pub mod history;
 pub mod id;
 pub mod invariants;
+pub mod invitation;
 pub mod lease;
 pub mod nuraft;
 pub mod outbox;
@@ -44,6 +48,7 @@ pub mod pbft;
 pub mod priority;
 pub mod quiet;
 pub mod raft;
+pub mod reach;
 pub mod roll_call;
 pub mod sessions;
 pub mod trace;

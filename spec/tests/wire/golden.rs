@@ -386,6 +386,9 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
     Members::Locate(Locate { caller, node, known: Some(2) }).encode(&route, &mut locate).unwrap();
     let found = Located { caller, node, version: 3, host_port: "a:1".into(), vote: None };
     Members::Located(Box::new(found)).encode(&route, &mut located).unwrap();
+    let (reaches, mut reach) = ([NodeId(2), node].into_iter().collect(), Vec::new());
+    let report = roadstead_spec::reach::Report { hears_you: true, reaches };
+    Members::Reach(report).encode(&route, &mut reach).unwrap();
 
     let local = |node| Local {
         node,
@@ -414,6 +417,7 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("members, priority", preferred),
         ("members, locate", locate),
         ("members, located", located),
+        ("members, reach", reach),
         ("offer with a recollection", offer),
     ]
 }

@@ -412,6 +412,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_USERS
                 | wire::body::FEATURE_RESTORE
                 | wire::body::FEATURE_REJOIN
+                | wire::body::FEATURE_REACH
                 | wire::body::FEATURE_CONTRACTS
                 | wire::body::FEATURE_CLOCKS
                 | wire::body::FEATURE_EPOCHS

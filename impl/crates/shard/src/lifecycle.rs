@@ -158,6 +158,7 @@ impl Shard {
                     self.ctx.out.lifecycle.push(Lifecycle::Stores(stores));
                 }
             }
+            Ok((_, Members::Reach(report))) => self.ctx.nodes.topology.reach.receive(from, &report),
             Ok((incarnation, Members::Invite(invitation))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));
             }

@@ -4,6 +4,7 @@
 
 use crate::{
     context::{Context, encoded},
+    raft::partitions::Topology,
     timers::Millis,
 };
 use roadstead_spec::{
@@ -20,13 +21,18 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(crate) struct Nodes {
     pub(crate) liveness: Liveness,
+    pub(crate) topology: Topology,
     /// Ticks since each was heard last.
     silence: BTreeMap<NodeId, u64>,
 }
 
 impl Nodes {
-    pub(crate) const fn new(node: NodeId, boot: u64) -> Self {
-        Self { liveness: Liveness::new(node, boot), silence: BTreeMap::new() }
+    pub(crate) fn new(node: NodeId, boot: u64) -> Self {
+        Self {
+            liveness: Liveness::new(node, boot),
+            topology: Topology::new(node),
+            silence: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn hear(&mut self, peer: NodeId, epoch: Epoch) {

@@ -8,6 +8,7 @@ mod comparisons;
 mod copies;
 mod disks;
 mod epochs;
+mod forks;
 mod group;
 mod handover;
 mod health;

@@ -194,9 +194,10 @@ impl Rounds {
                 group.follow_configs(truncate_from, append.as_ref());
                 group.follow_history(truncate_from, append.as_ref());
                 truncate_from.map_or(Ok(()), |from| group.log.truncate(from)).map_err(misuse)?;
-                append
-                    .map_or(Ok(()), |append| group.log.append(append.first, append.entries))
-                    .map_err(misuse)?;
+                if let Some(Append { first, mut entries }) = append {
+                    entry::detach(&mut entries);
+                    group.log.append(first, entries).map_err(misuse)?;
+                }
                 group.set_hard(hard);
             }
             Write::Install { hard, at, keep_suffix, configs, history, state_epoch } => {

@@ -5,6 +5,7 @@ use crate::{
     EntryId, Incarnation, Index, NodeId,
     priority::Offer,
     raft::{Config, Goal, HardState},
+    reach::Report,
     wire::{error::WireError, header::ExtendedHeader, hello::StoreId, message_type::MessageType},
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
@@ -16,6 +17,9 @@ pub const FEATURE_MEMBERS: u64 = 32;
 /// Feature bit of a hello: this end knows [`Members::Locate`], [`Members::Located`], and
 /// [invitations to founders](Invitation::is_for_founder).
 pub const FEATURE_REJOIN: u64 = 1 << 20;
+
+/// Feature bit of a hello: this end knows [`Members::Reach`].
+pub const FEATURE_REACH: u64 = 1 << 25;
 
 /// The body of a [`MessageType::Members`]. The order is sent: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +57,8 @@ pub enum Members {
     Locate(Locate),
     /// The response, from a member that knows a newer address.
     Located(Box<Located>),
+    /// The sender's links. The frame's group means nothing. Only for nodes with [`FEATURE_REACH`].
+    Reach(Report),
 }
 
 /// A request for the address of a member.

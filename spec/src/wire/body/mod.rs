@@ -27,7 +27,9 @@ pub use epochs::{
     Ballot, EpochBody, EpochInvitation, Epochs, EpochsAnswer, FEATURE_EPOCHS, Founding, Resolution,
 };
 pub use history::FEATURE_HISTORY;
-pub use members::{Address, FEATURE_MEMBERS, FEATURE_REJOIN, Invitation, Locate, Located, Members};
+pub use members::{
+    Address, FEATURE_MEMBERS, FEATURE_REACH, FEATURE_REJOIN, Invitation, Locate, Located, Members,
+};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
 pub use numbered::{FEATURE_NUMBERS, Numbered, PATH_MAX, Path, Receipt, split_path};
 pub use pbft::{

@@ -203,7 +203,7 @@ impl Asked<'_> {
         }
         ctx.legacy.open(self.seat, owed);
         replica.membership.mark_present(peer);
-        replica.deliver(ctx, peer, message, spans, &self.frame.body);
+        replica.deliver(ctx, peer, message, (spans, &self.frame.body), &[]);
         Ok(())
     }
 

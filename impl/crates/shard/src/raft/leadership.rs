@@ -1,6 +1,7 @@
 //! Leadership transfer (dissertation §3.10), so that nobody waits for an election timeout. A leader
 //! transfers when its node stops, when an operator asks, when the preferred leader is back, when
-//! it is [slow](super::slow_leader), and when it is [outranked](super::priorities).
+//! it is [slow](super::slow_leader), when it is [outranked](super::priorities), and when another
+//! voter [reaches more members](super::partitions).
 //!
 //! While a leader has a transfer target it rejects writes, as a group without a leader does:
 //! nothing has happened, and the client tries again.
@@ -130,6 +131,7 @@ impl Shard {
     /// return, so it does not undo an operator's transfer before the next one.
     pub(crate) fn rebalance_leaders(&mut self) {
         self.tick_priorities();
+        self.report_links();
         if self.ctx.is_stopping {
             return;
         }
@@ -197,6 +199,12 @@ pub(super) fn candidates(ctx: &Context, core: &Core) -> impl Iterator<Item = Can
     })
 }
 
+/// The candidates for a leader that could stay: those that would leave no more members cut off.
+pub(super) fn well_connected(ctx: &Context, core: &Core) -> impl Iterator<Item = Candidate> {
+    let reach = &ctx.nodes.topology.reach;
+    candidates(ctx, core).filter(move |it| !reach.reaches_less(core.config(), it.node))
+}
+
 /// Who takes over from a node that stops.
 pub(crate) fn best_target(ctx: &Context, core: &Core) -> Option<NodeId> {
     successor(candidates(ctx, core))
@@ -222,7 +230,9 @@ fn preferred(ctx: &Context, core: &Core) -> Option<NodeId> {
     };
     let order = preference(core.group, &core.config().voters().collect());
     let first = order.into_iter().filter(is_there).min_by_key(|voter| Reverse(priority(*voter)))?;
-    successor(candidates(ctx, core).filter(|it| it.node == first && it.offer.is_ready && !it.lags))
+    successor(
+        well_connected(ctx, core).filter(|it| it.node == first && it.offer.is_ready && !it.lags),
+    )
 }
 
 /// How many entries a follower lacks; `None` while it is probed or needs a snapshot.

@@ -159,6 +159,7 @@ impl Member for Replica {
         self.step(ctx, transfer);
         self.measure_lag(ctx);
         self.follow_priorities(ctx);
+        self.bridge_partition(ctx);
 
         let expired = self.proposals.take_expired(ctx.now);
         abandon(ctx, &mut self.intake, expired, EXPIRED);

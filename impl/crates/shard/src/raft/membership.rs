@@ -5,8 +5,7 @@
 //!   removed:  hears no leader ──pre-vote or Ask──▶ Removed ──`removed_keep_ms`──▶ data deleted
 //! ```
 //!
-//! None of this can harm safety: the core decides what is appended, and a member's data may be
-//! deleted at any time.
+//! The core decides what is appended, and [`invitation`] whom a member trusts, invites and believes.
 
 use super::core::Core;
 use crate::{
@@ -18,7 +17,8 @@ use crate::{
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId,
-    raft::{Event, Goal, HardState, Message, Paper, Part, Role, Roster, Rules, Unchanged},
+    invitation::{self, Referral, Sender},
+    raft::{Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
     wire::{
         FEATURE_MEMBERS, Lane, StoreId,
         body::{FEATURE_DISCOVERY, FEATURE_REJOIN, FEATURE_USERS, Invitation, Members, Route},
@@ -113,8 +113,7 @@ pub(crate) struct Membership {
     /// When each was last invited.
     invited: BTreeMap<NodeId, Millis>,
     removed: Option<Removed>,
-    /// The leader that a trusted member has named last.
-    named_leader: Option<NodeId>,
+    referral: Referral,
 }
 
 impl Membership {
@@ -165,17 +164,13 @@ impl Membership {
             && (self.trusts(ctx, core, peer) || self.is_removed())
     }
 
-    /// A node that this log does not name may be a member that was added later. One that may lie is
-    /// not trusted to be that, except by a member that is joining, or on another member's word.
     fn trusts(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        let is_joining = core.state.hard.held > core.state.log.last_id();
-        let is_known = core.config().part(peer).is_some() || self.named_leader == Some(peer);
-        is_known || is_joining || !ctx.may_lie.contains(&peer)
+        self.referral.trusts(&core.params, &core.state, sender(ctx, peer))
     }
 
     /// The nodes that this member needs to reach. Its log may not name all of them yet.
     pub(crate) fn needed(&self, core: &Core) -> Vec<NodeId> {
-        let mut nodes = Vec::from_iter(core.config().members().chain(self.named_leader));
+        let mut nodes = Vec::from_iter(core.config().members().chain(self.referral.leader()));
         if let Role::Recovering(recovering) = &core.state.role {
             nodes.extend(recovering.silent(&core.params, core.state.id).iter());
         }
@@ -184,9 +179,7 @@ impl Membership {
 
     /// `from` says whom it follows.
     pub(super) fn on_leader(&mut self, ctx: &Context, core: &Core, from: NodeId, leader: NodeId) {
-        if self.trusts(ctx, core, from) {
-            self.named_leader = Some(leader);
-        }
+        self.referral.receive(&core.params, &core.state, sender(ctx, from), leader);
     }
 
     /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
@@ -315,12 +308,7 @@ impl Membership {
         from: NodeId,
         at: EntryId,
     ) {
-        let newest = match &core.state.role {
-            Role::Recovering(recovering) => recovering.last.max(core.state.log.last_id()),
-            _ => Paper::newest_held(core.state.hard, &core.state.log),
-        };
-        // A sender that is behind may not know yet that this member was added.
-        if !core.leads() && at >= newest {
+        if invitation::believes_removal(&core.state, at) {
             self.become_removed(ctx, core, intake, Some(from));
         }
     }
@@ -343,16 +331,7 @@ impl Membership {
             self.invited.entry(peer).or_insert(ctx.now);
         }
         let is_due = self.invited.get(&peer).is_none_or(|last| ctx.now.since(*last) >= pause);
-        let floor = match &core.state.role {
-            Role::Leader(leader) if core.state.commit >= leader.opened_at => {
-                core.id_at(core.state.commit)
-            }
-            // A voter has lost its disk, and without it nobody is elected.
-            Role::PreCandidate { .. } => core.state.log.last_id(),
-            _ => return,
-        };
-        let floor = if core.has_founders() { HardState::UNKNOWN } else { floor };
-        if is_due && core.config().part(peer).is_some() {
+        if is_due && let Some(floor) = invitation::floor(&core.params, &core.state, peer) {
             self.invited.insert(peer, ctx.now);
             let invitation = Invitation {
                 generation: record.generation,
@@ -398,6 +377,10 @@ impl Membership {
     }
 }
 
+fn sender(ctx: &Context, id: NodeId) -> Sender {
+    Sender { id, may_lie: ctx.may_lie.contains(&id) }
+}
+
 /// After an election timeout, a member that does not campaign asks whether it was removed. Those
 /// who campaign ask by their pre-votes.
 pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
@@ -410,10 +393,7 @@ pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
 /// A peer hears no leader. It may have been removed, or have missed that the leader was added.
 pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId) {
     tell_if_removed(ctx, core, peer);
-    let may_lack_leader =
-        !core.has_founders() && !core.leads() && core.config().part(peer).is_some();
-    if let Some(leader) = core.state.leader()
-        && may_lack_leader
+    if let Some(leader) = invitation::refer(&core.params, &core.state, peer)
         && ctx.features.has(peer, FEATURE_DISCOVERY)
     {
         ctx.send_members(&core.route(peer), &Members::Leader(leader));
@@ -422,10 +402,8 @@ pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId) {
 
 /// Tells a peer if its removal is committed and it was not added again.
 fn tell_if_removed(ctx: &mut Context, core: &Core, peer: NodeId) {
-    let committed = core.state.log.configs().at(core.state.commit);
-    let is_out = committed.is_some_and(|(_, config)| config.part(peer).is_none());
-    if is_out && core.config().part(peer).is_none() {
-        ctx.send_members(&core.route(peer), &Members::Removed(core.id_at(core.state.commit)));
+    if let Some(at) = invitation::removal(&core.params, &core.state, peer) {
+        ctx.send_members(&core.route(peer), &Members::Removed(at));
     }
 }
 

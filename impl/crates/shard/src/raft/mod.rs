@@ -16,6 +16,7 @@ pub(crate) mod leadership;
 mod log;
 mod member;
 pub(crate) mod membership;
+pub(crate) mod partitions;
 pub(crate) mod priorities;
 mod proposals;
 mod quiet;
@@ -79,6 +80,7 @@ pub(crate) struct Replica {
     slow_leader: SlowLeader,
     rejoining: rejoin::Rejoining,
     preference: Preference,
+    bridging: partitions::Attempts,
     /// The commit index in the leader's last append, however far this member's log reaches.
     leader_commit: Index,
     pub(crate) lag: Lag,
@@ -123,6 +125,7 @@ impl Replica {
             rejoining: Default::default(),
             slow_leader: SlowLeader::default(),
             preference: Preference::default(),
+            bridging: Default::default(),
             leader_commit: Index(0),
             lag: Lag::default(),
             reader: None,
@@ -161,7 +164,7 @@ impl Replica {
         let append = Some(Append { first: log.last(), entries });
         let (base, runs, last) = (log.base(), log.runs().to_vec(), log.last());
         let (configs, kept) = (log.configs().clone(), Kept::default());
-        let history = self.histories.own.clone();
+        let history = self.histories.trust.own.clone();
         let opened = OpenedGroup {
             record: record.clone(),
             state_epoch: self.log.epoch.0,

@@ -31,7 +31,7 @@ const TRANSFERS_MAX: usize = 50;
 pub(crate) struct NodePriorities {
     pub(super) own: Priorities,
     /// Whether this node has met any priority but the default. Until then groups skip all this.
-    are_used: bool,
+    pub(super) are_used: bool,
     /// The last tick, and the transfers that have begun since.
     ticked: Millis,
     transfers: usize,
@@ -59,7 +59,7 @@ pub(super) struct Preference {
     told_at: Millis,
     deposed: Backoff,
     elected: Millis,
-    /// The target of its transfer by priority, until the outcome is known.
+    /// The target that it has yielded to, until the outcome is known.
     target: Option<NodeId>,
     retry: Backoff,
 }
@@ -111,14 +111,23 @@ impl Replica {
             self.preference.told_at = ctx.now;
             ctx.send_members(&self.core.route(leader), &Members::Priority(offer));
         }
-        if ctx.priorities.transfers < TRANSFERS_MAX
-            && let Some(to) = self.outranked_by(ctx)
+        if let Some(to) = self.outranked_by(ctx)
+            && self.yield_to(ctx, to)
         {
+            self.preference.retry.begin(ctx.now.0, RETRY_TIMEOUTS * ctx.election_ms());
+        }
+    }
+
+    /// Begins a transfer after which this member is still ready to lead. Returns false if the node
+    /// has begun too many with this tick.
+    pub(super) fn yield_to(&mut self, ctx: &mut Context, to: NodeId) -> bool {
+        let has_permit = ctx.priorities.transfers < TRANSFERS_MAX;
+        if has_permit {
             ctx.priorities.transfers += 1;
             self.preference.target = Some(to);
-            self.preference.retry.begin(ctx.now.0, RETRY_TIMEOUTS * ctx.election_ms());
             self.step(ctx, leadership::transfer(&self.core, to));
         }
+        has_permit
     }
 
     /// Whether [`Self::follow_priorities`] has more to do than to repeat an offer.
@@ -206,6 +215,9 @@ impl Replica {
                 && has_listened(ctx.targets.connected_at(peer))
                 && (own == 0 || settled_at(ctx, peer) <= ctx.now)
         };
-        priority::outranking(own, leadership::candidates(ctx, core).filter(|it| is_steady(it.node)))
+        priority::outranking(
+            own,
+            leadership::well_connected(ctx, core).filter(|it| is_steady(it.node)),
+        )
     }
 }

@@ -28,6 +28,7 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
         && replica.lag.level() == Level::KeepsUp
         && !replica.wants_checkpoint(ctx)
         && !replica.has_priority_work(ctx)
+        && replica.better_connected(ctx).is_none()
         // A disk that runs full is reported in answer to heartbeats.
         && !ctx.space.is_short();
     let condition = is_idle.then(|| replica.condition()).filter(|it| it.trouble.is_none())?;

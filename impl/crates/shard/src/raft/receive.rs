@@ -1,19 +1,14 @@
 //! Decodes the frames of other members, and decides which of their messages reach the core.
 
 use super::{
-    Replica,
-    histories::{Check, YIELDS},
-    leadership,
-    membership::SUPERSEDED,
-    records, space,
-    step::Payloads,
+    Replica, histories::YIELDS, leadership, membership::SUPERSEDED, records, space, step::Payloads,
 };
 use crate::{context::Context, io::Lifecycle, member::Member};
 use bytes::Bytes;
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     Index, NodeId,
-    history::{Summary, Verdict},
+    history::{Check, Opening, Rank, Summary, Verdict},
     raft::{Event, Message},
     wire::{
         ExtendedHeader, Limits, MessageType, WireError,
@@ -36,7 +31,7 @@ impl Replica {
             MessageType::InstallSnapshot => {
                 let (_, chunk, configs) = SnapshotChunk::decode(header, body)?;
                 // Otherwise it is sent again, behind a heartbeat that brings the history.
-                if self.histories.has_compared(ctx, core, from, chunk.term) {
+                if self.histories.accepts_snapshot(ctx, core, from, chunk.term) {
                     let event = self.receiving.on_chunk(ctx, core, from, (&chunk, body), configs);
                     self.step(ctx, event);
                 }
@@ -45,7 +40,14 @@ impl Replica {
                 self.on_snapshot_answer(ctx, from, SnapshotAnswer::decode(header, body)?.1);
             }
             MessageType::NoSpace => ctx.peer_is_short(from, NoSpace::decode(header, body)?.1),
-            MessageType::Diverged => self.on_diverged(ctx, from, &Summary::decode(header, body)?.1),
+            MessageType::Diverged => {
+                let (_, theirs) = Summary::decode(header, body)?;
+                if self.membership.talks_to(ctx, core, from)
+                    && self.histories.trust.own.diverges(&core.state, &theirs)
+                {
+                    self.on_diverged(ctx, from, theirs.rank);
+                }
+            }
             _ => self.on_message(ctx, from, header, body)?,
         }
         Ok(())
@@ -72,11 +74,11 @@ impl Replica {
             return Ok(());
         }
         let summary = summary.filter(|_| membership.talks_to(ctx, core, from));
-        match histories.check(ctx, core, from, &message, summary) {
+        match histories.check(ctx, core, from, &message, summary.as_ref()) {
             Check::Same => {}
             Check::Uncompared => return Ok(()),
             Check::Diverged(theirs) => {
-                self.on_diverged(ctx, from, &theirs);
+                self.on_diverged(ctx, from, theirs);
                 return Ok(());
             }
             Check::LostEntries => {
@@ -93,7 +95,8 @@ impl Replica {
         } else if matches!(message, Message::TimeoutNow { .. }) && leadership::declines(ctx, core) {
             leadership::decline(ctx, core, from, header);
         } else if !self.transfers_for(ctx, from, &message) {
-            self.deliver(ctx, from, message, &spans, body);
+            let openings = summary.as_ref().map_or(&[][..], |it| it.history.openings());
+            self.deliver(ctx, from, message, (&spans, body), openings);
             if is_heartbeat {
                 space::report(ctx, &self.core, from);
             }
@@ -107,8 +110,8 @@ impl Replica {
         ctx: &mut Context,
         from: NodeId,
         message: Message,
-        spans: &[PayloadSpan],
-        body: &Bytes,
+        (spans, body): (&[PayloadSpan], &Bytes),
+        openings: &[Opening],
     ) {
         if let Message::AppendEntries { term, commit, .. } = message
             && term >= self.core.state.hard.term
@@ -119,7 +122,7 @@ impl Replica {
             Message::AppendEntries { slice, .. } => slice.prev.index.next(),
             _ => Index(0),
         };
-        let payloads = Payloads::Received { first, spans, body };
+        let payloads = Payloads::Received { first, spans, body, openings };
         self.step_with(ctx, Event::Receive { from, message }, payloads);
     }
 
@@ -134,12 +137,9 @@ impl Replica {
         self.pump_snapshots(ctx);
     }
 
-    /// A member reports a history that may differ from this one's.
-    fn on_diverged(&mut self, ctx: &mut Context, from: NodeId, theirs: &Summary) {
-        if !self.membership.talks_to(ctx, &self.core, from) {
-            return;
-        }
-        let Some(verdict) = self.histories.verdict(ctx, &self.core, from, theirs) else { return };
+    /// A member has another history than this one.
+    fn on_diverged(&mut self, ctx: &mut Context, from: NodeId, theirs: Rank) {
+        let verdict = self.histories.verdict(ctx, &self.core, from, theirs);
         self.membership.mark_out_of_order(from);
         match verdict {
             Verdict::Stands => {}

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     Index, Term,
+    history::Opening,
     outbox::{Action, Released, Ticket, Write},
     raft::{Append, Event, Message, Origin, Refused, Role},
     trace::{Content, Fact},
@@ -24,8 +25,9 @@ pub(super) enum Payloads<'a> {
     None,
     /// Clients' writes.
     Proposed(&'a mut Vec<Request>),
-    /// Payloads of an AppendEntries whose first entry has index `first`.
-    Received { first: Index, spans: &'a [PayloadSpan], body: &'a Bytes },
+    /// Payloads of an AppendEntries whose first entry has index `first`, and the openings in its
+    /// summary.
+    Received { first: Index, spans: &'a [PayloadSpan], body: &'a Bytes, openings: &'a [Opening] },
 }
 
 impl Replica {
@@ -188,7 +190,7 @@ impl Replica {
             Write::Persist { hard, truncate_from, append } => {
                 if let Some(from) = truncate_from {
                     self.log.truncate(ctx, from);
-                    self.histories.own.truncate_from(from);
+                    self.histories.trust.own.truncate_from(from);
                     let why =
                         "another leader replaced the entry here; another member may still hold it";
                     abandon(ctx, &mut self.intake, self.proposals.take_from(from), why);
@@ -213,7 +215,7 @@ impl Replica {
                 let why = "a snapshot replaced the log here; the entry may be part of it";
                 abandon(ctx, &mut self.intake, lost, why);
                 let (history, state_epoch) =
-                    (self.histories.install(hard.term, at, keep_suffix), epoch.0);
+                    (self.histories.trust.install(hard.term, at, keep_suffix), epoch.0);
                 submission::Write::Install { hard, at, keep_suffix, configs, history, state_epoch }
             }
         };
@@ -230,33 +232,43 @@ impl Replica {
     ) -> submission::Append {
         let first = append.runs.first().map_or(append.last, |run| run.first);
         let term = self.core.state.hard.term;
-        let entries =
-            match (append.origin, payloads) {
-                (Origin::Proposed, Payloads::Proposed(requests)) => {
-                    self.proposals.append(ctx.now, (term, first), requests)
-                }
-                (Origin::Received, Payloads::Received { first: first_received, spans, body }) => {
-                    // The first ones may be in the log already.
-                    let known = first.0.saturating_sub(first_received.0) as usize;
-                    Vec::from_iter(spans.iter().skip(known).map(|span| Entry {
-                        term: span.term,
-                        kind: span.kind,
-                        payload: body.slice(span.range.clone()),
-                    }))
-                }
-                (Origin::Config, _) => Vec::from_iter(append.configs.iter().map(|(_, config)| {
-                    Entry { term, kind: EntryKind::Config, payload: config.to_payload().into() }
-                })),
-                _ => {
-                    let payload = super::histories::opening(ctx, &self.core, first);
-                    vec![Entry { term, kind: EntryKind::Noop, payload }]
-                }
-            };
+        let own;
+        let (mut entries, detached): (Vec<Entry>, &[Opening]) = match (append.origin, payloads) {
+            (Origin::Proposed, Payloads::Proposed(requests)) => {
+                (self.proposals.append(ctx.now, (term, first), requests), &[])
+            }
+            (
+                Origin::Received,
+                Payloads::Received { first: first_received, spans, body, openings },
+            ) => {
+                // The first ones may be in the log already.
+                let known = first.0.saturating_sub(first_received.0) as usize;
+                let entries = spans.iter().skip(known).map(|span| Entry {
+                    term: span.term,
+                    kind: span.kind,
+                    payload: body.slice(span.range.clone()),
+                });
+                (entries.collect(), *openings)
+            }
+            (Origin::Config, _) => {
+                let entries = append.configs.iter().map(|(_, config)| Entry {
+                    term,
+                    kind: EntryKind::Config,
+                    payload: config.to_payload().into(),
+                });
+                (entries.collect(), &[])
+            }
+            _ => {
+                own = super::histories::open_term(ctx, &self.core, first);
+                (vec![own.0], own.1.as_slice())
+            }
+        };
         if append.origin != Origin::Noop {
             ctx.large.note_busy(ctx.now, self.core.key.local);
         }
-        entry::openings(first, &entries).for_each(|opening| self.histories.own.push(opening));
         self.log.append(ctx, first, &entries);
+        entry::attach(first, &mut entries, detached);
+        entry::openings(first, &entries).for_each(|opening| self.histories.trust.own.push(opening));
         submission::Append { first, entries }
     }
 

@@ -288,7 +288,7 @@ impl Group {
         self.sent.clear();
         self.pass(2_000);
         let idle = ["Heartbeat", "AppendEntries", "AppendEntriesResponse", "Standing"];
-        let quiet = ["NodeHeartbeat", "Sleep", "Asleep", "Wake"];
+        let quiet = ["NodeHeartbeat", "Reach", "Sleep", "Asleep", "Wake"];
         let is_idle = |sent: &Sent| idle.iter().chain(&quiet).any(|name| *name == sent.name);
         let needless = self.sent.iter().find(|sent| !is_idle(sent));
         assert!(needless.is_none(), "{needless:?}");

@@ -105,6 +105,17 @@ impl Host {
         self.open(now);
     }
 
+    /// A copy of the log database. Like every restart here, it drops the openings.
+    pub(super) fn copy_disk(&self) -> (HardState, BTreeMap<Index, Entry>) {
+        (self.hard, self.log.clone())
+    }
+
+    /// For the next start.
+    pub(super) fn restore_disk(&mut self, copy: (HardState, BTreeMap<Index, Entry>)) {
+        (self.hard, self.log) = copy;
+        self.lose_state();
+    }
+
     /// For the next start, as with `--replaces`.
     pub(super) fn replace_disk(&mut self) {
         (self.log, self.kept) = Default::default();
@@ -190,7 +201,8 @@ impl Host {
                 if let Some(from) = truncate_from {
                     self.log.split_off(&from);
                 }
-                if let Some(append) = append {
+                if let Some(mut append) = append {
+                    roadstead_store::entry::detach(&mut append.entries);
                     self.log.extend((append.first.0..).map(Index).zip(append.entries));
                 }
             }

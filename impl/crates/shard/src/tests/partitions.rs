@@ -1,16 +1,21 @@
 //! Links that work in one direction only, and followers that stall: which faults cost an election,
 //! and how long it takes.
 
-use super::group::{Group, Kind};
-use roadstead_base::api_types::Role;
-use roadstead_spec::NodeId;
+use super::group::{GROUP, Group, Kind, between};
+use roadstead_base::{api_types::Role, settings::Limits};
+use roadstead_spec::{
+    Index, NodeId,
+    raft::Goal,
+    wire::body::{Consistency, FEATURE_DISCOVERY, FEATURE_REACH},
+};
 
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
 
-/// The leader keeps a quorum, so no write waits and no term changes, during the fault or after it.
+/// The leader keeps a quorum, so no write waits and no term changes, during a fault of ten election
+/// timeouts or after it.
 #[track_caller]
 fn is_harmless(set_fault: impl Fn(&mut Group, bool)) {
-    let mut group = Group::new(Kind::Raft);
+    let mut group = reporting(3);
     let terms = group.epochs();
     for is_on in [true, false] {
         set_fault(&mut group, is_on);
@@ -89,4 +94,139 @@ fn an_isolated_leader_is_replaced_within_two_timeouts() {
 #[test]
 fn a_leader_that_cannot_receive_is_replaced_within_four_timeouts() {
     is_replaced_within(4, |leader, _, to| to == leader);
+}
+
+/// A sleeping group whose nodes report their links.
+fn reporting(members: u32) -> Group {
+    let mut group = Group::of(Kind::Raft, members, Limits::default());
+    group.announce(FEATURE_REACH | FEATURE_DISCOVERY);
+    group.pass(12 * ELECTION_TIMEOUT_MS);
+    assert!(group.sleeps());
+    group
+}
+
+impl Group {
+    /// Cuts these links in both directions.
+    fn cut<const N: usize>(&mut self, links: [(NodeId, NodeId); N]) {
+        self.lose(move |it| links.contains(&(it.from, it.to)) || links.contains(&(it.to, it.from)));
+    }
+
+    #[track_caller]
+    fn keeps_its_leader(&mut self) {
+        let term = self.epochs();
+        self.pass(40 * ELECTION_TIMEOUT_MS);
+        assert_eq!(self.epochs(), term);
+    }
+
+    #[track_caller]
+    fn serves_through(&mut self, node: NodeId) {
+        let write = self.write(node, "a");
+        let count = self.count(write, 5 * ELECTION_TIMEOUT_MS);
+        let read = self.read(node, Consistency::Linearizable);
+        assert_eq!(self.count(read, 5 * ELECTION_TIMEOUT_MS), count);
+    }
+}
+
+#[test]
+fn a_lasting_cut_moves_leadership_to_the_voter_that_reaches_both_ends() {
+    for (loses_appends, loses_responses) in [(true, true), (true, false), (false, true)] {
+        let mut group = reporting(3);
+        let link = (group.leader, group.follower);
+        group.lose(move |it| {
+            (loses_appends && (it.from, it.to) == link)
+                || (loses_responses && (it.to, it.from) == link)
+        });
+        group.fill(2, 10);
+        between(10_000, group.goes_to(group.third, 14_000), 14_000);
+        group.keeps_its_leader();
+        group.level(0);
+        group.nodes().into_iter().for_each(|node| group.serves_through(node));
+        group.rests_with(5);
+    }
+}
+
+#[test]
+fn a_learner_that_is_cut_off_from_its_leader_catches_up_and_is_promoted() {
+    for is_promoted in [false, true] {
+        let mut group = reporting(3);
+        let (leader, learner, all) = (group.leader, group.follower, group.nodes());
+        let voters = vec![leader, group.third].into();
+        let (now, goal) = (group.now, Goal { voters, learners: vec![learner].into() });
+        group.host(leader).shard.change(now, GROUP, Index(0), goal).unwrap();
+        group.pass(500);
+        group.cut([(leader, learner)]);
+        group.fill(1, 10);
+        if is_promoted {
+            let on = Index(group.status(leader).configuration.unwrap().index);
+            let (now, goal) =
+                (group.now, Goal { voters: all.into(), learners: Default::default() });
+            group.host(leader).shard.change(now, GROUP, on, goal).unwrap();
+        }
+        group.goes_to(group.third, 14_000);
+        group.pass(ELECTION_TIMEOUT_MS);
+        assert!(group.status(learner).is_settled());
+        group.serves_through(learner);
+    }
+}
+
+#[test]
+fn leadership_stays_if_no_voter_reaches_more() {
+    let mut group = reporting(4);
+    group.cut([(NodeId(1), NodeId(2)), (NodeId(3), NodeId(4))]);
+    group.keeps_its_leader();
+}
+
+#[test]
+fn a_dead_follower_wakes_no_group() {
+    let mut group = reporting(3);
+    let leader = group.leader;
+    let wakes = group.host(leader).shard.counters().wakes;
+    group.disconnect(group.follower);
+    group.keeps_its_leader();
+    assert_eq!(group.host(leader).shard.counters().wakes, wakes);
+}
+
+#[test]
+fn a_preferred_leader_returns_only_when_it_reaches_all_again() {
+    let mut group = reporting(3);
+    group.set_priority(group.leader, 9);
+    group.cut([(group.leader, group.follower)]);
+    group.goes_to(group.third, 14_000);
+    group.keeps_its_leader();
+    group.cut([]);
+    group.goes_to(group.leader, 4_000);
+}
+
+#[test]
+fn a_voter_of_priority_0_does_not_bridge_a_partition() {
+    let mut group = reporting(3);
+    group.set_priority(group.third, 0);
+    group.cut([(group.leader, group.follower)]);
+    group.keeps_its_leader();
+    assert!(group.sent("TimeoutNow").is_empty());
+}
+
+#[test]
+fn an_older_release_gets_no_reports_and_is_reached_all_the_same() {
+    let mut group = reporting(3);
+    let old = group.follower;
+    // The new connections lack the feature.
+    group.restart(old);
+    group.pass(ELECTION_TIMEOUT_MS);
+    group.sent.clear();
+    group.cut([(group.leader, old)]);
+    group.goes_to(group.third, 14_000);
+    group.keeps_its_leader();
+    group.serves_through(old);
+    assert!(group.sent("Reach").iter().all(|it| it.to != old));
+}
+
+#[test]
+fn a_pbft_backup_that_is_cut_off_from_its_primary_catches_up_and_serves() {
+    let mut group = Group::new(Kind::Pbft);
+    group.cut([(group.leader, group.follower)]);
+    group.pass(5 * ELECTION_TIMEOUT_MS);
+    group.serves_through(group.third);
+    group.level(5 * ELECTION_TIMEOUT_MS);
+    group.serves_through(group.follower);
 }

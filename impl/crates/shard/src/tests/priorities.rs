@@ -17,24 +17,29 @@ impl Group {
 
     /// After each new connection.
     fn announce_priorities(&mut self) {
+        self.announce(FEATURE_DISCOVERY);
+    }
+
+    /// Adds features to those of the current connections.
+    pub(super) fn announce(&mut self, more: u64) {
         self.pass(5);
         for host in self.hosts.values_mut() {
             for (peer, features) in host.shard.ctx.features.announced.clone() {
-                host.inbox.push(Input::Introduced { peer, features: features | FEATURE_DISCOVERY });
+                host.inbox.push(Input::Introduced { peer, features: features | more });
             }
         }
     }
 
-    fn set_priority(&mut self, node: NodeId, priority: u8) {
+    pub(super) fn set_priority(&mut self, node: NodeId, priority: u8) {
         self.host(node).shard.set_priority(None, priority);
     }
 
-    fn sleeps(&self) -> bool {
+    pub(super) fn sleeps(&self) -> bool {
         self.nodes().iter().all(|node| self.hosts[node].shard.ctx.sleepers.awake.is_empty())
     }
 
     #[track_caller]
-    fn goes_to(&mut self, node: NodeId, within_ms: u64) -> u64 {
+    pub(super) fn goes_to(&mut self, node: NodeId, within_ms: u64) -> u64 {
         self.within(within_ms, |group| group.leads() == Some(node))
     }
 

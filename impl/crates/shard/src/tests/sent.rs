@@ -7,7 +7,7 @@ use roadstead_spec::{
     raft::Message,
     wire::{
         Header, Lane, Limits, MessageType,
-        body::{PbftBody, QuietBody, RaftBody, SnapshotChunk, StateTransfer},
+        body::{Members, PbftBody, QuietBody, RaftBody, SnapshotChunk, StateTransfer},
     },
 };
 
@@ -55,6 +55,11 @@ pub(super) fn name(frame: &Frame) -> String {
         MessageType::Quiet => {
             let message = QuietBody::decode(header, &frame.body).unwrap().1.message;
             message.map_or("NodeHeartbeat".into(), variant)
+        }
+        MessageType::Members
+            if matches!(Members::decode(header, &frame.body), Ok((_, Members::Reach(_)))) =>
+        {
+            "Reach".into()
         }
         other => variant(other),
     }

@@ -4,7 +4,7 @@
 use crate::support::*;
 use bytes::Bytes;
 use proptest::prelude::*;
-use roadstead_spec::{EntryId, Index, Term, raft::HardState, raft::Run};
+use roadstead_spec::{EntryId, Index, Term, history::Opening, raft::HardState, raft::Run};
 use roadstead_store::{
     Append, Entry, EntryKind, GroupRecord, Kept, LogReader, Recovered, Store, Write, item,
 };
@@ -443,6 +443,24 @@ fn a_store_of_many_journals_opens() {
         roadstead_store::journal::scan(&dir.path().join("log"), Default::default()).unwrap().damage,
         None
     );
+}
+
+#[test]
+fn a_detached_opening_is_durable_and_its_entry_stays_empty() {
+    let mut storage = Storage::memory();
+    let mut store = storage.open().unwrap();
+    let record = create(&mut store, 0);
+    let plain = vec![entry(1, "a"), Entry { kind: EntryKind::Noop, ..entry(2, "") }];
+    let after = EntryId { term: Term(1), index: Index(1) };
+    let [other, own] = [3, 2].map(|term| Opening { after, term: Term(term), nonce: [7; 8] });
+    let mut entries = plain.clone();
+    roadstead_store::entry::attach(Index(1), &mut entries, &[other, own]);
+    store.storage.turn(&mut vec![submit(&record, 1, append(1, entries))]).unwrap();
+    drop(store);
+    storage.crash();
+    let store = storage.open().unwrap();
+    assert_eq!(store.reader.read(record.local, Index(1), 10, usize::MAX).unwrap(), plain);
+    assert_eq!(store.groups[0].log.as_ref().unwrap().history.openings(), [own]);
 }
 
 /// One entry larger than an item may be is stored and read all the same.

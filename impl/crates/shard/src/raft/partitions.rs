@@ -1,0 +1,105 @@
+//! Moves leadership around a partial partition, as [`roadstead_spec::reach`] decides.
+//!
+//! Reports are exchanged between nodes, not groups. A sleeping group wakes only if it has a voter to
+//! transfer to.
+
+use super::{Replica, leadership};
+use crate::{Shard, context::Context};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    priority::{Backoff, Candidate, successor},
+    reach::Reach,
+    wire::body::{FEATURE_QUIET, FEATURE_REACH, Members, Route},
+};
+
+/// Election timeouts between two transfers of a group, at first.
+const RETRY_TIMEOUTS: u64 = 4;
+
+/// What a node's groups share.
+#[derive(Debug)]
+pub(crate) struct Topology {
+    pub(crate) reach: Reach,
+    /// Since the links last aged.
+    ticks: u64,
+}
+
+impl Topology {
+    pub(crate) fn new(node: NodeId) -> Self {
+        Self { reach: Reach::new(node), ticks: 0 }
+    }
+}
+
+/// The transfers that one member has begun because of a partition.
+#[derive(Debug, Default)]
+pub(super) struct Attempts {
+    target: Option<NodeId>,
+    /// Also follows a success: a target with a slow disk hands the group back.
+    pause: Backoff,
+}
+
+impl Shard {
+    /// Once per tick. Nobody acknowledges a report, so it is repeated with each election timeout.
+    pub(super) fn report_links(&mut self) {
+        let ctx = &mut self.ctx;
+        let is_heard = |peer: &NodeId| {
+            ctx.nodes.liveness.is_up(*peer) || ctx.features.lacks(*peer, FEATURE_QUIET)
+        };
+        let heard = ctx.links.iter().copied().filter(is_heard).collect();
+        let has_changed = ctx.nodes.topology.reach.observe(heard);
+        ctx.nodes.topology.ticks += 1;
+        let is_due = ctx.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
+        if !has_changed && !is_due {
+            return;
+        }
+        let (from, group, incarnation) = (ctx.options.node, GroupId::DEFAULT, Incarnation(0));
+        for to in ctx.links.clone() {
+            if ctx.features.has(to, FEATURE_REACH) {
+                let report = Members::Reach(ctx.nodes.topology.reach.report(to));
+                ctx.send_members(&Route { from, to, group, incarnation }, &report);
+            } else {
+                ctx.nodes.topology.reach.forget(to);
+            }
+        }
+        if is_due {
+            ctx.nodes.topology.ticks = 0;
+            let has_news = ctx.nodes.topology.reach.age();
+            if has_news && (ctx.nodes.topology.reach.is_partitioned() || ctx.priorities.are_used) {
+                self.check_all_sleepers();
+            }
+        }
+    }
+}
+
+impl Replica {
+    /// Once per tick: a leader transfers to a voter that reaches more members.
+    pub(super) fn bridge_partition(&mut self, ctx: &mut Context) {
+        if let Some(to) = self.better_connected(ctx)
+            && self.yield_to(ctx, to)
+        {
+            let group = self.core.group;
+            tracing::warn!(%group, %to, "transferring leadership to a voter that reaches more members");
+            self.bridging.target = Some(to);
+            self.bridging.pause.begin(ctx.now.0, RETRY_TIMEOUTS * ctx.election_ms());
+        }
+    }
+
+    /// The voter that this leader should transfer to now. A membership change is no obstacle: it may
+    /// be waiting for the member that is cut off.
+    pub(super) fn better_connected(&self, ctx: &Context) -> Option<NodeId> {
+        let (core, reach) = (&self.core, &ctx.nodes.topology.reach);
+        let leader = core.state.as_leader().filter(|_| reach.is_partitioned())?;
+        let is_free = leader.heir.is_none()
+            && core.state.commit >= leader.opened_at
+            && self.bridging.pause.is_over(ctx.now.0);
+        if !is_free {
+            return None;
+        }
+        let better = leadership::candidates(ctx, core).filter(|it| {
+            !it.lags
+                && self.membership.runs_at(ctx, core, it.node)
+                && reach.reaches_more(core.config(), it.node)
+        });
+        // The last target has not kept the group, so any other comes first.
+        successor(better.map(|it| Candidate { lags: self.bridging.target == Some(it.node), ..it }))
+    }
+}
