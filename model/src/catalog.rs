@@ -45,6 +45,7 @@ const MODELS: &[Register] = &[
     crate::database::register,
     crate::nuraft::register,
     crate::histories::register,
+    crate::joining::register,
     crate::watermarks::register,
     crate::quiet::register,
 ];

@@ -17,6 +17,7 @@ pub mod dispatcher;
 pub mod engine;
 pub mod epochs;
 pub mod histories;
+pub mod joining;
 pub mod lease;
 mod model;
 pub mod negotiation;

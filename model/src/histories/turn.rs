@@ -1,21 +1,24 @@
 //! One action, with all that follows from it: what the driver does around the core.
 
 use super::{
-    BACK_AFTER_FENCE, BACK_AFTER_YIELDING, Decisions, Disk, FOUNDER, MET, Member, NODES, What,
-    World, params,
+    BACK_AFTER_FENCE, BACK_AFTER_YIELDING, Decisions, Disk, FOUNDER, Founding, Histories, MET,
+    Member, NODES, READ, REFUTED, SNAPSHOT_ACCEPTED, SNAPSHOT_REFUSED, UNCOMPARED, What, World,
 };
 use crate::Seen;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    history::{History, Opening, Rank, Summary, Verdict},
+    history::{Check, History, Opening, Peer, Rank, Summary, Trust, Verdict},
     invariants::Broken,
-    raft::{self, Append, Effect, Event, Goal, HardState, Message, Origin, Params, Role, TermAt},
+    raft::{
+        self, Append, Effect, Event, Goal, HardState, Message, Origin, Params, ReadId, Role, TermAt,
+    },
     wire::negotiation::Loss,
 };
 use std::collections::VecDeque;
 
 /// An event for the core of `to`, and what travels beside it.
-struct Packet {
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Packet {
     from: NodeId,
     to: NodeId,
     event: Event,
@@ -26,6 +29,7 @@ struct Packet {
 
 pub(super) struct Turn<'a> {
     decisions: Decisions,
+    founding: Founding,
     params: Params,
     world: &'a mut World,
     cut: NodeId,
@@ -37,14 +41,15 @@ pub(super) struct Turn<'a> {
 
 impl<'a> Turn<'a> {
     pub(super) fn new(
-        decisions: Decisions,
+        model: &Histories,
         world: &'a mut World,
         cut: u32,
         seen: &'a mut Seen,
     ) -> Self {
         Self {
-            decisions,
-            params: params(),
+            decisions: model.decisions,
+            founding: model.founding,
+            params: model.founding.params(),
             world,
             cut: NodeId(cut),
             seen,
@@ -70,7 +75,7 @@ impl<'a> Turn<'a> {
         self.check_founder()
     }
 
-    fn deliver_all(&mut self) -> Result<(), Broken> {
+    pub(super) fn deliver_all(&mut self) -> Result<(), Broken> {
         while let Some(packet) = self.packets.pop_front() {
             self.deliver(packet)?;
         }
@@ -109,6 +114,33 @@ impl<'a> Turn<'a> {
                 self.happen(NodeId(id), Event::Applied { through: at.index })?;
                 self.happen(NodeId(id), Event::SnapshotTaken { at, keep: 0 })
             }
+            What::Read(id) => {
+                budget.probes -= 1;
+                self.check_forwarding(NodeId(id))?;
+                let read = ReadId { node: NodeId(id), boot: 0, number: 0 };
+                self.happen(NodeId(id), Event::Read { id: read })
+            }
+            What::Snapshot => {
+                budget.probes -= 1;
+                let state = &self.member(FOUNDER).state;
+                let at = entry(state, state.commit);
+                for &to in &NODES[1..] {
+                    if self.world.members[to.0 as usize - 1].is_some() {
+                        self.send_snapshot(FOUNDER, to, at);
+                    }
+                }
+                Ok(())
+            }
+            What::Delay => {
+                budget.delays -= 1;
+                self.happen(FOUNDER, Event::HeartbeatTimeout)?;
+                std::mem::take(&mut self.packets)
+                    .into_iter()
+                    .try_for_each(|it| self.deliver(it))?;
+                self.world.delayed = self.packets.pop_front().map(Box::new);
+                Ok(())
+            }
+            What::Arrive => self.world.delayed.take().map_or(Ok(()), |it| self.deliver(*it)),
             What::Restart => {
                 budget.restarts -= 1;
                 self.start_founder()
@@ -154,12 +186,13 @@ impl<'a> Turn<'a> {
     fn start_founder(&mut self) -> Result<(), Broken> {
         let unfenced = self.world.unfenced.take();
         self.world.witnesses = Default::default();
-        let Member { state, others, .. } = self.member(FOUNDER);
+        let params = self.params.clone();
+        let Member { state, trust, .. } = self.member(FOUNDER);
         let hard = unfenced.unwrap_or(state.hard);
         *state = raft::recover(FOUNDER, hard, state.log.clone(), state.commit).expect("it ran");
-        others.clear();
+        *trust = Trust::new(trust.own.clone());
         let is_fenced = matches!(state.role, Role::Recovering(_));
-        let is_alone = params().config(&state.log).voters().eq([FOUNDER]);
+        let is_alone = params.config(&state.log).voters().eq([FOUNDER]);
         NODES[1..]
             .iter()
             .try_for_each(|id| self.happen(*id, Event::Unreachable { peer: FOUNDER }))?;
@@ -179,34 +212,29 @@ impl<'a> Turn<'a> {
         self.step(id, event, None)
     }
 
-    fn step(&mut self, id: NodeId, event: Event, sender: Option<&Member>) -> Result<(), Broken> {
+    fn step(&mut self, id: NodeId, event: Event, packet: Option<&Packet>) -> Result<(), Broken> {
         let Some(member) = &mut self.world.members[id.0 as usize - 1] else { return Ok(()) };
         let (mut effects, mut marks) = (Vec::new(), Vec::new());
         (self.decisions.step)(&self.params, &mut member.state, event, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Persist { truncate_from, append, mark, .. } => {
-                    self.persist(id, truncate_from, append, sender);
+                    self.persist(id, truncate_from, append, packet);
                     marks.extend((id != FOUNDER || !self.is_stalled).then_some(mark));
                 }
-                Effect::InstallSnapshot { at, keep_suffix: false, .. } => {
-                    let sender = sender.expect("a snapshot has one");
+                Effect::InstallSnapshot { hard, at, keep_suffix: false, .. } => {
+                    let sender = &packet.expect("a snapshot has one").sender;
                     let has_history = self.decisions.snapshots_have_history;
                     let member = self.member(id);
                     member.values = sender.values[..at.index.0 as usize].to_vec();
-                    member.history = if has_history {
-                        sender.history.through(at.index)
-                    } else {
-                        History::default()
-                    };
+                    member.trust.install(hard.term, at, false);
+                    member.trust.own.retain(|_| has_history);
                 }
                 Effect::Send { to, message, .. } => self.send(id, to, message),
-                Effect::SendSnapshot { to, at } => {
-                    let sender = self.member(id).clone();
-                    let (term, configs) = (sender.state.hard.term, sender.state.log.configs());
-                    let configs = configs.of_snapshot(at.index);
-                    let event = Event::SnapshotReceived { from: id, term, at, configs };
-                    self.packets.push_back(Packet { from: id, to, event, summary: None, sender });
+                Effect::SendSnapshot { to, at } => self.send_snapshot(id, to, at),
+                Effect::ReadReady { .. } => {
+                    self.seen.note(READ);
+                    covers("I-Y7", &packet.expect("only followers read").sender, self.member(id))?;
                 }
                 Effect::Halt { invariant } => {
                     let values = format!("S{id} halts: {invariant:?}");
@@ -216,12 +244,12 @@ impl<'a> Turn<'a> {
             }
         }
         marks.into_iter().try_for_each(|mark| self.happen(id, Event::Persisted { mark }))?;
-        let state = &mut self.member(id).state;
+        let state = &self.world.members[id.0 as usize - 1].as_ref().expect("it has stepped").state;
         if !state.is_changing() {
             return Ok(());
         }
         let mut advanced = state.clone();
-        raft::step(&params(), &mut advanced, Event::Advance, &mut Vec::new());
+        raft::step(&self.params, &mut advanced, Event::Advance, &mut Vec::new());
         if advanced == *state { Ok(()) } else { self.happen(id, Event::Advance) }
     }
 
@@ -230,28 +258,39 @@ impl<'a> Turn<'a> {
         id: NodeId,
         truncate_from: Option<Index>,
         append: Option<Append>,
-        sender: Option<&Member>,
+        packet: Option<&Packet>,
     ) {
         let World { budget, losses, .. } = *self.world;
         // Two starts of the founder never draw the same.
         let (value, nonce) = (budget.writes + 1, [losses, budget.restarts, 0, 0, 0, 0, 0, 0]);
-        let Member { state, history, values, .. } = self.member(id);
+        let (founding, adopts_detached) = (self.founding, self.decisions.adopts_detached);
+        let Member { state, trust: Trust { own: history, .. }, values, .. } = self.member(id);
         if let Some(from) = truncate_from {
             values.truncate(from.0 as usize - 1);
             history.truncate_from(from);
         }
         let Some(Append { last, origin, .. }) = append else { return };
         let held = values.len();
-        match (origin, sender) {
-            (Origin::Received, Some(sender)) => {
+        match (origin, packet) {
+            (Origin::Received, Some(Packet { sender, summary, .. })) => {
                 values.extend(&sender.values[held..last.0 as usize]);
                 let is_new = |it: &&Opening| (held as u64..last.0).contains(&it.after.index.0);
-                sender.history.openings().iter().filter(is_new).for_each(|it| history.push(*it));
+                let source = match founding {
+                    Founding::Alone => Some(&sender.trust.own),
+                    _ => summary.as_ref().map(|it| &it.history).filter(|_| adopts_detached),
+                };
+                let openings = source.into_iter().flat_map(History::openings);
+                openings.filter(is_new).for_each(|it| history.push(*it));
             }
             (Origin::Noop, _) => {
                 values.push(0);
                 let after = entry(state, last.prev());
-                history.push(Opening { after, term: state.hard.term, nonce });
+                let opening = Opening { after, term: state.hard.term, nonce };
+                match founding {
+                    Founding::Alone => history.push(opening),
+                    Founding::Together => history.push(opening.detached()),
+                    Founding::WithoutOpenings => {}
+                }
             }
             (Origin::Proposed, _) => values.push(value),
             _ => values.push(0),
@@ -260,15 +299,28 @@ impl<'a> Turn<'a> {
 
     fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
         let sender = self.member(from).clone();
-        let summary = sender.history.summary_with(&self.params, &sender.state, to, &message);
+        let summary = sender.trust.own.summary_with(&self.params, &sender.state, to, &message);
         let event = Event::Receive { from, message };
         self.packets.push_back(Packet { from, to, event, summary, sender });
     }
 
-    fn deliver(
-        &mut self,
-        Packet { from, to, event, summary, sender }: Packet,
-    ) -> Result<(), Broken> {
+    fn send_snapshot(&mut self, from: NodeId, to: NodeId, at: EntryId) {
+        let sender = self.member(from).clone();
+        let (term, configs) = (sender.state.hard.term, sender.state.log.configs());
+        let event =
+            Event::SnapshotReceived { from, term, at, configs: configs.of_snapshot(at.index) };
+        self.packets.push_back(Packet { from, to, event, summary: None, sender });
+    }
+
+    /// Only the founder restarts.
+    fn peer(&self, id: NodeId) -> Peer {
+        let boot = u16::from_le_bytes([self.world.losses, self.world.budget.restarts]);
+        Peer { id, boot: (id == FOUNDER).then_some(boot.into()), sends_history: true }
+    }
+
+    fn deliver(&mut self, packet: Packet) -> Result<(), Broken> {
+        let Packet { from, to, ref event, ref summary, ref sender } = packet;
+        let peer = self.peer(from);
         if [from, to].contains(&self.cut) || !self.connects(from, to)? {
             return Ok(());
         }
@@ -278,28 +330,53 @@ impl<'a> Turn<'a> {
             *place = Some(Member::empty(to, invited, self.world.losses == 0));
         }
         let Some(member) = place else { return Ok(()) };
-        let is_request = summary.is_some();
-        let has_lost = summary.as_ref().is_some_and(|it| it.shows_loss(&member.state));
-        let differs = |it: &Summary| member.history.diverges(&member.state, it);
-        if let Some(theirs) = summary.filter(|it| self.decisions.compares && differs(it)) {
-            self.seen.note(MET);
-            let own = member.history.summary(&self.params, &member.state, from);
-            self.judge(to, from, &theirs)?;
-            self.judge(from, to, &own)?;
-        } else if has_lost && to != FOUNDER {
-            let values = format!("S{to} concludes that its disk is an older copy");
-            return Err(Broken { invariant: "I-Y3", values });
-        } else if has_lost {
-            self.world.is_told = true;
-            self.happen(to, Event::Recover { nonce: 1 })?;
-        } else {
-            member.others.remove(&from);
-            // One that lags may be led on by the founder's new history.
-            member.is_original &= sender.is_original || sender.state.as_leader().is_none();
-            self.step(to, event, Some(&sender))?;
+        let Member { state, trust, .. } = member;
+        let check = match event {
+            Event::Receive { message, .. } => {
+                (self.decisions.check)(trust, &self.params, state, peer, message, summary.as_ref())
+            }
+            Event::SnapshotReceived { term, .. }
+                if (self.decisions.accepts_snapshot)(trust, state, peer, *term) =>
+            {
+                if *term >= state.hard.term {
+                    self.seen.note(SNAPSHOT_ACCEPTED);
+                    covers("I-Y8", sender, member)?;
+                }
+                Check::Same
+            }
+            _ => {
+                self.seen.note(SNAPSHOT_REFUSED);
+                return Ok(());
+            }
+        };
+        match check {
+            Check::Same => {
+                // One that lags may be led on by the founder's new history.
+                member.is_original &= sender.is_original || sender.state.as_leader().is_none();
+                self.step(to, event.clone(), Some(&packet))?;
+            }
+            Check::Diverged(theirs) => {
+                self.seen.note(MET);
+                let own = member.trust.own.summary(&self.params, &member.state, from);
+                self.judge(to, from, theirs)?;
+                let Member { state, trust, .. } = self.member(from);
+                if trust.own.diverges(state, &own) {
+                    self.judge(from, to, own.rank)?;
+                }
+            }
+            Check::LostEntries if to != FOUNDER => {
+                let values = format!("S{to} concludes that its disk is an older copy");
+                return Err(Broken { invariant: "I-Y3", values });
+            }
+            Check::LostEntries => {
+                self.world.is_told = true;
+                self.happen(to, Event::Recover { nonce: 1 })?;
+            }
+            Check::Uncompared => self.seen.note(UNCOMPARED),
         }
+        let is_compared = summary.is_some() && self.founding != Founding::WithoutOpenings;
         match (self.serving(from), self.serving(to)) {
-            (Some(one), Some(other)) if is_request && !agree(one, other) => {
+            (Some(one), Some(other)) if is_compared && !agree(one, other) => {
                 Err(differ("I-Y1", one, other))
             }
             _ => Ok(()),
@@ -329,16 +406,15 @@ impl<'a> Turn<'a> {
         Ok(false)
     }
 
-    fn judge(&mut self, id: NodeId, peer: NodeId, theirs: &Summary) -> Result<(), Broken> {
-        let verdict = self.decisions.verdict;
-        let member = self.member(id);
-        if !member.history.diverges(&member.state, theirs) {
+    /// Time is not modelled: a member yields to a leader at once.
+    fn judge(&mut self, id: NodeId, peer: NodeId, theirs: Rank) -> Result<(), Broken> {
+        let member = self.world.members[id.0 as usize - 1].as_mut().expect("only members act");
+        let verdict = member.trust.verdict(&self.params, &member.state, (peer, theirs), 0, 0);
+        let own = Rank::of(&self.params, &member.state, peer);
+        if self.decisions.verdict.map_or(verdict, |other| other(own, theirs)) != Verdict::Yields {
             return Ok(());
         }
-        member.others.insert(peer, theirs.rank);
-        if verdict(Rank::of(&params(), &member.state, peer), theirs.rank) != Verdict::Yields {
-            return Ok(());
-        }
+        self.seen.note_if(REFUTED, self.founding == Founding::WithoutOpenings);
         *member = Member::empty(id, HardState::default().forgotten(), false);
         self.world.has_yielded |= id == FOUNDER;
         self.packets.retain(|packet| packet.from != id);
@@ -347,13 +423,22 @@ impl<'a> Turn<'a> {
 
     /// The member, if it answers stale reads.
     fn serving(&self, id: NodeId) -> Option<&Member> {
-        self.world.members[id.0 as usize - 1].as_ref().filter(|Member { state, others, .. }| {
-            let stands = |(peer, theirs): (&NodeId, &Rank)| {
-                (self.decisions.verdict)(Rank::of(&self.params, state, *peer), *theirs)
-                    == Verdict::Stands
-            };
-            entry(state, state.commit) >= state.hard.held && others.iter().all(stands)
+        self.world.members[id.0 as usize - 1].as_ref().filter(|Member { state, trust, .. }| {
+            entry(state, state.commit) >= state.hard.held
+                && trust.disputed_by(&self.params, state).is_none()
         })
+    }
+
+    /// Checks the leader to which a follower would forward a request.
+    fn check_forwarding(&self, id: NodeId) -> Result<(), Broken> {
+        if let Some(follower @ Member { state, trust, .. }) = self.serving(id)
+            && let Some(leader) = state.leader().and_then(|leader| self.serving(leader))
+            && leader.state.as_leader().is_some()
+            && (self.decisions.trusts_leader)(trust, state, self.peer(leader.state.id))
+        {
+            covers("I-Y7", leader, follower)?;
+        }
+        Ok(())
     }
 
     fn check_founder(&mut self) -> Result<(), Broken> {
@@ -374,6 +459,15 @@ impl<'a> Turn<'a> {
 fn entry(state: &raft::State, index: Index) -> EntryId {
     let term = if let TermAt::Known(term) = state.log.term_at(index) { term } else { Term(0) };
     EntryId { term, index }
+}
+
+/// Whether a leader has all that a follower has applied.
+fn covers(invariant: &'static str, leader: &Member, follower: &Member) -> Result<(), Broken> {
+    if leader.values.starts_with(follower.applied()) {
+        Ok(())
+    } else {
+        Err(differ(invariant, leader, follower))
+    }
 }
 
 fn agree(one: &Member, other: &Member) -> bool {

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 16] = [
+const MODELS: [(&str, &str); 17] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -25,6 +25,7 @@ const MODELS: [(&str, &str); 16] = [
     ("database", "## A state machine's own database"),
     ("nuraft", "## A learner beside NuRaft"),
     ("histories", "## Two histories"),
+    ("joining", "## Raft invitations"),
     ("watermarks", "## Restored snapshots"),
     ("quiet", "## Quiet groups"),
 ];

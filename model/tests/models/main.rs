@@ -13,6 +13,7 @@ mod raft_document;
 mod raft_symmetry;
 mod steps;
 mod toy;
+mod trust;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
