@@ -305,17 +305,24 @@ pub async fn run(
     }
     violations.extend(book.tally.violations());
     // Beside a liar, one sick disk is a fault too many.
-    let mut owed =
-        book.tally.silences.iter().filter(|it| options.liar().is_none() && !it.is_excused(&faults));
-    violations.extend(owed.next().map(|Silence { group, from, to }| {
+    let is_checked = options.liar().is_none();
+    let (owed, excused): (Vec<&Silence>, Vec<_>) =
+        book.tally.silences.iter().partition(|it| is_checked && !it.is_excused(&faults));
+    let silence_checked_percent =
+        if is_checked { silences::checked_percent(&faults, lasted) } else { 0 };
+    violations.extend(owed.first().map(|Silence { group, from, to }| {
         format!(
             "a client must give its lease up ({} times): group {group} acknowledges no renewal \
              from {from:.1?} to {to:.1?}",
-            1 + owed.count()
+            owed.len()
         )
     }));
     Ok(Outcome {
-        kept: book.tally.kept,
+        kept: Kept {
+            excused_silences: excused.len() as u64,
+            silence_checked_percent,
+            ..book.tally.kept
+        },
         events: book.revisions.values().map(|revisions| revisions.events).sum(),
         violations,
         faults,

@@ -24,6 +24,10 @@ pub struct Kept {
     pub renewals: u64,
     /// Leases that ended while their own client was late: no promise was made.
     pub excused_leases: u64,
+    /// Times in which no renewal was acknowledged for a whole TTL, and that the faults explain.
+    pub excused_silences: u64,
+    /// The percentage of the run in which they would have explained none.
+    pub silence_checked_percent: u64,
     /// Looks of a lock's holder that found it first in the queue.
     pub locks: u64,
     /// Acknowledged changes that the same member showed at once.
@@ -34,11 +38,13 @@ pub struct Kept {
 
 impl fmt::Display for Kept {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { renewals, excused_leases, locks, shown, served } = self;
+        let Self { renewals, excused_leases, locks, shown, served, .. } = self;
         write!(
             f,
             "{renewals} renewals ({excused_leases} leases lost by late clients), {locks} looks at \
-             held locks, {shown} changes shown at once, {served} probes served"
+             held locks, {shown} changes shown at once, {served} probes served\n\
+             gaps between renewals were checked in {} % of the run, and {} were excused",
+            self.silence_checked_percent, self.excused_silences
         )
     }
 }
