@@ -65,17 +65,17 @@ SIMULATIONS = {
     "--epochs": 50,
     "--epochs --lose wipe,replace,old-copy,live-copy": 50,
     "--aimed": 100,
+    "--liveness": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }
 FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
-# Changes of members beside PBFT can need an operator when a folder is lost, so no run has both.
 SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"
 NEMESES = [
     "1.5",
     "0.5 --protocol pbft --nodes 4",
     "1 --protocol pbft --nodes 7 --faults members,wipe,replace,old-copy,kill,partition",
     f"1 {FORGETTING},members",
-    f"1 {FORGETTING} --beside-pbft",
+    f"1 {FORGETTING},members --beside-pbft",
     "1 --nodes 3 --faults crawling-disk",
     f"1 --nodes 3 {SICK_DISKS}",
     f"1 --protocol pbft --nodes 4 {SICK_DISKS}",

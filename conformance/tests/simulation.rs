@@ -59,6 +59,20 @@ fn aimed_faults_meet_their_moments() {
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");
 }
 
+#[test]
+#[ignore = "step sim-tests"]
+fn a_follower_that_is_permanently_cut_off_from_its_leader_catches_up() {
+    let mut plan = Mix { liveness: true, ..Mix::default() }.plan(12);
+    plan.faults.retain(|it| it.lasts > plan.faults_until);
+    // One of them leads.
+    for node in 1..=3 {
+        let kind = FaultKind::Partition { other: NodeId(node % 3 + 1) };
+        plan.faults = vec![Fault { node: NodeId(node), kind, ..plan.faults[0] }];
+        let report = sim::run(&plan, None);
+        assert!(report.violation.is_none(), "{report:#?}");
+    }
+}
+
 /// Goal: a founder that has forgotten that its groups grew serves no history of its own, once a
 /// peer has refused it. Method: seeds in which it did.
 #[test]

@@ -191,7 +191,7 @@ impl Cluster {
             refused: None,
             backup: None,
         };
-        let witnesses = plan.members().into_iter().filter(|node| plan.is_witness(*node));
+        let witnesses = plan.members().into_iter().filter(|node| !plan.lies(*node));
         let founded =
             |it: &GroupId| roadstead::GroupOptions::raft(*it, "kv", &plan.founders_of(*it));
         let groups = plan.groups.iter().map(founded).collect();
@@ -228,6 +228,11 @@ impl Cluster {
         }
         for client in 0..cluster.plan.clients {
             cluster.at(SECOND, Event::Client(client));
+        }
+        for node in cluster.plan.members() {
+            if cluster.plan.forgets(node) && cluster.plan.may_vote_alone(node) {
+                cluster.evidence.checker.check_apart(node);
+            }
         }
         if cluster.plan.members().into_iter().any(|node| cluster.plan.forgets(node)) {
             cluster.at(SECOND, Event::Survey);
@@ -414,7 +419,7 @@ impl Cluster {
             Ok(life) => {
                 let boot = life.boot;
                 self.node(id).life = Some(life);
-                if self.plan.is_witness(id) {
+                if !self.plan.lies(id) {
                     self.evidence.begin(id, boot);
                 }
                 self.begins_on_folder(id, number, boot);

@@ -2,7 +2,7 @@
 //! is wrong.
 
 use super::plan::Micros;
-use crate::{checker::Checker, print};
+use crate::{checker::Checker, files::older_copy, print};
 use roadstead::trace::{Header, TraceFile, parse_frame, parse_record};
 use roadstead_spec::{
     NodeId,
@@ -49,6 +49,8 @@ pub(super) struct Evidence {
     digest: DefaultHasher,
     recent: BTreeMap<NodeId, VecDeque<Record>>,
     boots: BTreeMap<NodeId, Boot>,
+    /// How often each node has lost its data directory.
+    losses: BTreeMap<NodeId, u32>,
     folder: Option<PathBuf>,
 }
 
@@ -64,6 +66,7 @@ impl Evidence {
             digest: DefaultHasher::new(),
             recent: BTreeMap::new(),
             boots: BTreeMap::new(),
+            losses: BTreeMap::new(),
             folder,
         }
     }
@@ -71,12 +74,19 @@ impl Evidence {
     /// A node starts.
     pub(super) fn begin(&mut self, id: NodeId, number: u64) {
         let create = |folder: &PathBuf| {
-            TraceFile::create(folder, &Header::new(id, u128::from(id.0), number))
+            let folder = older_copy(folder, self.losses.get(&id).copied().unwrap_or(0));
+            TraceFile::create(&folder, &Header::new(id, u128::from(id.0), number))
         };
         match self.folder.as_ref().map(create).transpose() {
             Ok(file) => drop(self.boots.insert(id, Boot { number, file })),
             Err(error) => self.not_written(&error),
         }
+    }
+
+    /// A node that is down gets a copy of its data directory, or an empty one.
+    pub(super) fn restore(&mut self, id: NodeId, copy: Option<usize>) {
+        *self.losses.entry(id).or_default() += 1;
+        self.checker.restore(id, copy);
     }
 
     /// A node's process is gone.

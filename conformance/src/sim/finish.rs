@@ -39,6 +39,9 @@ pub(super) fn run(cluster: &mut Cluster) {
     for group in cluster.plan.groups.clone() {
         cluster.deadline = cluster.now + BOUND;
         compare(cluster, group);
+        if cluster.waiting.contains(&group) {
+            compare_waiting(cluster, group);
+        }
         let read = |it: &mut Clients, node, key| it.read(usize::MAX, node, (group, key));
         cluster.serve(group, ("served no read", Check::LastRead), cluster.plan.keys, read);
         if ending != Ending::Heals {
@@ -108,6 +111,34 @@ fn compare(cluster: &mut Cluster, group: GroupId) {
     if is_complete && hashes.values().min() != hashes.values().max() {
         let why = format!("the members of group {group} hold different data: {hashes:?}");
         cluster.violated(None, why);
+    }
+}
+
+/// The members of a group that waits may be at different indices, or refuse. Those that respond must
+/// serve prefixes of one log.
+fn compare_waiting(cluster: &mut Cluster, group: GroupId) {
+    let mut servers = cluster.servers(group);
+    servers.retain(|id| !cluster.is_unaware_in(*id, group));
+    cluster.probed.clear();
+    servers.iter().for_each(|id| cluster.probe(*id, group, question()));
+    cluster.run(cluster.now + SECOND);
+    let hashes =
+        Vec::from_iter(cluster.probed.drain(..).filter_map(|(id, it)| Some((id, hash_of(&it)?))));
+    for (place, &(one, (at, hash))) in hashes.iter().enumerate() {
+        for &(other, (other_at, other_hash)) in &hashes[..place] {
+            cluster.tally.decide(Check::SameLog, 1);
+            let named = [(one, at), (other, other_at)];
+            let fits = cluster.oracle.group(group).is_some_and(|it| it.are_in_one_log(named))
+                && (at != other_at || hash == other_hash);
+            if !fits
+                && !cluster.is_excused(group, |it| {
+                    it.may_vanish(one, at).or(it.may_vanish(other, other_at))
+                })
+            {
+                let why = format!("the members of group {group} serve two histories: {hashes:?}");
+                cluster.violated(None, why);
+            }
+        }
     }
 }
 

@@ -171,6 +171,7 @@ impl Life {
                     | wire::body::FEATURE_EPOCHS
                     | wire::body::FEATURE_QUIET
                     | wire::body::FEATURE_REJOIN
+                    | wire::body::FEATURE_REACH
                     | wire::body::FEATURE_DISCOVERY,
                 policy: birth.policy,
             },

@@ -22,6 +22,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 /// An operator reads within this time that a node is refused.
 const OPERATOR_MAX: Micros = 3 * SECOND;
 
+/// One of so many seeds hides a rollback. That stays below the share that its excuses may have.
+const HIDDEN_EVERY: u64 = 17;
+
 /// How a node loses data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Forgetting {
@@ -93,8 +96,6 @@ pub(super) struct Losses {
     pub(super) knowledge: BTreeMap<(u64, usize), Knowledge>,
     /// The life that introduced itself with a start.
     lives: HashMap<(NodeId, Start), u64>,
-    /// Members that have lost data, and have not served since.
-    pub(super) lacking: BTreeSet<(NodeId, GroupId)>,
     /// Nodes of which peers have met different stores.
     pub(super) disputed: BTreeSet<NodeId>,
     /// Folders that were lost.
@@ -138,7 +139,28 @@ impl Plan {
             };
             faults.push(Fault { at, lasts: rng.random_range(0..2 * SECOND), node, kind });
         }
+        if self.seed % HIDDEN_EVERY == HIDDEN_EVERY - 1 && !self.has_pbft() {
+            faults.extend(self.hide_rollback(&faults));
+        }
         self.faults.extend(faults);
+    }
+
+    /// Faults that keep all witnesses from a restored copy, which random ones hardly ever do. Enough
+    /// nodes for a quorum with it miss all that it forgets, and the others are then cut off.
+    fn hide_rollback(&self, losses: &[Fault]) -> Vec<Fault> {
+        let copies = [Forgetting::OldCopy, Forgetting::LiveCopy].map(FaultKind::Loses);
+        let Some(copy) = losses.iter().find(|it| copies.contains(&it.kind)) else {
+            return Vec::new();
+        };
+        let others = self.members().into_iter().filter(|node| *node != copy.node);
+        Vec::from_iter(others.zip(0..).map(|(node, number)| {
+            let (at, lasts, kind) = if number < self.nodes / 2 {
+                (copy.at, copy.lasts + MILLI, FaultKind::Kill)
+            } else {
+                (copy.at + copy.lasts, 5 * SECOND / 2, FaultKind::Isolated)
+            };
+            Fault { at, lasts, node, kind }
+        }))
     }
 
     /// Whether a node loses data at some time.
@@ -162,13 +184,14 @@ impl Cluster {
                 if let Some(life) = &node.life {
                     self.losses.knowledge.insert((life.number, number), Knowledge::default());
                 }
+                self.evidence.checker.copy(id, number);
                 self.losses.copies.insert(number, (disk, origin));
                 self.start_soon(id);
             }
             Forgetting::Wipe => {
                 self.node(id).kept_down += 1;
                 let origin = Origin { wipes: self.losses.count as u32 + 1, ..Origin::default() };
-                self.exchange(id, Disk::new(self.plan.bug), origin);
+                self.exchange(id, Disk::new(self.plan.bug), origin, None);
             }
             Forgetting::Replace => {
                 self.node(id).kept_down += 1;
@@ -182,7 +205,7 @@ impl Cluster {
         let Some((disk, origin)) = self.losses.copies.remove(&number) else { return self.back(id) };
         self.crash(id, Loss::Process);
         let knowledge = origin.torn.and_then(|life| self.losses.knowledge.remove(&(life, number)));
-        self.exchange(id, disk, origin);
+        self.exchange(id, disk, origin, Some(number));
         self.node(id).past.known_by = knowledge.unwrap_or_default().lives;
         self.start_soon(id);
     }
@@ -201,14 +224,15 @@ impl Cluster {
         let past = &self.node(id).past;
         let wipes = past.known_as.unwrap_or(past.origin.wipes);
         let origin = Origin { wipes, replaces: true, ..Origin::default() };
-        self.exchange(id, Disk::new(self.plan.bug), origin);
+        self.exchange(id, Disk::new(self.plan.bug), origin, None);
         self.node(id).past.knows_of_loss();
     }
 
-    fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin) {
+    fn exchange(&mut self, id: NodeId, disk: Disk, origin: Origin, copy: Option<usize>) {
+        self.evidence.restore(id, copy);
         self.losses.count += 1;
         self.oracle.lose(id);
-        self.lacks_data(id);
+        self.survey.forget(id);
         let node = self.node(id);
         node.disk = disk;
         node.past.known_by.clear();
@@ -218,11 +242,6 @@ impl Cluster {
         if !node.past.origin.replaces {
             self.tally.decide(Check::Detection, 0);
         }
-    }
-
-    fn lacks_data(&mut self, id: NodeId) {
-        self.losses.lacking.extend(self.plan.groups.iter().map(|group| (id, *group)));
-        self.survey.forget(id);
     }
 
     /// A life begins, on a disk that may have what the one before was told.
@@ -253,7 +272,7 @@ impl Cluster {
         fence.into_iter().for_each(|fence| current.fence(now, by, fence, start));
         let boot = Some(current.registry.boots().boot).filter(|boot| *boot != current.boot);
         let (ticket, is_written) = (current.newest_ticket(), !current.changes_registry());
-        self.lacks_data(id);
+        self.survey.forget(id);
         self.node(id).past.told.get_or_insert(Told { life, ticket, boot });
         if is_written {
             self.has_written(id, life, ticket);
@@ -274,7 +293,6 @@ impl Cluster {
         }
         let Some(current) = self.life(id, life) else { return };
         current.yielding.insert(group);
-        self.losses.lacking.insert((id, group));
         self.survey.forget(id);
         let moment = self.disk_moment(id);
         self.at(moment, Event::SetAside { node: id, life, key });

@@ -25,6 +25,18 @@ impl Plan {
         }
     }
 
+    /// A group whose only voter loses its data waits for an operator, which shows little.
+    fn voters_min(&self) -> usize {
+        let has_losses = self.members().into_iter().any(|node| self.forgets(node));
+        if has_losses && !self.seed.is_multiple_of(4) { 2 } else { 0 }
+    }
+
+    /// Whether a node may be the only voter of a group at some time.
+    pub(super) fn may_vote_alone(&self, node: NodeId) -> bool {
+        let changes = self.faults.iter().any(|fault| fault.kind == FaultKind::Members);
+        self.founder == Some(node) || (changes && self.voters_min() < 2)
+    }
+
     /// Node 1 is the only voter of the Raft groups at first, and has writes before they grow.
     pub(super) fn begin_with_founder(&mut self) {
         let node = NodeId(1);
@@ -39,9 +51,7 @@ impl Cluster {
     /// Asks a node for other members of each group.
     pub(super) fn shuffle(&mut self, node: NodeId) {
         let (mut rng, nodes) = (StdRng::seed_from_u64(self.rng.random()), self.plan.nodes);
-        // A group whose only voter loses its data waits for an operator, which shows little.
-        let has_losses = self.plan.members().into_iter().any(|node| self.plan.forgets(node));
-        let voters_min = if has_losses && !self.plan.seed.is_multiple_of(4) { 2 } else { 0 };
+        let voters_min = self.plan.voters_min();
         self.change(node, |change| {
             let drawn = draw_goal(&mut rng, change.clone(), nodes);
             if drawn.goal().voters.len() >= voters_min { drawn } else { change }

@@ -36,7 +36,7 @@ pub struct Mix {
     /// Only a quorum heals, and the faults of the other nodes are permanent
     #[arg(long)]
     pub liveness: bool,
-    /// Each seed draws the options above but --liveness; those of --lose from that list, if given
+    /// Each seed draws the options above; those of --lose from that list, if given
     #[arg(
         long,
         conflicts_with_all = ["protocol", "twins", "members", "founder", "beside_pbft", "aimed"]
@@ -100,7 +100,7 @@ impl Mix {
         }
         let mut rng = StdRng::seed_from_u64(seed ^ 0x0076_6172);
         let (aimed, kind) = (rng.random_bool(0.5), rng.random_range(0..20));
-        let base = Self { liveness: self.liveness, ..Self::default() };
+        let base = Self { liveness: self.liveness || seed % 7 < 2, ..Self::default() };
         let lose = match kind {
             _ if !self.lose.is_empty() => self.lose.clone(),
             0 => return Self { twins: true, epochs: aimed, ..base },

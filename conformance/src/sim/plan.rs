@@ -278,8 +278,7 @@ impl Plan {
         if self.pbft_groups.contains(&group) { Protocol::Pbft } else { Protocol::Raft }
     }
 
-    /// Whether a node's records are checked. Those of one that lies prove nothing, and one that
-    /// forgets contradicts its own.
+    /// Whether a node is correct in PBFT's sense: it neither lies nor forgets.
     pub(super) fn is_witness(&self, node: NodeId) -> bool {
         !self.lies(node) && !self.forgets(node)
     }

@@ -56,6 +56,10 @@ impl Cluster {
                 self.tally.excuse(excuse);
                 self.waiting.insert(group);
                 self.deadline = self.now + BOUND;
+            } else if let Some(node) = self.unbridged(group) {
+                self.tally.excuse(Excuse::NoBridge);
+                self.retire(node);
+                self.deadline = self.now + BOUND;
             } else {
                 let (seconds, states) = (BOUND / SECOND, self.states(group));
                 self.violated(None, format!("within {seconds} s group {group} {what}:{states}"));
@@ -65,12 +69,10 @@ impl Cluster {
     }
 
     fn may_wait(&self, id: GroupId) -> Option<Excuse> {
-        let (group, mut intact) = (self.oracle.group(id)?, self.servers(id));
-        intact.retain(|node| !self.losses.lacking.contains(&(*node, id)));
+        let group = self.oracle.group(id)?;
         let was_healthy = self.tally.decisions(Check::Failover) > 0;
-        let lacks_quorum = intact.len() < self.plan.nodes as usize
-            && !was_healthy
-            && group.disks.electable(&intact).is_none();
+        let lacks_quorum =
+            !was_healthy && group.disks.need_operator(&self.servers(id), self.plan.nodes as usize);
         (lacks_quorum.then_some(Excuse::NoQuorum))
             .or_else(|| group.is_forked().then_some(Excuse::TwoHistories))
     }

@@ -60,7 +60,6 @@ impl Cluster {
     pub(super) fn surveyed(&mut self, token: u64, response: &Response) {
         let Some((node, group)) = self.survey.asked.remove(&token) else { return };
         let Some((at, hash)) = hash_of(response) else { return };
-        self.losses.lacking.remove(&(node, group));
         let (other, theirs, first) =
             *self.survey.hashes.entry((group, at.index)).or_insert((node, at, hash));
         self.tally.decide(Check::SameData, (other != node).into());

@@ -27,6 +27,8 @@ pub enum Check {
     ReadFloor,
     /// Two members have the same data at the same index.
     SameData,
+    /// Two members of a group that waits serve prefixes of one log.
+    SameLog,
     /// A node learns of its loss from a peer that knows of it (I-Y4).
     Detection,
     /// A member acknowledges a write at the end.
@@ -59,6 +61,8 @@ pub enum Excuse {
     TwoHistories,
     /// A node is retired, because peers have met different data directories of it.
     Disputed,
+    /// A node is retired, because it is cut off from a peer, and no voter that reaches both may lead.
+    NoBridge,
 }
 
 impl Excuse {
@@ -68,7 +72,7 @@ impl Excuse {
         match self {
             Self::Unaware | Self::NoQuorum => 50,
             Self::Unwitnessed | Self::OnlyCopy | Self::Fork => 10,
-            Self::TwoHistories | Self::Disputed => 5,
+            Self::TwoHistories | Self::Disputed | Self::NoBridge => 5,
         }
     }
 }

@@ -264,7 +264,7 @@ impl Cluster {
         round: &mut Vec<Submission>,
     ) -> Option<Result<Vec<Completion>, StorageError>> {
         let life = self.nodes[id.0 as usize - 1].life.as_mut()?;
-        let groups = round.iter().filter_map(|it| Some((life.group_at(it.local)?, it)));
+        let groups = round.iter().map(|it| (life.group_at(it.local), it));
         let written = self.oracle.write(id, groups);
         Some(life.storage.turn(round).inspect(|_| self.oracle.sync(written)))
     }

@@ -78,6 +78,15 @@ impl Disk {
         may_lose
     }
 
+    /// A fence has followed any number of the pending writes.
+    pub(super) fn fence(&mut self) {
+        let pending = self.pending.iter_mut().filter_map(|it| match &mut it.write {
+            Written::Persist { hard, .. } => hard.as_mut(),
+            Written::Install { hard, .. } => Some(hard),
+        });
+        pending.chain([&mut self.held.hard]).for_each(|hard| *hard = hard.forgotten());
+    }
+
     /// An older copy took its place.
     pub(super) const fn forget(&mut self) {
         self.is_older = true;

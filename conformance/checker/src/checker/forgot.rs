@@ -5,7 +5,7 @@
 //! leaders of two terms have confirmed a read for it (`docs/design/replication.md`). That is checked
 //! from what it was told and what it sends, not by the core's code.
 
-use super::{Checker, member::Member};
+use super::{Checker, Seat, member::Member};
 use crate::{
     print,
     verdict::{Broken, Rule, ensure},
@@ -77,30 +77,76 @@ impl Asking {
     }
 }
 
+/// What a caller that controls the disks has said about lost data.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    /// Groups whose members may contradict each other now.
+    may_fork: BTreeSet<GroupId>,
+    /// Groups whose members have done so.
+    forked: BTreeSet<GroupId>,
+    /// Nodes whose disks may lack what they have acknowledged.
+    pub(super) restored: BTreeSet<NodeId>,
+    /// See [`Checker::check_apart`].
+    pub(super) apart: BTreeSet<NodeId>,
+}
+
+impl Losses {
+    /// Whether a member's last state must fit the others'.
+    pub(super) fn is_comparable(&self, (node, group, _): Seat) -> bool {
+        let is_forked = self.may_fork.contains(&group) && self.forked.contains(&group);
+        !is_forked && !self.apart.contains(&node)
+    }
+}
+
 impl Checker {
-    /// A node may have taken part in this Raft group without knowing that it lost data. From now on
-    /// its members may contradict each other. Each of them is still checked by itself.
+    /// A node may have taken part in this Raft group without knowing that it lost data. Until
+    /// [`Self::end_fork`] its members may contradict each other. Each is still checked by itself.
     pub fn tolerate_fork(&mut self, group: GroupId) {
-        self.may_fork.entry(group).or_default();
+        self.losses.may_fork.insert(group);
     }
 
-    /// In how many of those groups members have contradicted each other.
+    /// All members have one log again. Later records are compared with each other.
+    pub fn end_fork(&mut self, group: GroupId) {
+        self.losses.may_fork.remove(&group);
+        self.contents.retain(|(of, _), _| *of != group);
+        self.histories.retain(|(of, _), _| *of != group);
+        for (_, committed) in self.committed.iter_mut().filter(|((of, _), _)| *of == group) {
+            *committed = Default::default();
+            // The next member to report a commit need not be the one that counted its quorum.
+            committed.lose_order();
+        }
+    }
+
+    /// In how many groups members have contradicted each other.
     pub fn forks(&self) -> usize {
-        self.may_fork.values().filter(|has_forked| **has_forked).count()
+        self.losses.forked.len()
     }
 
-    /// Filters the result of a comparison between members.
-    pub(super) fn unless_forked(
+    /// A node's Raft members are replayed, but not compared with others: as a sole voter it may
+    /// commit entries, and then lose the only copy.
+    pub fn check_apart(&mut self, node: NodeId) {
+        self.losses.apart.insert(node);
+    }
+
+    /// Compares a member with the others of its group.
+    pub(super) fn compare(
         &mut self,
-        group: GroupId,
-        compared: Result<(), Broken>,
+        (node, group, _): Seat,
+        compare: impl FnOnce(&mut Self) -> Result<(), Broken>,
     ) -> Result<(), Broken> {
-        compared.or_else(|broken| self.may_fork.get_mut(&group).map(|it| *it = true).ok_or(broken))
+        if self.losses.apart.contains(&node) {
+            return Ok(());
+        }
+        let compared = compare(self);
+        if compared.is_err() && self.losses.may_fork.contains(&group) {
+            self.losses.forked.insert(group);
+            return Ok(());
+        }
+        compared
     }
 
-    /// The node's boot is over, and its data folder is copied; boot number `until` of its files
-    /// begins on that copy.
-    pub(crate) fn copy(&mut self, node: NodeId, until: usize) {
+    /// The node's data directory is copied. The number `until` names the copy until it is restored.
+    pub fn copy(&mut self, node: NodeId, until: usize) {
         let own = self.members.iter().filter(|((owner, ..), _)| *owner == node);
         self.copies
             .insert((node, until), own.map(|(seat, member)| (*seat, member.copy())).collect());
@@ -108,16 +154,28 @@ impl Checker {
 
     /// The copy takes the place of the data folder, and boot number `next` begins on it.
     pub(crate) fn go_back(&mut self, node: NodeId, next: usize) {
+        self.exchange(node, Some(next));
+        let own = self.members.iter_mut().filter(|((owner, ..), _)| *owner == node);
+        own.for_each(|(_, member)| member.forget());
+    }
+
+    /// A copy, or else an empty directory, takes the place of a node's data. The caller checks
+    /// whether the node notices in time, and what its disk must hold.
+    pub fn restore(&mut self, node: NodeId, copy: Option<usize>) {
+        self.exchange(node, copy);
+        self.losses.restored.insert(node);
+    }
+
+    fn exchange(&mut self, node: NodeId, copy: Option<usize>) {
         self.members.retain(|(owner, ..), _| *owner != node);
         self.pbft.values_mut().for_each(|group| group.forget(node));
-        let mut copied = self.copies.remove(&(node, next)).unwrap_or_default();
-        copied.iter_mut().for_each(|(_, member)| member.forget());
-        self.members.extend(copied);
+        self.members
+            .extend(copy.and_then(|it| self.copies.remove(&(node, it))).unwrap_or_default());
     }
 }
 
 /// The members of a node as a copy of its data folder has them.
-pub(super) type Copied = Vec<(super::Seat, Member)>;
+pub(super) type Copied = Vec<(Seat, Member)>;
 
 #[cfg(test)]
 mod tests {

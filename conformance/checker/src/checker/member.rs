@@ -156,6 +156,13 @@ impl Member {
         self.asking = Some(Asking::default());
     }
 
+    /// A node fences its groups with one write, which is in no group's records.
+    pub(super) fn allow_fence(&mut self, found: &State) {
+        if found.hard.held == HardState::UNKNOWN {
+            self.disk.fence();
+        }
+    }
+
     pub(super) fn is_up(&self) -> bool {
         self.up
     }

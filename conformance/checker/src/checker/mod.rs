@@ -24,7 +24,7 @@ use crate::{
 use committed::Committed;
 use contents::Contents;
 use dispatcher::Dispatcher;
-use forgot::Copied;
+use forgot::{Copied, Losses};
 use history::History;
 use links::Links;
 use mail::{Mail, Parcel};
@@ -63,8 +63,7 @@ pub struct Checker {
     build: Build,
     /// Nodes whose records are here.
     witnesses: BTreeSet<NodeId>,
-    /// Groups whose members may contradict each other, and whether they have.
-    may_fork: HashMap<GroupId, bool>,
+    losses: Losses,
     members: HashMap<Seat, Member>,
     /// By node and the boot that begins on it: data folders that were copied, and come back later.
     copies: HashMap<(NodeId, usize), Copied>,
@@ -96,7 +95,7 @@ impl Checker {
         Self {
             build: Build::default(),
             witnesses,
-            may_fork: HashMap::new(),
+            losses: Losses::default(),
             members: HashMap::new(),
             copies: HashMap::new(),
             dispatchers: HashMap::new(),
@@ -271,11 +270,8 @@ impl Checker {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn finish(&self) -> Result<(), (Seat, Broken)> {
-        let mut members: Vec<(&Seat, &Member)> = self
-            .members
-            .iter()
-            .filter(|(seat, _)| self.may_fork.get(&seat.1) != Some(&true))
-            .collect();
+        let mut members: Vec<(&Seat, &Member)> =
+            self.members.iter().filter(|(seat, _)| self.losses.is_comparable(**seat)).collect();
         members.sort_by_key(|((node, group, incarnation), _)| (*group, *incarnation, *node));
         for (place, (seat, one)) in members.iter().enumerate() {
             let others =
@@ -325,8 +321,7 @@ impl Checker {
 
     fn fact(&mut self, seat: Seat, fact: Fact) -> Result<(), Broken> {
         let (node, group, incarnation) = seat;
-        let compared = self.compare_entries(seat, &fact);
-        self.unless_forked(group, compared)?;
+        self.compare(seat, |it| it.compare_entries(seat, &fact))?;
         match &fact {
             Fact::Sent { to, message, content, translated: false, .. } => {
                 carries(message, content)?;
@@ -338,7 +333,8 @@ impl Checker {
                 carries(message, content)?;
                 self.translated += u64::from(*translated);
                 // A leader that left no records may have committed under any configuration.
-                let is_unseen = !self.witnesses.contains(from)
+                let is_unseen = (!self.witnesses.contains(from)
+                    || self.losses.apart.contains(from))
                     && matches!(message, Message::AppendEntries { .. });
                 if *translated || is_unseen {
                     self.committed.entry((group, incarnation)).or_default().lose_order();
@@ -350,6 +346,9 @@ impl Checker {
                 return match self.members.get_mut(&seat) {
                     Some(member) => {
                         self.recoveries += 1;
+                        if self.losses.restored.contains(&node) {
+                            member.allow_fence(state);
+                        }
                         member.recover(node, params, state)
                     }
                     None => Member::new(self.build, node, params, state)
@@ -365,8 +364,7 @@ impl Checker {
         })?;
         let before = Before::of(member, &fact);
         member.hear(fact)?;
-        let compared = self.whole(seat, &before);
-        self.unless_forked(group, compared)
+        self.compare(seat, |it| it.whole(seat, &before))
     }
 
     /// Compares the entries of a record with those that any member has had.

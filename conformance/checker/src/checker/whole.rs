@@ -66,8 +66,10 @@ impl Checker {
             self.histories.entry((group, incarnation)).or_default().leads(term, node)?;
             committed.leads(state)?;
         }
-        let disk_of =
-            |voter: NodeId| self.members.get(&(voter, group, incarnation)).map(Member::disk);
+        let disk_of = |voter: NodeId| {
+            let member = self.members.get(&(voter, group, incarnation));
+            member.filter(|_| !self.losses.restored.contains(&voter)).map(Member::disk)
+        };
         match before.said {
             Some(Said::Snapshot { at, from }) => committed.covers(at, from)?,
             Some(Said::Matches(peer)) => {
@@ -98,8 +100,8 @@ impl Checker {
         }
         if committed.grows(before.commit, state, &disks)? {
             let newer = |other: &&Member| other.leads().is_some_and(|term| term > state.hard.term);
-            let others =
-                config.members().filter_map(|voter| self.members.get(&(voter, group, incarnation)));
+            let others = config.members().filter(|it| !self.losses.apart.contains(it));
+            let others = others.filter_map(|voter| self.members.get(&(voter, group, incarnation)));
             others.filter(newer).try_for_each(|leader| committed.leads(leader.state()))?;
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! What each disk holds of one Raft group now, and what it has lost.
 
 use super::logs::{Log, Logs};
-use roadstead::store::{Recovered, Write, registry::Change};
+use roadstead::store::{Recovered, Write, entry::openings, registry::Change};
 use roadstead_spec::{
     EntryId, NodeId,
     raft::{Config, HardState, Limits, Params},
@@ -43,7 +43,9 @@ impl Disks {
             Write::Persist { hard, truncate_from, append } => {
                 let kept = truncate_from.map_or(it.log, |from| logs.prefix(it.log, from.prev()));
                 let entries = append.iter().flat_map(|append| &append.entries);
-                it.log = entries.fold(kept, |log, entry| logs.append(log, entry));
+                let openings =
+                    Vec::from_iter(append.iter().flat_map(|it| openings(it.first, &it.entries)));
+                it.log = entries.fold(kept, |log, entry| logs.append(log, entry, &openings));
                 it.hard = hard.unwrap_or(it.hard);
             }
             Write::Install { hard, keep_suffix: true, .. } => it.hard = *hard,
@@ -53,7 +55,10 @@ impl Disks {
             Write::Registry(Change::Join { hard, .. }) => {
                 *it = Replica { log: Log::default(), hard: *hard };
             }
-            Write::Registry(Change::Reset { .. }) => *it = Replica::default(),
+            Write::Registry(Change::Reset { .. }) => {
+                *it = Replica { log: Log::default(), hard: HardState::default().forgotten() };
+            }
+            Write::Registry(Change::Forgot { .. }) => it.hard = it.hard.forgotten(),
             _ => {}
         }
     }
@@ -98,19 +103,45 @@ impl Disks {
         logs().any(|one| logs().any(|other| !contains(one, other) && !contains(other, one)))
     }
 
-    /// The configuration of the newest log that these nodes can elect (Raft paper §5.4.1).
-    pub(in crate::sim) fn electable(&self, nodes: &[NodeId]) -> Option<&Config> {
-        let last = |node| self.logs.id(self.of(node).log);
-        // A member that has rejoined votes as if it had its former log.
-        let held = |node| Some(self.of(node).hard.held).filter(|it| *it != HardState::UNKNOWN);
+    /// Whether a disk is fenced, or is still empty after a loss.
+    fn must_recover(&self, node: NodeId) -> bool {
+        let (it, was_lost) = (self.of(node), self.lost.iter().any(|(of, _)| *of == node));
+        it.hard.held == HardState::UNKNOWN || (was_lost && it == Replica::default())
+    }
+
+    fn last(&self, node: NodeId) -> EntryId {
+        self.logs.id(self.of(node).log)
+    }
+
+    /// Whether the disks of the `available` nodes, out of so many, leave the group to an operator.
+    pub(in crate::sim) fn need_operator(&self, available: &[NodeId], nodes: usize) -> bool {
+        let has_lost = |id| self.lost.iter().any(|(of, _)| *of == id);
+        let is_behind = |id| self.last(id) < self.of(id).hard.held;
+        let is_damaged = |id: &NodeId| self.must_recover(*id) || (has_lost(*id) && is_behind(*id));
+        (available.len() < nodes || available.iter().any(is_damaged))
+            && self.electable(available, nodes).is_none()
+    }
+
+    /// The configuration of the newest log that the `available` nodes can elect (Raft paper §5.4.1).
+    pub(in crate::sim) fn electable(&self, available: &[NodeId], nodes: usize) -> Option<&Config> {
+        let responds = |id: &&NodeId| {
+            self.last(**id) > EntryId::default() && self.last(**id) >= self.of(**id).hard.held
+        };
+        // A member recovers without a leader if all others respond, and then demands the newest log.
+        let can_recover = available.iter().filter(responds).count() + 1 == nodes;
+        let newest = available.iter().map(|id| self.last(*id)).max()?;
+        let demands = |id| match self.must_recover(id) {
+            true if can_recover => newest,
+            true => HardState::UNKNOWN,
+            // A member that has rejoined votes as if it had its former log.
+            false => self.last(id).max(self.of(id).hard.held),
+        };
         let config = |node| self.logs.config(self.of(node).log);
         let wins = |&&candidate: &&NodeId| {
-            let votes = |it| {
-                nodes.contains(&it) && last(it).max(held(it).unwrap_or_default()) <= last(candidate)
-            };
-            let config = config(candidate);
-            config.is_voter(candidate) && votes(candidate) && config.is_quorum(votes)
+            let votes = |id| available.contains(&id) && demands(id) <= self.last(candidate);
+            let (config, is_intact) = (config(candidate), !self.must_recover(candidate));
+            is_intact && config.is_voter(candidate) && votes(candidate) && config.is_quorum(votes)
         };
-        nodes.iter().filter(wins).max_by_key(|it| last(**it)).map(|it| config(*it))
+        available.iter().filter(wins).max_by_key(|it| self.last(**it)).map(|it| config(*it))
     }
 }

@@ -3,11 +3,10 @@
 //! It is built from the writes that reach the simulated disks, and is never compacted. A node that
 //! lost data can lead a term twice, so term and index do not identify an entry here.
 
-use bytes::Bytes;
 use roadstead::store::{Entry, EntryKind};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
-    history::History,
+    history::{History, Opening},
     raft::{Config, Side},
 };
 use std::{collections::BTreeMap, iter::successors};
@@ -24,8 +23,8 @@ pub(in crate::sim) struct Log {
 struct Branch {
     after: Log,
     term: Term,
-    /// The payload of its first entry, which has a random number.
-    opening: Bytes,
+    /// Has a random number. A disk that got the term over the legacy header lacks it.
+    opening: Option<Opening>,
     last: Index,
     configs: BTreeMap<Index, Config>,
     /// How far each node has ever had it on disk.
@@ -59,12 +58,20 @@ impl Logs {
         self.prefix(log, entry.last) == entry
     }
 
-    pub(super) fn append(&mut self, log: Log, Entry { term, kind, payload }: &Entry) -> Log {
-        let is_same = |it: &Branch| (it.after, it.term, &it.opening) == (log, *term, payload);
+    pub(super) fn append(
+        &mut self,
+        log: Log,
+        Entry { term, kind, payload }: &Entry,
+        openings: &[Opening],
+    ) -> Log {
+        let opening = openings.iter().find(|it| it.term == *term).copied();
+        let is_same = |it: &Branch| {
+            (it.after, it.term) == (log, *term)
+                && it.opening.zip(opening).is_none_or(|(one, other)| one == other)
+        };
         let own = (self.0[log.branch].term == *term).then_some(log.branch);
-        let branch = own.or_else(|| self.0.iter().position(is_same)).unwrap_or_else(|| {
-            let (term, opening) = (*term, payload.clone());
-            self.0.push(Branch { after: log, term, opening, ..Branch::default() });
+        let branch = own.or_else(|| self.0.iter().rposition(is_same)).unwrap_or_else(|| {
+            self.0.push(Branch { after: log, term: *term, opening, ..Branch::default() });
             self.0.len() - 1
         });
         let (last, it) = (log.last.next(), &mut self.0[branch]);
@@ -86,8 +93,15 @@ impl Logs {
 
     /// The log that a snapshot stands for, or that a start has found on its disk.
     pub(super) fn locate(&self, last: EntryId, history: &History) -> Log {
-        let opening = history.openings().last().map(|it| it.to_payload()).unwrap_or_default();
+        let opening = history.openings().last().copied();
         self.find(last).max_by_key(|it| self.0[it.branch].opening == opening).unwrap_or_default()
+    }
+
+    /// The longest of these logs, if all end in one leader's term, and no log ever had a later one.
+    pub(super) fn converged(&self, logs: impl Iterator<Item = Log> + Clone) -> Option<Log> {
+        let (shortest, longest) = (logs.clone().min()?, logs.max()?);
+        let is_latest = self.0.iter().all(|it| it.term <= self.id(longest).term);
+        (shortest.branch == longest.branch && is_latest).then_some(longest)
     }
 
     /// The log is durable on a node.
@@ -136,13 +150,14 @@ mod tests {
     fn a_term_that_is_led_twice_makes_two_branches() {
         let params = Params::new(&[1, 2, 3].map(NodeId), Limits::default()).unwrap();
         let mut logs = Logs::new(params.founders().clone());
-        let mut append = |log, term, payload: &'static str| {
-            let (term, payload) = (Term(term), payload.into());
-            logs.append(log, &Entry { term, kind: EntryKind::Command, payload })
+        let mut append = |log, term, nonce| {
+            let (term, payload) = (Term(term), "".into());
+            let opening = Opening { after: logs.id(log), term, nonce: [nonce; 8] };
+            logs.append(log, &Entry { term, kind: EntryKind::Command, payload }, &[opening])
         };
-        let first = append(Log::default(), 1, "a");
-        let [one, again, other] = ["b", "b", "c"].map(|opening| append(first, 2, opening));
-        let longer = append(one, 2, "d");
+        let first = append(Log::default(), 1, 1);
+        let [one, again, other] = [2, 2, 3].map(|nonce| append(first, 2, nonce));
+        let longer = append(one, 2, 2);
         assert_eq!(Vec::from_iter(logs.find(logs.id(one))), [again, other]);
         assert_eq!([first, one, other].map(|it| logs.contains(longer, it)), [true, true, false]);
         assert!(!logs.contains(one, longer));

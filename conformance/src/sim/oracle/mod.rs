@@ -18,7 +18,7 @@ use super::{
 };
 use disks::{Disks, Replica};
 use logs::Log;
-use roadstead::store::{OpenedGroup, Submission};
+use roadstead::store::{OpenedGroup, Submission, Write, registry::Change};
 use roadstead_spec::{EntryId, GroupId, NodeId};
 use std::collections::BTreeMap;
 
@@ -29,6 +29,8 @@ struct Exposure {
     kept: Log,
     /// How many responses the group had given by then.
     responses: usize,
+    /// The log on which all disks agreed afterwards. Later entries are safe from it.
+    healed: Option<Log>,
 }
 
 /// What is known of one Raft group.
@@ -47,8 +49,8 @@ impl Group {
         self.disks.rollback(node).is_some()
     }
 
-    pub(super) const fn is_exposed(&self) -> bool {
-        !self.exposures.is_empty()
+    pub(super) fn is_exposed(&self) -> bool {
+        self.exposures.iter().any(|it| it.healed.is_none())
     }
 
     pub(super) fn is_forked(&self) -> bool {
@@ -57,10 +59,26 @@ impl Group {
 
     fn expose(&mut self, node: NodeId) {
         if let Some(kept) = self.disks.rollback(node)
-            && self.exposures.iter().all(|it| it.kept != kept)
+            && self.exposures.iter().all(|it| it.kept != kept || it.healed.is_some())
         {
-            self.exposures.push(Exposure { kept, responses: self.responses.len() });
+            self.exposures.push(Exposure { kept, responses: self.responses.len(), healed: None });
         }
+    }
+
+    /// Ends the exposures if the disks of all nodes follow one leader. Returns whether it did.
+    fn heal(&mut self, nodes: u32) -> bool {
+        let logs = (1..=nodes).map(|id| self.disks.of(NodeId(id)).log);
+        let Some(log) = self.disks.logs.converged(logs) else { return false };
+        self.exposures.iter_mut().for_each(|it| it.healed = it.healed.or(Some(log)));
+        true
+    }
+
+    /// Whether one log holds the entries that two nodes mean.
+    pub(super) fn are_in_one_log(&self, named: [(NodeId, EntryId); 2]) -> bool {
+        let [Some(one), Some(other)] = named.map(|(node, id)| self.resolve(node, id)) else {
+            return false;
+        };
+        self.disks.logs.contains(one, other) || self.disks.logs.contains(other, one)
     }
 
     /// The entry that a node means by this id.
@@ -74,7 +92,11 @@ impl Group {
 
     /// Why an entry may have vanished by the time of response number `at`.
     fn excuse(&self, entry: Log, at: usize) -> Option<Excuse> {
-        let lacks = |it: &Exposure| it.responses <= at && !self.disks.logs.contains(it.kept, entry);
+        let logs = &self.disks.logs;
+        let lacks = |it: &Exposure| {
+            let is_later = it.healed.is_some_and(|log| log != entry && logs.contains(entry, log));
+            it.responses <= at && !logs.contains(it.kept, entry) && !is_later
+        };
         (self.disks.lost_only_copy(entry).then_some(Excuse::OnlyCopy))
             .or_else(|| self.exposures.iter().any(lacks).then_some(Excuse::Unwitnessed))
     }
@@ -153,12 +175,15 @@ impl Oracle {
     pub(super) fn write<'a>(
         &mut self,
         node: NodeId,
-        round: impl Iterator<Item = (GroupId, &'a Submission)>,
+        round: impl Iterator<Item = (Option<GroupId>, &'a Submission)>,
     ) -> Written {
         let mut after = BTreeMap::new();
-        for (id, submission) in round {
-            if let Some(Group { disks, .. }) = self.0.get_mut(&id) {
-                disks.write(after.entry(id).or_insert(disks.of(node)), &submission.write);
+        for (group, Submission { write, .. }) in round {
+            let is_fence = matches!(write, Write::Registry(Change::Forgot { .. }));
+            for (&id, Group { disks, .. }) in &mut self.0 {
+                if is_fence || group == Some(id) {
+                    disks.write(after.entry(id).or_insert(disks.of(node)), write);
+                }
             }
         }
         Written(node, after)

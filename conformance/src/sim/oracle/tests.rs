@@ -39,10 +39,39 @@ fn only_writes_that_an_exposed_disk_lacks_may_vanish() {
         commit(&mut group, &[1, 2], 1, 1).unwrap();
         let kept = group.disks.of(NodeId(1)).log;
         commit(&mut group, &[1, 2], 2, 1).unwrap();
-        group.exposures.extend(is_exposed.then_some(Exposure { kept, responses: 2 }));
+        group.exposures.extend(is_exposed.then_some(Exposure { kept, responses: 2, healed: None }));
         commit(&mut group, &[1, 2, 3], 1, 2).unwrap();
         let casualties = group.casualties(false, &mut Tally::default());
         let excuses = Vec::from_iter(casualties.into_iter().map(|(_, excuse)| excuse));
         assert_eq!(excuses, [None, is_exposed.then_some(Excuse::Unwitnessed)]);
+    }
+}
+
+#[test]
+fn an_exposure_excuses_nothing_that_follows_the_repair() {
+    let mut group = group();
+    group.exposures.push(Exposure { kept: Log::default(), responses: 0, healed: None });
+    commit(&mut group, &[1, 2], 1, 1).unwrap();
+    assert!(!group.heal(3));
+    commit(&mut group, &[1, 2, 3], 1, 2).unwrap();
+    assert!(group.heal(3) && !group.is_exposed());
+    commit(&mut group, &[1, 2], 2, 2).unwrap();
+    commit(&mut group, &[1, 2, 3], 2, 3).unwrap();
+    let casualties = group.casualties(false, &mut Tally::default());
+    let excuses = Vec::from_iter(casualties.into_iter().map(|(_, excuse)| excuse));
+    assert_eq!(excuses, [Some(Excuse::Unwitnessed), None]);
+}
+
+#[test]
+fn a_group_may_wait_only_if_its_disks_can_elect_nobody() {
+    for (voters, lost, down, may_wait) in
+        [(3, 1, 0, false), (3, 1, 1, true), (3, 2, 0, true), (5, 1, 1, false), (2, 1, 0, false)]
+    {
+        let nodes = Vec::from_iter((1..=voters).map(NodeId));
+        let mut group = Group { disks: Disks::new(&nodes), ..group() };
+        commit(&mut group, &Vec::from_iter(1..=voters), 1, 1).unwrap();
+        nodes.iter().rev().take(lost).for_each(|node| group.disks.lose(*node));
+        let found = group.disks.need_operator(&nodes[down..], nodes.len());
+        assert_eq!(found, may_wait, "{voters} voters, {lost} lost, {down} down");
     }
 }

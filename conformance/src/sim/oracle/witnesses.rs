@@ -57,6 +57,13 @@ impl Cluster {
                 }
             }
         }
+        if !(1..=self.plan.nodes).any(|id| self.is_unaware(NodeId(id))) {
+            for (group, it) in &mut self.oracle.0 {
+                if it.is_exposed() && it.heal(self.plan.nodes) {
+                    self.evidence.checker.end_fork(*group);
+                }
+            }
+        }
     }
 
     fn is_within_reach(&self, id: NodeId, peer: NodeId) -> bool {
