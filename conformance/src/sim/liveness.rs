@@ -79,22 +79,6 @@ impl Cluster {
             || self.plan.faults.iter().any(|it| it.node == id && it.lasts == FOREVER)
     }
 
-    /// A running voter that is cut off from one sound node, if no other sound voter may lead.
-    pub(super) fn unbridged(&self, group: GroupId) -> Option<NodeId> {
-        let servers = self.servers(group);
-        let config =
-            self.oracle.group(group)?.disks.electable(&servers, self.plan.nodes as usize)?;
-        let may_lead = |id| config.is_voter(id) && self.plan.priority(id) != Some(0);
-        self.plan.faults.iter().find_map(|fault| {
-            let Fault { node, lasts: FOREVER, kind: FaultKind::Partition { other }, .. } = *fault
-            else {
-                return None;
-            };
-            let has_bridge = servers.iter().any(|id| *id != other && may_lead(*id));
-            (!has_bridge && config.is_voter(node) && self.peek(node).life.is_some()).then_some(node)
-        })
-    }
-
     /// Kills a node for good.
     pub(super) fn retire(&mut self, id: NodeId) {
         self.inflict(0, FOREVER, id, FaultKind::Kill);

@@ -56,10 +56,6 @@ impl Cluster {
                 self.tally.excuse(excuse);
                 self.waiting.insert(group);
                 self.deadline = self.now + BOUND;
-            } else if let Some(node) = self.unbridged(group) {
-                self.tally.excuse(Excuse::NoBridge);
-                self.retire(node);
-                self.deadline = self.now + BOUND;
             } else {
                 let (seconds, states) = (BOUND / SECOND, self.states(group));
                 self.violated(None, format!("within {seconds} s group {group} {what}:{states}"));

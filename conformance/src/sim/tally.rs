@@ -61,8 +61,6 @@ pub enum Excuse {
     TwoHistories,
     /// A node is retired, because peers have met different data directories of it.
     Disputed,
-    /// A node is retired, because it is cut off from a peer, and no voter that reaches both may lead.
-    NoBridge,
 }
 
 impl Excuse {
@@ -72,7 +70,7 @@ impl Excuse {
         match self {
             Self::Unaware | Self::NoQuorum => 50,
             Self::Unwitnessed | Self::OnlyCopy | Self::Fork => 10,
-            Self::TwoHistories | Self::Disputed | Self::NoBridge => 5,
+            Self::TwoHistories | Self::Disputed => 5,
         }
     }
 }

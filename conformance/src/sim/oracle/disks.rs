@@ -123,7 +123,7 @@ impl Disks {
     }
 
     /// The configuration of the newest log that the `available` nodes can elect (Raft paper §5.4.1).
-    pub(in crate::sim) fn electable(&self, available: &[NodeId], nodes: usize) -> Option<&Config> {
+    fn electable(&self, available: &[NodeId], nodes: usize) -> Option<&Config> {
         let responds = |id: &&NodeId| {
             self.last(**id) > EntryId::default() && self.last(**id) >= self.of(**id).hard.held
         };

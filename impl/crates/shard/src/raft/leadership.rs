@@ -249,9 +249,12 @@ fn may_lead(ctx: &Context, peer: NodeId) -> bool {
         && !ctx.space.is_short_at(peer, ctx.now)
 }
 
-/// Whether this member refuses to take over.
+/// Whether this member refuses to take over. One of priority 0 accepts only from a leader that is
+/// cut off from other members.
 pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
-    ctx.is_stopping || ctx.priorities.own.of(core.group) == 0 || ctx.disk.is_slow()
+    let is_cut_off = |leader| ctx.nodes.topology.reach.reaches_less(core.config(), leader);
+    let is_needed = core.state.leader().is_some_and(is_cut_off);
+    ctx.is_stopping || (ctx.priorities.own.of(core.group) == 0 && !is_needed) || ctx.disk.is_slow()
 }
 
 /// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.

@@ -7,10 +7,11 @@ use super::{Replica, leadership};
 use crate::{Shard, context::Context};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
-    priority::{Backoff, Candidate, successor},
+    priority::{Backoff, Candidate},
     reach::Reach,
     wire::body::{FEATURE_QUIET, FEATURE_REACH, Members, Route},
 };
+use std::cmp::Reverse;
 
 /// Election timeouts between two transfers of a group, at first.
 const RETRY_TIMEOUTS: u64 = 4;
@@ -99,7 +100,10 @@ impl Replica {
                 && self.membership.runs_at(ctx, core, it.node)
                 && reach.reaches_more(core.config(), it.node)
         });
-        // The last target has not kept the group, so any other comes first.
-        successor(better.map(|it| Candidate { lags: self.bridging.target == Some(it.node), ..it }))
+        // The last target has not kept the group, so any other comes first. Priority 0 is a last
+        // resort, as in an election.
+        let rank =
+            |it: &Candidate| (self.bridging.target == Some(it.node), Reverse(it.offer.priority));
+        better.min_by_key(rank).map(|it| it.node)
     }
 }

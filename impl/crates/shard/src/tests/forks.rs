@@ -33,6 +33,8 @@ fn yields(is_term_led_twice: bool, writes: usize) {
     group.disconnect(intact);
     group.host(restored).restore_disk(copy);
     group.restart(restored);
+    // All restarts have one seed here, and would draw the same nonce.
+    group.host(restored).shard.ctx.random(0..=u64::MAX);
     group.connect(lagging);
     group.elect_and_fill(restored, writes);
     assert!(group.host(lagging).log.values().take(2).all(|noop| noop.payload.is_empty()));

@@ -198,12 +198,17 @@ fn a_preferred_leader_returns_only_when_it_reaches_all_again() {
 }
 
 #[test]
-fn a_voter_of_priority_0_does_not_bridge_a_partition() {
-    let mut group = reporting(3);
-    group.set_priority(group.third, 0);
-    group.cut([(group.leader, group.follower)]);
-    group.keeps_its_leader();
-    assert!(group.sent("TimeoutNow").is_empty());
+fn a_voter_of_priority_0_leads_while_no_other_reaches_all() {
+    for members in [3, 4] {
+        let mut group = reporting(members);
+        group.set_priority(group.third, 0);
+        group.cut([(group.leader, group.follower)]);
+        group.within(14_000, |it| it.leads().is_some_and(|leader| leader != it.leader));
+        group.keeps_its_leader();
+        assert_eq!(group.leads() == Some(group.third), members == 3);
+        group.cut([]);
+        group.within(4_000, |it| it.leads().is_some_and(|leader| leader != it.third));
+    }
 }
 
 #[test]
