@@ -155,16 +155,16 @@ impl History {
 
     /// All that a member knows of its history, for member `to`.
     pub fn summary(&self, params: &Params, state: &State, to: NodeId) -> Summary {
-        self.clone().into_summary(params, state, to, committed(state))
+        self.clone().into_summary(params, state, to)
     }
 
-    fn into_summary(self, params: &Params, state: &State, to: NodeId, commit: EntryId) -> Summary {
+    fn into_summary(self, params: &Params, state: &State, to: NodeId) -> Summary {
         let progress = state.as_leader().and_then(|leader| leader.peers.get(to));
         Summary {
             rank: Rank::of(params, state, to),
             term: state.hard.term,
             acknowledged: progress.map_or(Index(0), |progress| progress.matched),
-            commit,
+            commit: committed(state),
             history: self,
         }
     }
@@ -185,7 +185,7 @@ impl History {
                 let terms = slice.prev.term..=slice.last_id().term;
                 let history =
                     Self(self.0.iter().filter(|it| terms.contains(&it.term)).copied().collect());
-                Some(history.into_summary(params, state, to, EntryId::default()))
+                Some(history.into_summary(params, state, to))
             }
             (
                 Message::AppendEntries { .. }

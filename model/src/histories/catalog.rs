@@ -214,7 +214,7 @@ pub fn register(catalog: &mut Catalog) {
     let words = "3 founders with detached openings, 1 loss, 2 timeouts";
     model.search("histories-detached", Tier::Quick, words, DETACHED).golden(1, 1);
     let words = "3 founders without openings, 1 loss, 2 timeouts";
-    model.search("histories-older", Tier::Quick, words, OLDER).golden(1, 1);
+    model.search("histories-older", Tier::Quick, words, OLDER).golden(22_532, 6);
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = world(QUICK);
         put_in(&mut model.decisions);
