@@ -146,7 +146,7 @@ impl Owed {
             self.sent(node, *to, frames);
         }
         for (token, response) in &outputs.local {
-            self.answered(*token, response)?;
+            self.answered(*token, &response.clone().into())?;
         }
         self.waiters.values().try_for_each(|waiter| match waiter.stage {
             Stage::Due(why) => {

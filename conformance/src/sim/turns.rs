@@ -70,9 +70,7 @@ impl Cluster {
     /// In the order of production: the record, the disk, the frames, the jobs.
     fn carry_out(&mut self, id: NodeId, life: u64, outputs: Outputs) {
         self.record(id, &outputs.trace);
-        let names_index =
-            |it| matches!(it, &Response::Committed { .. } | Response::Answered { .. });
-        if outputs.local.iter().any(|it| names_index(&it.1)) || !outputs.peers.is_empty() {
+        if outputs.local.iter().any(|it| it.1.is_done()) || !outputs.peers.is_empty() {
             self.node(id).past.spoke.insert(life);
         }
         let Some(current) = self.life(id, life) else { return };
@@ -106,7 +104,8 @@ impl Cluster {
             let moment = self.disk_moment(id);
             self.at(moment, Event::Read { node: id, life });
         }
-        let mut replies = outputs.local;
+        let mut replies =
+            Vec::from_iter(outputs.local.into_iter().map(|it| (it.0, Response::from(it.1))));
         self.spoiler.replies(&mut replies);
         for (token, response) in replies {
             self.answer(token, &response);

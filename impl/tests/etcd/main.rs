@@ -29,6 +29,7 @@ mod range_stream;
 mod recorded;
 mod route_changes;
 mod routed;
+mod router;
 #[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]
 mod script;

@@ -27,13 +27,10 @@ const THREE: NodeId = NODES[2];
 /// Group 1 is the default group, and has no key under `/b/`: those are in group 2.
 async fn start(timeout: Duration, groups: &[(i32, &[NodeId])]) -> Cluster {
     let groups = groups.iter().map(|(id, members)| (*id, members.to_vec())).collect();
-    let cluster =
-        Cluster::laid_out(Protocol::Raft, timeout, groups, routes(1, &[("/b/", 2)])).await;
-    cluster.connected().await;
-    cluster
+    Cluster::laid_out(Protocol::Raft, timeout, groups, routes(1, &[("/b/", 2)])).await
 }
 
-async fn next_key(watch: &mut Streaming<pb::WatchResponse>) -> bytes::Bytes {
+pub(crate) async fn next_key(watch: &mut Streaming<pb::WatchResponse>) -> bytes::Bytes {
     let mut response = timeout(DEADLINE, watch.message()).await.unwrap().unwrap().unwrap();
     response.events.remove(0).kv.unwrap().key
 }

@@ -28,9 +28,7 @@ const PATIENT: Duration = Duration::from_secs(30);
 async fn start(timeout: Duration, groups: &[(i32, &[u32])], etcd: EtcdConfig) -> Cluster {
     let members = |ids: &[u32]| ids.iter().copied().map(NodeId).collect();
     let groups = groups.iter().map(|(id, ids)| (*id, members(ids))).collect();
-    let cluster = Cluster::laid_out(Protocol::Raft, timeout, groups, etcd).await;
-    cluster.connected().await;
-    cluster
+    Cluster::laid_out(Protocol::Raft, timeout, groups, etcd).await
 }
 
 async fn restart(cluster: &mut Cluster, etcd: EtcdConfig) -> Client {
@@ -99,7 +97,6 @@ async fn a_copy_of_the_users_serves_after_a_restart_without_the_default_group() 
     cluster.stop_node(ONE).await;
     cluster.stop_node(NODES[1]).await;
     cluster.start_node(NODES[1]).await;
-    cluster.connected().await;
     let ann = ann.moved(&cluster, NODES[1]).await;
     until("a write", || async { ann.put("/b/x").await.ok() }).await;
     assert_eq!(refusal(Client { token: None, ..ann }.put("/b/x").await), NOBODY);
@@ -326,14 +323,14 @@ async fn a_node_without_a_member_keeps_the_key_until_it_has_met_all_members() {
     for node in [ONE, NODES[1]] {
         cluster.start_node(node).await;
     }
-    cluster.connected().await;
     let far = Client::at(&cluster, NODES[1]).await;
     let root = Client { token: old_users(&cluster, 1).await, ..far };
     root.login(ROOT).await;
     root.put("a").await.expect("node 3 has not said what it knows");
 
     cluster.start_node(NODES[2]).await;
-    cluster.connected().await;
+    let node = cluster.node(NODES[1]).handle();
+    until("node 3's hello", || async { node.peers_met().await.remove(&NODES[2]) }).await;
     root.login(ROOT).await;
     assert_eq!(refusal(root.put("a").await), INVALID);
     cluster.shutdown().await;

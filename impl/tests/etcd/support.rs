@@ -138,18 +138,6 @@ impl Cluster {
         until("no alarm", || async { node.named_alarms().await.is_empty().then_some(()) }).await;
     }
 
-    /// Waits until all running nodes answer each other. A request that is passed on while two still
-    /// connect may be lost, and takes its timeout.
-    pub(crate) async fn connected(&self) {
-        for id in self.running() {
-            let node = self.node(id).handle();
-            for peer in self.running().into_iter().filter(|peer| *peer != id) {
-                until("a peer's answer", || async { node.node_report(Some(peer)).await.ok() })
-                    .await;
-            }
-        }
-    }
-
     pub(crate) fn url(&self, id: NodeId) -> String {
         format!("http://{}", self.address(id))
     }

@@ -9,10 +9,10 @@ use roadstead_spec::sessions::{Client, Stamp};
 use roadstead_spec::wire::body::{
     Address, Checkpoint, ClientRequest, ClientResponse, Comparison, Consistency, DigestRequest,
     Entries, EntryKind, Fetch, Forward, ForwardResponse, Invitation, LeaderHint, Locate, Located,
-    Members, NoSpace, NotTaken, Numbered, Operation, PbftBody, Proposal, QuietBody, RaftBody,
-    Receipt, Rejection, Relay, RelayKind, Route, Signature, Signed, SnapshotAnswer, SnapshotChunk,
-    SnapshotResult, Standing, StateDigest, StateTransfer, Vote, encode_raft, encode_raft_with,
-    pack_entries, unpack_entries,
+    Members, NoSpace, NotTaken, Numbered, Operation, PbftBody, Proposal, Purpose, QuietBody,
+    RaftBody, Receipt, Rejection, Relay, RelayKind, Route, Routing, Signature, Signed,
+    SnapshotAnswer, SnapshotChunk, SnapshotResult, Standing, StateDigest, StateTransfer, Vote,
+    encode_raft, encode_raft_with, pack_entries, unpack_entries,
 };
 use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
@@ -289,6 +289,14 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
             frame
         }};
     }
+    let routed = |purpose, incarnation| {
+        let routing = Routing::new(purpose, incarnation);
+        let frame =
+            encoded(|out| relay.encode_routed(RelayKind::Own, routing, &there, out).unwrap());
+        let (header, body) = ExtendedHeader::decode(&frame).unwrap();
+        assert_eq!(Relay::decode_routed(&header, body), Ok((relay, Some(routing))));
+        frame
+    };
     let relayed_as = |kind| {
         let frame = encoded(|out| relay.encode_as(kind, &there, out).unwrap());
         let (header, body) = ExtendedHeader::decode(&frame).unwrap();
@@ -300,6 +308,9 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
         ("forward", frame!(Forward, forward, encode, there)),
         ("forward_response", frame!(ForwardResponse, forwarded, encode, back)),
         ("relay", frame!(Relay, relay, encode, there)),
+        ("relay, forward", routed(Purpose::Forward, Some(there.incarnation))),
+        ("relay, changes", routed(Purpose::Changes { stream: 3, sequence: 9 }, None)),
+        ("relay, find tags", routed(Purpose::FindTags, None)),
         ("proxy", relayed_as(RelayKind::Proxy)),
         ("survey", relayed_as(RelayKind::Survey)),
         ("install_snapshot", frame!(SnapshotChunk, chunk, encode, there)),

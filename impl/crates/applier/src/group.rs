@@ -21,7 +21,7 @@ use super::{
 use roadstead_base::{
     answer_limit::{self, AnswerBatch},
     engine::{Batch, EngineError, Read},
-    restore,
+    outcome, restore,
     state_machine::StateMachine,
 };
 use roadstead_store::{entry::Entry, prefix};
@@ -454,7 +454,9 @@ impl Group {
             {
                 Ok(answer_limit::omitted(size))
             }
-            Machine::Running(machine) => machine.query(query, &view, self.applied),
+            Machine::Running(machine) => {
+                machine.query(query, &view, self.applied).map(outcome::escape)
+            }
             Machine::Failed(failure) => Err(failure.clone()),
         }
     }

@@ -4,7 +4,7 @@ use super::{
     executed::Executed, failure::Failure, machine::Fenced, restore::Place, transaction::Transaction,
 };
 use bytes::Bytes;
-use roadstead_base::{answer_limit::AnswerBatch, restore, state_machine::Command};
+use roadstead_base::{answer_limit::AnswerBatch, outcome, restore, state_machine::Command};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     wire::body::{Bundle, Numbered, Receipt, Resolution},
@@ -118,7 +118,7 @@ impl Run<'_> {
             let all = commands.drain(..).zip(answers.drain(..));
             awaited.extend(
                 all.filter(|(it, _)| it.awaited)
-                    .map(|(it, answer)| (it.id.index, batch.admit(answer))),
+                    .map(|(it, answer)| (it.id.index, batch.admit(outcome::escape(answer)))),
             );
         }
         Ok(())

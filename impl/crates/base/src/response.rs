@@ -1,6 +1,6 @@
 //! The outcome of a client's request: committed, answered, rejected or unknown.
 
-use crate::{restore, settings::Limits};
+use crate::settings::Limits;
 use bytes::Bytes;
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -127,37 +127,7 @@ pub enum Rejection {
     Unnumbered,
 }
 
-/// Why a member is not ready yet. Others of its group may be, so these are no signs of load.
-#[doc(hidden)]
-impl Rejection {
-    pub const OPENING: Self = Self::Busy("the group opens its data");
-    pub const CATCHING_UP: Self =
-        Self::Busy("this member has joined or lost data, and has not caught up");
-    /// That ends when one of the two sides elects a leader.
-    pub const DISPUTED: Self = Self::Busy(
-        "members of the group have different histories; see `roadstead status`, and `roadstead \
-         group recover --help` if it lasts",
-    );
-
-    pub fn is_not_ready(&self) -> bool {
-        [Self::OPENING, Self::CATCHING_UP, Self::DISPUTED].contains(self)
-    }
-}
-
 impl Response {
-    /// A closed group has done nothing, although the request was in its log.
-    #[doc(hidden)]
-    pub fn unless_closed(self) -> Self {
-        match &self {
-            Self::Committed { answer, .. } | Self::Answered { answer, .. }
-                if let Some(closure) = restore::Closure::of_answer(answer) =>
-            {
-                Self::Rejected(Rejection::GroupFailed(closure.reason().to_owned()))
-            }
-            _ => self,
-        }
-    }
-
     /// Turns the marker of an omitted answer into the outcome that it stands for.
     #[doc(hidden)]
     pub fn unless_omitted(self) -> Self {

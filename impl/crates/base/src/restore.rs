@@ -5,6 +5,7 @@
 //! the next one. So anybody may send pieces, in any order and repeatedly: only the next one of the
 //! backup that an operator has chosen has an effect.
 
+use crate::outcome::{self, Reason};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -203,13 +204,16 @@ impl Closure {
 
     /// What the applier answers in the place of the state machine.
     pub fn refusal(self) -> Bytes {
-        Bytes::from_static(self.reason().as_bytes())
+        outcome::refusal(self.into())
     }
+}
 
-    /// Whose refusal an answer is. Its address tells, since a state machine may answer any bytes.
-    pub fn of_answer(answer: &[u8]) -> Option<Self> {
-        let all = [Self::Restore, Self::NuRaft];
-        all.into_iter().find(|it| std::ptr::eq(answer, it.reason().as_bytes()))
+impl From<Closure> for Reason {
+    fn from(closure: Closure) -> Self {
+        match closure {
+            Closure::Restore => Self::Restoring,
+            Closure::NuRaft => Self::FollowsNuRaft,
+        }
     }
 }
 
@@ -226,13 +230,5 @@ mod tests {
         assert!(is_begin(&plain) && is_begin(&padded));
         let piece = Message::Piece { id: [0; 32], next: [0; 32], body: Bytes::new() };
         assert!(!is_begin(&piece.encode()) && !is_begin(&Message::Ask { id: [0; 32] }.encode()));
-    }
-
-    #[test]
-    fn a_machine_cannot_answer_a_refusal() {
-        for closure in [Closure::Restore, Closure::NuRaft] {
-            assert_eq!(Closure::of_answer(&closure.refusal().slice(..)), Some(closure));
-            assert_eq!(Closure::of_answer(&Bytes::copy_from_slice(&closure.refusal())), None);
-        }
     }
 }

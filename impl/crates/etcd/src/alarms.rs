@@ -1,8 +1,11 @@
 //! Serves etcd's `Alarm` method. Alarms raised by an operator are replicated in the groups; this
 //! node's own alarms last as long as their cause.
 
-use super::{Etcd, asked::Asked, error, shared::Answered};
-use roadstead_base::api_types::{AlarmKind, NamedAlarm};
+use super::{Etcd, asked::Asked, shared::Answered};
+use roadstead_base::{
+    api_types::{AlarmKind, NamedAlarm},
+    tags::Tag,
+};
 use roadstead_kv as kv;
 use roadstead_kv::{Alarm, AlarmRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
@@ -36,7 +39,7 @@ impl Etcd {
             }
         };
         alarms.retain(|alarm| named.is_none() || alarm.alarm == request.alarm);
-        let first = *self.0.groups_of(asked)?.first().ok_or_else(error::stopped)?;
+        let first = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
         let (revision, from) = match self.0.revision(asked, first, true).await {
             // The group may have stopped for one of them.
             Err(status) if status.code() == Code::Unavailable && !alarms.is_empty() => {
@@ -80,7 +83,11 @@ impl Etcd {
         });
         alarms.extend(own);
         let list = Request::Alarm(AlarmRequest::List);
-        for group in self.0.groups_of(asked).unwrap_or_default() {
+        let groups = match asked.group {
+            Some(group) => vec![group],
+            None => self.0.groups_with(asked, &[Tag::Alarm], true).await,
+        };
+        for group in groups {
             let answered = self.0.query(&asked.by_node(), group, &list, true).await;
             alarms.extend(answered.and_then(listed).unwrap_or_default());
         }

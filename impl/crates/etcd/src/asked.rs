@@ -6,8 +6,10 @@ use axum::http::{HeaderValue, Request};
 use roadstead_base::hex;
 use roadstead_kv::{Asker, jwt, jwt::Jwt};
 use roadstead_net::tls::ClientName;
+use roadstead_node::router::{Scope, Target};
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 use tonic::{Status, metadata::MetadataMap};
 
 /// Names the group that is to serve a request, whatever its keys are.
@@ -39,12 +41,14 @@ pub(super) struct Policy {
 pub(super) struct Asked {
     /// Serves the request, if named.
     pub(super) group: Option<GroupId>,
-    /// The client's timeout, but at most the node's.
+    /// For one request to a group: the client's timeout, but at most the node's.
     pub(super) timeout: Duration,
+    /// The client's deadline, for all requests of the call together.
+    pub(super) deadline: Option<Instant>,
     /// Whether to wait for a leader.
     pub(super) require_leader: bool,
-    /// Whether a peer may serve it, if this node has no member of the group.
-    pub(super) anywhere: bool,
+    /// Which replicas may serve it.
+    pub(super) scope: Scope,
     /// On whose behalf; `None`: nobody says.
     pub(super) asker: Option<Arc<Asker>>,
     /// The accounts that the answer is charged to; `None`: a new one.
@@ -87,7 +91,8 @@ impl Asked {
             group: group.transpose()?,
             timeout: timeout.map_or(policy.timeout, |timeout| timeout.min(policy.timeout)),
             require_leader: metadata.get(REQUIRE_LEADER_KEY).is_some_and(|value| value == "true"),
-            anywhere: true,
+            deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
+            scope: Scope::Proxy,
             asker: asker.or_else(|| client().map(Asker::Certificate)).map(Arc::new),
             share: None,
         })
@@ -97,7 +102,34 @@ impl Asked {
     pub(super) fn by_this_node() -> Self {
         let (group, timeout) = (None, Duration::from_secs(5));
         let asker = Some(Arc::new(Asker::Node));
-        Self { group, timeout, require_leader: true, anywhere: false, asker, share: None }
+        Self {
+            group,
+            timeout,
+            require_leader: true,
+            deadline: None,
+            scope: Scope::Members,
+            asker,
+            share: None,
+        }
+    }
+
+    /// How long the next request to a group may take.
+    pub(super) fn left(&self) -> Duration {
+        self.deadline.map_or(self.timeout, |deadline| left(deadline).min(self.timeout))
+    }
+
+    /// Where the router is to take the next request.
+    pub(super) fn target(&self, group: GroupId) -> Target {
+        let mut target = Target::new(group, self.left());
+        target.scope = self.scope;
+        target.as_node = matches!(self.asker.as_deref(), Some(Asker::Node));
+        target.waits_for_leader = !self.require_leader;
+        target
+    }
+
+    /// What this node asks for itself in the course of this call.
+    pub(super) fn own(&self) -> Self {
+        Self { deadline: self.deadline, ..Self::by_this_node() }
     }
 
     /// The same, waiting so long at most, and not for a leader.
@@ -119,6 +151,16 @@ pub(super) fn name_client<B>(request: &mut Request<B>) {
     if let Some(name) = name.and_then(|name| HeaderValue::try_from(name).ok()) {
         request.headers_mut().insert(CLIENT_KEY, name);
     }
+}
+
+/// The time until a deadline.
+pub(super) fn left(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
+}
+
+/// How long the client waits for a call, if it says so.
+pub(super) fn client_timeout<B>(request: &Request<B>) -> Option<Duration> {
+    duration(request.headers().get(TIMEOUT_KEY)?.as_bytes())
 }
 
 /// One to eight digits and a unit. Source: gRPC over HTTP/2, "Timeout".

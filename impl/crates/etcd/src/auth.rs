@@ -48,8 +48,9 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
         let by = self.0.password_account(&request);
-        let Asked { group, timeout, require_leader, .. } = Asked::of(&request, &self.0.policy)?;
-        let asked = &Asked { timeout, require_leader, ..Asked::by_this_node() };
+        let Asked { group, timeout, deadline, require_leader, .. } =
+            Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked { timeout, deadline, require_leader, ..Asked::by_this_node() };
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let group = match group {
             Some(group) if self.has_logins_of_its_own(group).await => group,

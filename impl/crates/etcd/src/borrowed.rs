@@ -3,8 +3,15 @@
 //! A group borrows a lease when one of its keys first uses it, and keeps it as long as the granting
 //! group (the lender) has it. So grants and renewals wait only for the first routed group.
 
-use super::{Etcd, asked::Asked, error, reach::SHORT_WAIT, shared::Answered};
+use super::{
+    Etcd,
+    asked::Asked,
+    error::{self, Cause},
+    routed::SHORT_WAIT,
+    shared::Answered,
+};
 use futures_util::future::join_all;
+use roadstead_base::tags::Tag;
 use roadstead_kv::{HeldLease, KvError, LeaseRequest, NodeRequest, Request, RequestOp, TxnRequest};
 use roadstead_spec::GroupId;
 use std::collections::BTreeSet;
@@ -34,9 +41,7 @@ impl Etcd {
             Box::pin(self.may_attach(asked, group, &Vec::from_iter(ids.iter().copied()))).await?;
         }
         let answered = self.0.write(asked, group, request).await?;
-        if answered.refusal() != Some(KvError::LeaseNotFound)
-            || !self.0.other_groups().contains(&group)
-        {
+        if answered.refusal() != Some(KvError::LeaseNotFound) || !self.0.is_other(group) {
             return Ok(answered);
         }
         // A request that is refused has changed nothing.
@@ -51,13 +56,12 @@ impl Etcd {
     /// Their owner could not renew a lease any more that has another user's key. A group that does
     /// not answer stops no write.
     async fn may_attach(&self, asked: &Asked, group: GroupId, ids: &[i64]) -> Result<(), Status> {
-        let groups = self.0.all_groups().unwrap_or_default();
-        let Some(&first) = groups.first().filter(|_| groups.len() > 1 && groups.contains(&group))
-        else {
+        if !(self.0.keyspace.is_split() && self.0.keyspace.is_routed(group)) {
             return Ok(());
-        };
+        }
+        let first = self.0.first_group()?;
         let mut holders = self.holders(asked, first, ids, true).await;
-        let own = &Asked::by_this_node().within(SHORT_WAIT);
+        let own = &asked.own().within(SHORT_WAIT);
         if group != first {
             holders.extend(self.held(own, first, ids, true).await.map(|held| (first, held)));
         }
@@ -94,7 +98,9 @@ impl Etcd {
         };
         match borrowed {
             // Another request was faster.
-            Err(status) if status.message() == KvError::LeaseExists.to_string() => Ok(true),
+            Err(status) if Cause::of(&status) == Some(Cause::Service(KvError::LeaseExists)) => {
+                Ok(true)
+            }
             borrowed => borrowed.map(|()| true),
         }
     }
@@ -108,11 +114,13 @@ impl Etcd {
         ids: &[i64],
         serializable: bool,
     ) -> Vec<(GroupId, Vec<HeldLease>)> {
-        let others = self.0.other_groups();
-        if others.is_empty() || self.0.first_group().ok() != Some(home) {
+        if !self.0.keyspace.is_split() || self.0.first_group().ok() != Some(home) {
             return Vec::new();
         }
-        let (is_named, asked) = (asked.group.is_some(), &Asked::by_this_node().within(SHORT_WAIT));
+        let (is_named, asked) = (asked.group.is_some(), &asked.own().within(SHORT_WAIT));
+        let tags = Vec::from_iter(ids.iter().copied().map(Tag::Lease));
+        let mut others = self.0.groups_with(asked, &tags, serializable).await;
+        others.retain(|group| *group != home);
         let held = async |group| {
             let held = match self.held(asked, group, ids, serializable).await {
                 Err(why) if !serializable && !error::is_absent(&why) => {
@@ -169,7 +177,7 @@ impl Etcd {
         for lender in lenders.into_iter().filter_map(GroupId::new) {
             let mut ended =
                 Vec::from_iter(held.iter().filter(|it| it.lender == Some(lender.get())));
-            if self.0.is_here(lender).await {
+            if self.0.is_here(lender).await && !self.0.handle.is_cut_off(lender) {
                 self.drop_alive(asked, lender, &mut ended, true).await?;
             }
             self.drop_alive(asked, lender, &mut ended, false).await?;

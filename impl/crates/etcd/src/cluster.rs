@@ -1,7 +1,7 @@
 //! etcd's gRPC service `Cluster`. It lists the members of the default group; a change applies to
 //! all groups that keys are routed to, or to the one that the metadata names.
 
-use super::{Etcd, asked::Asked, error, proxy::Standing, reach::SHORT_WAIT};
+use super::{Etcd, asked::Asked, error, replicas::Standing, routed::SHORT_WAIT};
 use futures_util::future::join_all;
 use roadstead_base::{
     api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
@@ -45,8 +45,10 @@ impl cluster_server::Cluster for Etcd {
     ) -> Answer<pb::MemberListResponse> {
         let asked = Asked::of(&request, &self.0.policy)?;
         self.is_user(&asked).await?;
-        if request.get_ref().linearizable {
-            self.catch_up(&asked).await;
+        if request.get_ref().linearizable
+            && let Ok(listed) = self.0.group_without_keys(&asked)
+        {
+            self.catch_up(&Asked { group: Some(listed), ..asked }).await;
         }
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberListResponse { members: seen.members(), header: seen.header }))

@@ -7,17 +7,18 @@
 
 use super::{
     Etcd,
-    asked::Asked,
+    asked::{Asked, left},
     error,
-    reach::{PAUSE, SHORT_WAIT, left},
+    routed::SHORT_WAIT,
 };
 use futures_util::future::join_all;
 use rand::{TryRng, rngs::SysRng};
 use roadstead_kv::{
     AuthRequest, Decider, NodeRequest, Origin, Provenance, Request, Users, UsersVersion,
 };
+use roadstead_node::router::Retry;
 use roadstead_spec::GroupId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 /// The users of a routed group and, read after them, those of the first group.
@@ -60,9 +61,10 @@ impl Etcd {
 
     /// Returns when a routed group has all changes of users that were made before the call.
     pub(super) async fn hand_over(&self, group: GroupId, deadline: Instant) -> Result<(), Status> {
-        let mut why = error::unknown();
-        while left(deadline) > PAUSE {
-            let asked = &Asked { timeout: left(deadline), ..Asked::by_this_node() };
+        let (mut why, mut retry) = (error::unknown(), Retry::within(left(deadline)));
+        loop {
+            let asked =
+                &Asked { timeout: retry.left(), deadline: Some(deadline), ..Asked::by_this_node() };
             let copy =
                 async { self.copy(asked, group, self.compare(asked, group).await?, false).await };
             match copy.await {
@@ -76,9 +78,10 @@ impl Etcd {
                 }
                 Err(status) => why = status,
             }
-            sleep(PAUSE).await;
+            if !retry.pause().await {
+                return Err(why);
+            }
         }
-        Err(why)
     }
 
     /// Gives a routed group the users of the first one. `false`: its own have changed meanwhile.
@@ -175,7 +178,7 @@ impl Etcd {
                 // A group that is opening will answer soon. One that is absent or has failed must
                 // not stop this one.
                 Err(why) if why.code() == Code::ResourceExhausted => return Err(why),
-                Err(why) if self.0.reach.is_dialling() => return Err(why),
+                Err(why) if self.0.handle.is_dialling() => return Err(why),
                 Err(_) => continue,
             };
             if let Some(Origin::Decides(decider) | Origin::Copy(decider)) = version.origin()

@@ -9,11 +9,15 @@
 //! Whatever means "ask another member" is *Unavailable*. Clients take any other code as final.
 
 use super::keyspace::NoGroup;
-use roadstead_base::response::{Rejection, Response};
+use roadstead_base::{
+    outcome::{self, Reason},
+    response::{Rejection, Response},
+};
 use roadstead_kv::{AuthError, KvError};
 use roadstead_node::GroupError;
 use roadstead_shard::{NotChanged, NotPassedOn, Trouble};
 use roadstead_spec::GroupId;
+use std::{error::Error, sync::Arc};
 use tonic::{Code, Status};
 
 /// Bytes of a request's message at most: etcd's `--max-request-bytes` and what it adds for the
@@ -22,9 +26,9 @@ use tonic::{Code, Status};
 pub(super) const MESSAGE_BYTES_MAX: usize = (1536 + 512) << 10;
 
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
-pub(super) const TIMEOUT: &str = "etcdserver: request timed out";
+const TIMEOUT: &str = "etcdserver: request timed out";
 pub(super) const REQUEST_TOO_LARGE: &str = "etcdserver: request is too large";
-pub(super) const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
+const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 const STOPPED: &str = "etcdserver: server stopped";
 const NOT_LEADER: &str = "etcdserver: not leader";
@@ -33,6 +37,30 @@ const TRANSFER_TIMEOUT: &str = "etcdserver: request timed out, leader transfer t
 /// Ends each message about a group that is not on this node.
 const ABSENT: &str = "`roadstead group list` shows what is where";
 const KEY_NOT_FOUND: &str = "etcdserver: key not found";
+
+/// Why a call failed, where the gRPC code is ambiguous. It is the source of the [`Status`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{self:?}")]
+pub(super) enum Cause {
+    Absent,
+    Stopped,
+    NoLeader,
+    TimedOut,
+    Overloaded,
+    Service(KvError),
+}
+
+impl Cause {
+    pub(super) fn of(status: &Status) -> Option<Self> {
+        status.source()?.downcast_ref().copied()
+    }
+
+    fn status(self, code: Code, message: impl Into<String>) -> Status {
+        let mut status = Status::new(code, message);
+        status.set_source(Arc::new(self));
+        status
+    }
+}
 
 /// What the service refused.
 pub(super) fn of_service(error: KvError) -> Status {
@@ -58,7 +86,7 @@ pub(super) fn of_service(error: KvError) -> Status {
         KvError::NotEmpty => Code::FailedPrecondition,
         KvError::Auth(error) => return of_users(error),
     };
-    Status::new(code, error.to_string())
+    Cause::Service(error).status(code, error.to_string())
 }
 
 /// What users may not do, or what cannot be done with them.
@@ -95,23 +123,32 @@ pub(super) fn of_group(group: GroupId, response: &Response) -> Status {
     }
 }
 
+/// Why a replica does not serve.
+pub(super) fn of_reason(group: GroupId, reason: Reason) -> Status {
+    let why = outcome::message(reason);
+    match reason {
+        Reason::AwaitsUsers | Reason::FollowsNuRaft => {
+            rejected(group, &outcome::public_rejection(reason))
+        }
+        Reason::Restoring => Status::unavailable(format!("roadstead: group {group}: {why}")),
+        _ => Status::unavailable(format!("roadstead: group {group}: {why}; ask another member")),
+    }
+}
+
 fn rejected(group: GroupId, rejection: &Rejection) -> Status {
     match rejection {
         Rejection::NotLeader { .. } => no_leader(),
-        Rejection::DeadlineExceeded => Status::unavailable(TIMEOUT),
+        Rejection::DeadlineExceeded => unknown(),
         Rejection::ShuttingDown => stopped(),
-        Rejection::Busy(why) if rejection.is_not_ready() => {
-            Status::unavailable(format!("roadstead: group {group}: {why}; ask another member"))
-        }
         Rejection::Busy(_) => too_many_requests(),
         Rejection::NoSpace { .. } => Status::resource_exhausted(NO_SPACE),
         Rejection::TooLarge { .. } => Status::invalid_argument(REQUEST_TOO_LARGE),
-        Rejection::NoSuchGroup => Status::unavailable(format!(
-            "roadstead: group {group} is not on this node; ask one of its members; {ABSENT}"
-        )),
-        Rejection::GroupFailed(reason) if reason == roadstead_base::restore::CLOSED => {
-            Status::unavailable(format!("roadstead: group {group}: {reason}"))
-        }
+        Rejection::NoSuchGroup => Cause::Absent.status(
+            Code::Unavailable,
+            format!(
+                "roadstead: group {group} is not on this node; ask one of its members; {ABSENT}"
+            ),
+        ),
         Rejection::GroupFailed(reason) => Status::unavailable(format!(
             "roadstead: group {group} has stopped on this node ({reason}); ask another member"
         )),
@@ -131,29 +168,29 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
 
 /// A routed group that was looked for on the peers, too.
 pub(super) fn nowhere(group: GroupId) -> Status {
-    Status::unavailable(format!(
+    Cause::Absent.status(Code::Unavailable, format!(
         "roadstead: group {group} is neither on this node nor on a peer that it can ask; {ABSENT}"
     ))
 }
 
 /// Whether a request has failed because its group is not there.
 pub(super) fn is_absent(status: &Status) -> bool {
-    status.message().ends_with(ABSENT)
+    Cause::of(status) == Some(Cause::Absent)
 }
 
 /// Whether a request has failed because the node ends.
 pub(super) fn has_stopped(status: &Status) -> bool {
-    status.message() == STOPPED
+    Cause::of(status) == Some(Cause::Stopped)
 }
 
 /// Whether the same request may succeed here in a moment.
 pub(super) fn is_transient(status: &Status) -> bool {
-    [NO_LEADER, TIMEOUT, TOO_MANY_REQUESTS].contains(&status.message())
+    matches!(Cause::of(status), Some(Cause::NoLeader | Cause::TimedOut | Cause::Overloaded))
 }
 
 /// Nothing has happened.
 pub(super) fn no_leader() -> Status {
-    Status::unavailable(NO_LEADER)
+    Cause::NoLeader.status(Code::Unavailable, NO_LEADER)
 }
 
 /// This member does not keep up with its group.
@@ -203,7 +240,7 @@ pub(super) fn waits_for_users(group: GroupId) -> Status {
 
 /// Something is full; nothing has happened.
 pub(super) fn too_many_requests() -> Status {
-    Status::resource_exhausted(TOO_MANY_REQUESTS)
+    Cause::Overloaded.status(Code::ResourceExhausted, TOO_MANY_REQUESTS)
 }
 
 /// The answer to a call for which there is no memory.
@@ -213,12 +250,12 @@ pub(super) fn exceeded(_: roadstead_base::flow::Exceeded) -> Status {
 
 /// A write may have happened.
 pub(super) fn unknown() -> Status {
-    Status::unavailable(TIMEOUT)
+    Cause::TimedOut.status(Code::Unavailable, TIMEOUT)
 }
 
 /// The node ends.
 pub(super) fn stopped() -> Status {
-    Status::unavailable(STOPPED)
+    Cause::Stopped.status(Code::Unavailable, STOPPED)
 }
 
 /// The group's state machine is not the key-value service.
@@ -264,7 +301,7 @@ pub(super) fn not_served(path: &str) -> Status {
 
 /// A message that is larger than the service takes, in the words of gRPC's Go implementation, which
 /// is etcd's.
-pub(super) fn message_too_large(found: &str) -> Status {
+pub(super) fn message_too_large(found: usize) -> Status {
     Status::resource_exhausted(format!(
         "grpc: received message larger than max ({found} vs. {MESSAGE_BYTES_MAX})"
     ))
@@ -360,13 +397,19 @@ mod tests {
 
     #[test]
     fn what_another_member_may_serve_is_unavailable() {
+        for &reason in Reason::ALL {
+            let status = of_reason(GroupId::DEFAULT, reason);
+            assert_eq!(
+                (status.code(), is_absent(&status)),
+                (Code::Unavailable, false),
+                "{reason:?}"
+            );
+        }
         for rejection in [
             Rejection::NoSuchGroup,
-            Rejection::OPENING,
-            Rejection::CATCHING_UP,
-            Rejection::DISPUTED,
             Rejection::ShuttingDown,
             Rejection::GroupFailed("why".into()),
+            Rejection::PeerIsLegacy(ABSENT.into()),
         ] {
             let status = rejected(GroupId::DEFAULT, &rejection);
             assert_eq!(status.code(), Code::Unavailable, "{rejection}");

@@ -1,14 +1,15 @@
 //! What access control in `roadstead-server` needs from the etcd API: the groups that hold users,
 //! the password hashing thread, and rejections in etcd's error format.
 
-use super::{Etcd, asked::Asked, error, gateway};
+use super::{
+    Etcd,
+    error::{self, Cause},
+    gateway,
+};
 use axum::response::{IntoResponse, Response};
 use roadstead_base::flow::Account;
 use roadstead_http::{error::ApiError, refusal::Refusal};
-use roadstead_shard as shard;
-use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, wire::body::Relay};
-use std::time::Duration;
+use roadstead_spec::GroupId;
 use tonic::{Code, Status};
 
 /// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
@@ -18,7 +19,7 @@ impl PasswordCheck {
     /// `None` if too many wait. A hash that cannot be read fits no password.
     pub async fn is_right(&self, password: String, hash: String) -> Option<bool> {
         match self.0.0.passwords.is_right(&self.1, password, hash).await {
-            Err(status) if status.message() == error::TOO_MANY_REQUESTS => None,
+            Err(status) if Cause::of(&status) == Some(Cause::Overloaded) => None,
             checked => Some(checked.unwrap_or(false)),
         }
     }
@@ -28,16 +29,6 @@ impl Etcd {
     /// The groups that keys are routed to, the default group first.
     pub fn routed_groups(&self) -> Vec<GroupId> {
         self.0.all_groups().unwrap_or_default()
-    }
-
-    /// Asks the users' group of the first peer that has it, and waits for no leader.
-    pub async fn ask_users_elsewhere(
-        &self,
-        query: Operation,
-        timeout: Duration,
-    ) -> shard::Response {
-        let asked = Asked { timeout, require_leader: true, ..Asked::by_this_node() };
-        self.0.ask_members(&asked, Relay::USERS, query, true).await
     }
 
     /// The way to the thread that hashes passwords.

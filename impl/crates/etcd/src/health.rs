@@ -8,6 +8,7 @@ use axum::{
     response::IntoResponse,
     routing::get,
 };
+use roadstead_node::router::Scope;
 use roadstead_proto::health::{
     HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus, health_server,
 };
@@ -47,14 +48,17 @@ impl Etcd {
         };
         let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
         // A node that was taken out of all groups is not well, though its peers would answer.
-        let anywhere = self.0.handle.is_ready();
-        let asked = &Asked { timeout, require_leader: false, anywhere, ..Asked::by_this_node() };
+        let scope = if self.0.handle.is_ready() { Scope::Proxy } else { Scope::Replica };
+        let asked = &Asked { timeout, require_leader: false, scope, ..Asked::by_this_node() };
         let mut alarms = self.own_alarms(asked).await.into_iter();
         if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {
             return Some(format!("ALARM {alarm}"));
         }
         let read = match self.0.group_without_keys(asked) {
-            Ok(group) => self.0.revision(asked, group, asks("serializable", "true")).await,
+            Ok(group) => {
+                let asked = &self.0.without_detour(asked, group);
+                self.0.revision(asked, group, asks("serializable", "true")).await
+            }
             Err(status) => Err(status),
         };
         read.err().map(|status| status.message().to_owned())

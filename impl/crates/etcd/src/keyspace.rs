@@ -6,7 +6,11 @@
 
 use bytes::Bytes;
 use roadstead_spec::GroupId;
-use std::{collections::BTreeMap, fmt, ops::Bound};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    ops::Bound,
+};
 
 use roadstead_config::{EtcdConfig, Route};
 use roadstead_kv::prefix_end;
@@ -17,6 +21,7 @@ pub(super) struct Keyspace {
     /// Where each segment begins; it ends where the next one begins. The first begins at the empty
     /// key. `None`: no group is meant for it.
     segments: BTreeMap<Bytes, Option<GroupId>>,
+    groups: BTreeSet<GroupId>,
 }
 
 /// Why a request has no group.
@@ -94,7 +99,7 @@ impl Keyspace {
             segments.insert(start, Some(route.group));
             segments.entry(end).or_insert(behind);
         }
-        Self { segments }
+        Self { groups: segments.values().flatten().copied().collect(), segments }
     }
 
     /// The group of requests that have no key.
@@ -104,12 +109,16 @@ impl Keyspace {
 
     /// The groups that the routes and the default name, each once.
     pub(super) fn groups(&self) -> impl Iterator<Item = GroupId> {
-        self.segments
-            .values()
-            .flatten()
-            .copied()
-            .collect::<std::collections::BTreeSet<_>>()
-            .into_iter()
+        self.groups.iter().copied()
+    }
+
+    pub(super) fn is_routed(&self, group: GroupId) -> bool {
+        self.groups.contains(&group)
+    }
+
+    /// Whether keys are routed to more than one group.
+    pub(super) fn is_split(&self) -> bool {
+        self.groups.len() > 1
     }
 
     /// Where each segment of a range begins, and its group. The range is as etcd writes it: a key,

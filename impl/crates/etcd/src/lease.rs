@@ -3,25 +3,16 @@
 //! etcd's single keyspace may be split across groups here. The first routed group grants, renews
 //! and expires a lease. The others [borrow](super::borrowed) it when one of their keys uses it.
 
-use super::{
-    Etcd,
-    asked::Asked,
-    error,
-    monitor::Monitor,
-    reach::{PAUSE, left},
-    shared::Answered,
-};
+use super::{Etcd, asked::Asked, error, monitor::Monitor, shared::Answered};
 use futures_util::future::{join, join_all};
 use rand::{TryRng, rngs::SysRng};
 use roadstead_kv as kv;
 use roadstead_kv::{HeldLease, LeaseRequest, LeaseResponse, NodeRequest, Request};
+use roadstead_node::router::Retry;
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeSet, time::Duration};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep},
-};
+use tokio::{sync::mpsc, time::sleep};
 use tonic::{
     Code, Response, Status, Streaming, async_trait,
     codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
@@ -158,8 +149,8 @@ impl Etcd {
         ttl: i64,
     ) -> Result<pb::LeaseGrantResponse, Status> {
         let home = self.0.lease_group(asked).await?;
-        let others = if asked.group.is_none() { self.0.other_groups() } else { Vec::new() };
-        if id != 0 && !others.is_empty() {
+        let is_shared = asked.group.is_none() && self.0.keyspace.is_split();
+        if id != 0 && is_shared {
             // Keys of an earlier lease with this id must not pass to the new one.
             let (own, holders) = (&asked.by_node(), self.holders(asked, home, &[id], false).await);
             if !holders.is_empty() {
@@ -174,8 +165,9 @@ impl Etcd {
         let grant = LeaseRequest::Grant { id, ttl };
         let (answered, lease) = self.change_leases(asked, home, grant.clone()).await?;
         // A node of release 0.2 takes a lease for ended unless all groups have it.
-        if !others.is_empty() && self.0.has_old_peers().await {
-            let asked = &asked.within(super::reach::SHORT_WAIT);
+        if is_shared && self.0.has_old_peers().await {
+            let asked = &asked.within(super::routed::SHORT_WAIT);
+            let others = self.0.other_groups();
             join_all(others.iter().map(|it| self.change_leases(asked, *it, grant.clone()))).await;
         }
         let header = answered.from.header(lease.revision);
@@ -222,10 +214,10 @@ impl Etcd {
     /// A renewal may happen twice, so it is repeated until the deadline: when its outcome is
     /// unknown, and when a new leader is elected while the old one keeps it waiting.
     async fn renew_in(&self, asked: &Asked, group: GroupId, renew: &LeaseRequest) -> Leased {
-        let deadline = Instant::now() + asked.timeout;
+        let mut retry = Retry::within(asked.left());
         let leader = || self.0.handle.condition(group).and_then(|condition| condition.leader);
         loop {
-            let (before, asked) = (leader(), &Asked { timeout: left(deadline), ..asked.clone() });
+            let (before, asked) = (leader(), &Asked { timeout: retry.left(), ..asked.clone() });
             let new_leader = async {
                 sleep(LEADER_INTERVAL).await;
                 while leader().is_none_or(|now| Some(now) == before) {
@@ -235,9 +227,7 @@ impl Etcd {
             tokio::select! {
                 biased;
                 renewed = self.change_leases(asked, group, renew.clone()) => match renewed {
-                    Err(why) if error::is_transient(&why) && left(deadline) > PAUSE => {
-                        sleep(PAUSE).await;
-                    }
+                    Err(why) if error::is_transient(&why) && retry.pause().await => {}
                     renewed => return renewed,
                 },
                 () = new_leader => {}

@@ -31,10 +31,10 @@ mod monitor;
 mod passwords;
 mod permission;
 mod protobuf;
-mod proxy;
 mod queue;
-mod reach;
+mod replicas;
 mod route;
+mod routed;
 mod services;
 mod shared;
 mod translate;
@@ -147,8 +147,8 @@ impl Etcd {
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,
             refusals: tokio::sync::watch::Sender::default(),
-            reach: reach::Reach::default(),
-            hosts: proxy::Hosts::default(),
+            gates: replicas::Gates::default(),
+            lagging_copies: Default::default(),
             meter: Arc::new(services::meter(extras.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             terms: counters::Terms::default(),

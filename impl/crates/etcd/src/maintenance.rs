@@ -1,7 +1,7 @@
 //! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
 //! `snapshot save` call.
 
-use super::{ETCD_VERSION, Etcd, asked::Asked, error, monitor::Monitor, proxy::Standing};
+use super::{ETCD_VERSION, Etcd, asked::Asked, error, monitor::Monitor, replicas::Standing};
 use bytes::Bytes;
 use roadstead_kv as kv;
 use roadstead_kv::{BackupWriter, ExportRequest, HashKvRequest, Request};
@@ -155,6 +155,7 @@ impl Etcd {
         let mut writer = BackupWriter::default();
         send(writer.begin()).await?;
         for group in groups {
+            let asked = &self.0.without_detour(asked, group);
             // From here on this member has everything that was acknowledged before.
             self.0.revision(asked, group, false).await?;
             let mut next = ExportRequest::default();

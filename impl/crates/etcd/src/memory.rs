@@ -9,7 +9,7 @@ use hyper::body::{Body as HttpBody, Frame};
 use std::sync::{Arc, Mutex, PoisonError};
 use tonic::{Status, body::Body, codegen::StdError};
 
-use super::error;
+use super::{error, services::HEAD_BYTES};
 use bytes::Bytes;
 use roadstead_base::flow::{Account, Exceeded, Permit};
 
@@ -85,9 +85,19 @@ pub(super) fn counted(
     body: impl HttpBody<Data = Bytes, Error: Into<StdError>>,
     call: Call,
 ) -> impl HttpBody<Data = Bytes, Error = StdError> {
+    let (mut head, mut filled) = ([0; HEAD_BYTES], 0);
     StreamBody::new(BodyStream::new(body).map(move |frame| {
         let frame = frame.map_err(Into::into)?;
         if let Some(data) = frame.data_ref() {
+            // The decoder has the same limit, but not etcd's error for it.
+            let taken = data.len().min(HEAD_BYTES - filled);
+            head[filled..filled + taken].copy_from_slice(&data[..taken]);
+            filled += taken;
+            let [_, length @ ..] = head;
+            let length = u32::from_be_bytes(length) as usize;
+            if filled == HEAD_BYTES && length > error::MESSAGE_BYTES_MAX {
+                return Err(error::message_too_large(length).into());
+            }
             // The allocator rounds the buffer of a large message up by as much as a quarter.
             call.add(data.len() + data.len() / 1024 * 256)?;
         }

@@ -5,6 +5,7 @@ use super::{asked::Asked, error, shared::Shared};
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
 use std::time::Duration;
+use tokio::time::Instant;
 use tonic::Status;
 
 /// Time between two looks at the members.
@@ -15,6 +16,7 @@ const LEADERLESS_MAX: u32 = 3;
 /// Watches over one stream.
 #[derive(Debug)]
 pub(super) struct Monitor {
+    deadline: Option<Instant>,
     require_leader: bool,
     leaderless: u32,
     /// Whether the stream goes on while its member has trouble.
@@ -29,6 +31,7 @@ impl Monitor {
         let member_of =
             shared.group_without_keys(asked).ok().filter(|it| shared.member(*it).is_some());
         Self {
+            deadline: asked.deadline,
             require_leader: asked.require_leader,
             leaderless: 0,
             bears_trouble: false,
@@ -51,6 +54,9 @@ impl Monitor {
         shared: &Shared,
         groups: impl IntoIterator<Item = GroupId>,
     ) -> Result<(), Status> {
+        if self.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+            return Err(error::unknown());
+        }
         let mut are_led = true;
         for group in groups {
             let counts = |it: &Condition| {

@@ -1,6 +1,6 @@
 //! Permission checks outside the state machine, for requests that no single group can decide.
 
-use super::{Etcd, asked::Asked, reach::SHORT_WAIT, shared::Answered};
+use super::{Etcd, asked::Asked, routed::SHORT_WAIT, shared::Answered};
 use roadstead_kv::{AuthRequest, KvError, LeaseRequest, Request};
 use roadstead_spec::GroupId;
 use tonic::{Code, Status};
@@ -22,20 +22,20 @@ impl Etcd {
     /// quorum and to repair it, so then the last users that this node has count.
     async fn may_on_node(&self, asked: &Asked, request: &Request) -> Result<(), Status> {
         // Without routed groups nobody can turn users on.
-        let Ok(groups) = self.0.all_groups() else { return Ok(()) };
-        let (first, at_once) = (self.0.first_group()?, &asked.within(SHORT_WAIT));
+        let Ok(first) = self.0.first_group() else { return Ok(()) };
+        let at_once = &asked.within(SHORT_WAIT);
         let unanswered = match self.0.query_anywhere(at_once, first, request, false).await {
             Ok(answered) => return verdict(&answered),
             Err(status) => status,
         };
         let at_once = &asked.within(asked.timeout);
-        for group in groups {
+        for group in self.0.all_groups()? {
             if let Ok(answered) = self.0.query(at_once, group, request, true).await {
                 return verdict(&answered);
             }
         }
         // A node that is starting has not opened its gates yet.
-        if unanswered.code() == Code::Unavailable && self.0.reach.is_closed(first) {
+        if unanswered.code() == Code::Unavailable && self.0.gates.is_closed(first) {
             return verdict(&self.0.query(asked, first, request, true).await?);
         }
         Err(unanswered)

@@ -59,7 +59,9 @@ impl Queue {
     /// Joins at the end, or finds the waiter that this lease has. Lease 0 stands for a new one.
     pub(super) async fn join(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
         // In a task of its own: if the client goes meanwhile, there is a waiter to be dropped.
-        let queue = self.clone();
+        let mut queue = self.clone();
+        // A write that is abandoned at the deadline could leave a key that nobody deletes.
+        (queue.asked.timeout, queue.asked.deadline) = (self.etcd.0.policy.timeout, None);
         let joined = tokio::spawn(async move { queue.put_key(lease, value).await });
         joined.await.map_err(|_| error::stopped())?
     }
@@ -194,6 +196,7 @@ impl Drop for Waiter {
         // The client's timeout no longer applies. If this fails, the key ends with its
         // lease.
         let mut queue = self.queue.clone();
+        queue.asked.deadline = None;
         (queue.asked.timeout, queue.asked.require_leader) = (queue.etcd.0.policy.timeout, false);
         tokio::spawn(async move { queue.txn(txn).await.map(drop) });
     }

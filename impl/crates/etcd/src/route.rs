@@ -1,6 +1,6 @@
 //! `GET /v1/route` and `/v1/routes`: tell group-aware clients which groups keys are routed to.
 
-use super::{Etcd, keyspace::NoGroup, reach::SHORT_WAIT};
+use super::{Etcd, keyspace::NoGroup, routed::SHORT_WAIT};
 use axum::{
     Json,
     extract::{RawQuery, State},

@@ -7,7 +7,7 @@ mod txn;
 use self::counted::Counted;
 use super::{
     ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, SERVED,
-    asked::name_client,
+    asked::{client_timeout, name_client},
     error,
     memory::{self, Call, Share},
     watch,
@@ -28,7 +28,7 @@ use roadstead_proto::{
 };
 use std::sync::Arc;
 use tonic::{
-    Code, Status,
+    Status,
     body::Body,
     codegen::{Body as HttpBody, Service, StdError},
 };
@@ -120,7 +120,16 @@ impl Services {
             return error::not_served(path).into_http();
         };
         let mut counted = Counted::begin(&self.0.etcd.0.meter, number);
-        match self.admitted(share, names, request.map(Body::new)).await {
+        // Calls of the KV service wait only in the router, so they need no timer of their own.
+        let limit = if names.0 == "etcdserverpb.KV" { None } else { client_timeout(&request) };
+        let mut call = std::pin::pin!(self.admitted(share, names, request.map(Body::new)));
+        let result = match limit {
+            Some(limit) => tokio::time::timeout(limit, &mut call)
+                .await
+                .unwrap_or_else(|_| Err(error::unknown())),
+            None => call.await,
+        };
+        match result {
             Ok((response, kept)) => {
                 counted.headers(response.headers());
                 let look = move |frame: &_| counted.frame(frame);
@@ -197,7 +206,7 @@ impl Services {
             _ => self.0.health.clone().call(request).await,
         };
         let Ok(response) = response;
-        oversized(&response).map_or(Ok(response), Err)
+        Ok(response)
     }
 }
 
@@ -207,18 +216,4 @@ fn served(path: &str) -> Option<(usize, (&'static str, &'static str))> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
     let all = SERVED.iter().flat_map(|(service, methods)| methods.iter().map(|it| (*service, *it)));
     all.enumerate().find(|(_, names)| *names == (service, method))
-}
-
-/// The decoder's words for a message that is too large, in etcd's.
-fn oversized(response: &Response<Body>) -> Option<Status> {
-    let headers = response.headers();
-    headers.get(Status::GRPC_STATUS)?;
-    let refused =
-        Status::from_header_map(headers).filter(|status| status.code() == Code::OutOfRange)?;
-    let found = refused
-        .message()
-        .strip_prefix("Error, decoded message length too large: found ")?
-        .split(' ')
-        .next()?;
-    Some(error::message_too_large(found))
 }

@@ -9,24 +9,26 @@ use super::{
     keyspace::Keyspace,
     memory::{self, Share},
     passwords::Passwords,
-    proxy::Hosts,
-    reach::{PAUSE, Reach, left},
+    replicas::Gates,
     watch::Feeds,
 };
 use bytes::Bytes;
 use roadstead_base::{
     flow::{Account, AtomicQuota, Permit},
+    outcome::{Outcome, Reason},
     response::{Rejection, Response},
 };
 use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
-use roadstead_kv::{Asker, COMMAND_BYTES_MAX, KvError, RangeRequest, Request};
-use roadstead_node::{Group, Handle};
+use roadstead_kv::{COMMAND_BYTES_MAX, KvError, RangeRequest, Request};
+use roadstead_node::{Handle, router::Scope};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use serde::Deserialize;
-use std::{sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tonic::Status;
 
 /// What the services share.
@@ -46,8 +48,9 @@ pub(super) struct Shared {
     pub(super) keyspace: Keyspace,
     /// The keys whose routes are not settled.
     pub(super) refusals: tokio::sync::watch::Sender<Refusals>,
-    pub(super) reach: Reach,
-    pub(super) hosts: Hosts,
+    pub(super) gates: Gates,
+    /// The users at the last login, by their digest, and the routed groups that lacked them.
+    pub(super) lagging_copies: Mutex<Option<([u8; 32], Vec<GroupId>)>>,
     pub(super) meter: Arc<EtcdMeter>,
     /// What the cluster ids of all groups are made from.
     pub(super) cluster_id: u64,
@@ -148,7 +151,13 @@ impl Shared {
 
     /// The first of [all](Self::all_groups): it decides about users, and grants leases.
     pub(super) fn first_group(&self) -> Result<GroupId, Status> {
-        self.all_groups()?.first().copied().ok_or_else(error::stopped)
+        let lowest = |why| self.keyspace.groups().next().ok_or_else(|| error::no_group(&why));
+        self.keyspace.default_group().or_else(lowest)
+    }
+
+    /// Whether a group is one of the [others](Self::other_groups).
+    pub(super) fn is_other(&self, group: GroupId) -> bool {
+        self.keyspace.is_routed(group) && self.first_group().is_ok_and(|first| first != group)
     }
 
     /// The others.
@@ -200,9 +209,9 @@ impl Shared {
             return Ok(answered);
         }
         let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
-        match Box::pin(self.respond(asked, group, exact, None)).await {
+        match Box::pin(self.handle_for(asked).send(asked.target(group), exact)).await {
             // A member may run an earlier release, whose limit holds for all.
-            Response::Rejected(Rejection::Malformed(_)) => Ok(answered),
+            Outcome::Plain(Response::Rejected(Rejection::Malformed(_))) => Ok(answered),
             response => self.answered(asked, group, response),
         }
     }
@@ -225,12 +234,10 @@ impl Shared {
         group: GroupId,
         request: &Request,
     ) -> Result<Answered, Status> {
-        if self.reach.is_closed(group) {
-            let asked = &Asked { anywhere: false, ..asked.clone() };
-            return self.query(asked, group, request, true).await;
-        }
-        let response = self.ask_members(asked, group, query(encode(asked, request), true), false);
-        self.answered(asked, group, response.await)
+        let operation = query(encode(asked, request), true);
+        // The request names the client, whichever way it takes.
+        let asked = if self.gates.is_closed(group) { asked.clone() } else { asked.by_node() };
+        self.ask(&Asked { scope: Scope::Replica, ..asked }, group, operation).await
     }
 
     /// Waits for a leader while there is none, unless the client does not want to.
@@ -244,8 +251,13 @@ impl Shared {
         let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
         let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
         let limit = asked.share.as_ref().and_then(Share::answer_limit);
-        let response = self.respond(asked, group, operation, limit).await;
-        if let Response::Rejected(Rejection::AnswerTooLarge { size }) = response
+        let (handle, target) =
+            (self.handle_for(asked).with_answer_limit(limit), asked.target(group));
+        if target.timeout.is_zero() {
+            return Err(error::unknown());
+        }
+        let outcome = handle.send(target, operation).await;
+        if let Some(&Rejection::AnswerTooLarge { size }) = outcome.rejection()
             && let Some(share) = &asked.share
             && limit.is_some_and(|limit| size > limit as u64)
         {
@@ -255,67 +267,23 @@ impl Shared {
                 error::too_many_requests()
             });
         }
-        if matches!(response, Response::Rejected(Rejection::NoSuchGroup)) && self.may_proxy(asked) {
+        if matches!(outcome.rejection(), Some(Rejection::NoSuchGroup))
+            && (asked.scope == Scope::Relay || (asked.scope == Scope::Proxy && !handle.has_left()))
+        {
             return Err(error::nowhere(group));
         }
-        if asked.asker.as_deref() != Some(&Asker::Node)
-            && matches!(response, Response::Rejected(Rejection::NotLeader { .. }))
-            && Box::pin(self.waits_for_users(group)).await
+        if outcome.reason() == Some(Reason::AwaitsUsers)
+            && self.member(group).is_some_and(|it| it.leader.is_some())
         {
             return Err(error::waits_for_users(group));
         }
-        self.answered(asked, group, response)
+        self.answered(asked, group, outcome)
     }
 
-    /// From this node's member, or from a peer's if there is none here.
-    async fn respond(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-        operation: Operation,
-        answer_limit: Option<usize>,
-    ) -> Response {
-        let (what, handle) =
-            (operation.clone(), self.handle_for(asked).with_answer_limit(answer_limit));
-        let response = if asked.asker.as_deref() == Some(&Asker::Node) {
-            Box::pin(self.ask_members(asked, group, what, false)).await
-        } else if asked.require_leader {
-            Self::ask_with_leader(&handle, asked, group, what).await
-        } else {
-            Group::of(handle, group, asked.timeout).request(what).await
-        };
-        match response {
-            Response::Rejected(Rejection::NoSuchGroup) if self.may_proxy(asked) => {
-                Box::pin(self.proxy(asked, group, operation)).await
-            }
-            // The member has just been added, and the others serve meanwhile.
-            Response::Rejected(why) if asked.anywhere && why == Rejection::OPENING => {
-                Box::pin(self.proxy(asked, group, operation)).await
-            }
-            response => response,
-        }
-    }
-
-    /// Waits for no leader, but repeats a read that is to go to one.
-    async fn ask_with_leader(
-        handle: &Handle,
-        asked: &Asked,
-        group: GroupId,
-        what: Operation,
-    ) -> Response {
-        let deadline = Instant::now() + asked.timeout;
-        loop {
-            let response = handle.request(group, what.clone(), left(deadline)).await;
-            if !goes_to_leader(&what, &response) || left(deadline) <= PAUSE {
-                return response;
-            }
-            sleep(PAUSE).await;
-        }
-    }
-
-    /// Whether a closed gate, and not the lack of a leader, keeps clients out of a group.
-    async fn waits_for_users(&self, group: GroupId) -> bool {
-        self.reach.is_closed(group) && self.status(group).await.is_ok_and(|it| it.leader.is_some())
+    /// For reads that must bring the local replica up to date, if there is one.
+    pub(super) fn without_detour(&self, asked: &Asked, group: GroupId) -> Asked {
+        let scope = if self.member(group).is_some() { Scope::Replica } else { asked.scope };
+        Asked { scope, ..asked.clone() }
     }
 
     /// Takes the memory of an answer.
@@ -323,17 +291,21 @@ impl Shared {
         &self,
         asked: &Asked,
         group: GroupId,
-        response: Response,
+        outcome: Outcome,
     ) -> Result<Answered, Status> {
-        let (term, bytes, refused) = match response {
+        let response = match outcome {
+            Outcome::Plain(response) => response,
+            Outcome::Unavailable(reason) => return Err(error::of_reason(group, reason)),
+        };
+        let (term, bytes, refused): (_, _, fn() -> Status) = match response {
             // "Busy" would say that nothing has happened.
-            Response::Committed { term, answer, .. } => (term, answer, error::unknown()),
-            Response::Answered { term, answer, .. } => (term, answer, error::too_many_requests()),
+            Response::Committed { term, answer, .. } => (term, answer, error::unknown),
+            Response::Answered { term, answer, .. } => (term, answer, error::too_many_requests),
             refused => return Err(error::of_group(group, &refused)),
         };
         let alone = || self.calls.account();
         let account = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
-        let held = memory::admit_answer(&account, bytes.len()).map_err(|_| refused)?;
+        let held = memory::admit_answer(&account, bytes.len()).map_err(|_| refused())?;
         Ok(Answered { group, from: self.answerer(group, term.0), bytes, held })
     }
 
@@ -365,12 +337,6 @@ impl Shared {
         let status = self.handle.group(group).await;
         status.ok_or_else(|| error::of_group(group, &Response::Rejected(Rejection::NoSuchGroup)))
     }
-}
-
-/// Whether a read was handed back because its member has begun to lag. It is to be asked again.
-pub(super) const fn goes_to_leader(operation: &Operation, response: &Response) -> bool {
-    matches!(operation, Operation::Query { .. })
-        && matches!(response, Response::Rejected(Rejection::NotLeader { leader: Some(_) }))
 }
 
 /// A query.

@@ -36,7 +36,7 @@ pub(super) fn start(etcd: &Etcd) {
     // A single group shares nothing.
     let routed = etcd.0.all_groups().ok().filter(|groups| groups.len() > 1).unwrap_or_default();
     for group in &routed {
-        etcd.0.reach.set_closed(*group, true);
+        etcd.0.gates.set_closed(*group, true);
         tokio::spawn(keep_users(shared.clone(), *group));
         tokio::spawn(keep_leases(shared.clone(), *group));
     }
@@ -54,7 +54,7 @@ async fn keep_users(shared: Weak<Shared>, group: GroupId) {
                 etcd.0.handle.open_gate(group, status.generation).await;
                 (open_for, is_open) = (Some(status.generation), true);
             }
-            etcd.0.reach.set_closed(group, !is_open);
+            etcd.0.gates.set_closed(group, !is_open);
             let fetches = !is_open || etcd.leads(&status);
             match if fetches { etcd.fetch_users(group).await } else { Ok(()) } {
                 Ok(()) => fine_at = Instant::now(),
@@ -76,7 +76,9 @@ async fn keep_leases(shared: Weak<Shared>, group: GroupId) {
     loop {
         sleep(LEASES_INTERVAL).await;
         let Some(etcd) = shared.upgrade().map(Etcd) else { return };
-        if etcd.0.status(group).await.is_ok_and(|status| etcd.leads(&status)) {
+        if !etcd.0.handle.is_untagged(group)
+            && etcd.0.status(group).await.is_ok_and(|status| etcd.leads(&status))
+        {
             // What fails is repeated.
             let _ = etcd.return_leases(&Asked::by_this_node(), group).await;
         }

@@ -2,13 +2,14 @@
 //!
 //! The first routed group owns them. The others hold [copies](super::copies).
 
-use super::{Etcd, asked::Asked, copies::needs_key, error, reach::SHORT_WAIT, shared::Answered};
+use super::{Etcd, asked::Asked, copies::needs_key, error, routed::SHORT_WAIT, shared::Answered};
 use futures_util::future::join_all;
 use roadstead_base::flow::Account;
 use roadstead_kv as kv;
-use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request};
+use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request, UsersVersion};
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
+use std::sync::PoisonError;
 use tokio::time::Instant;
 use tonic::{Status, metadata::MetadataMap};
 
@@ -27,7 +28,7 @@ impl Etcd {
             ));
         }
         // A client that gives up first would not hear which groups lack its change.
-        let (first, deadline) = (self.0.first_group()?, Instant::now() + asked.timeout * 3 / 4);
+        let (first, deadline) = (self.0.first_group()?, Instant::now() + asked.left() * 3 / 4);
         let request = Request::Auth(request);
         if request.is_read_only() {
             return answer(&self.0.query_anywhere(asked, first, &request, false).await?);
@@ -68,7 +69,7 @@ impl Etcd {
         let list = Request::Auth(AuthRequest::ListUsers);
         let (header, _) = answer(&self.0.query(asked, group, &list, false).await?)?;
         let own = &asked.by_node();
-        if self.0.other_groups().contains(&group) {
+        if self.0.is_other(group) {
             let versions = self.compare(own, group).await?;
             let is_done = self.copy(own, group, versions, true).await?;
             return is_done.then_some(header).ok_or_else(error::too_many_requests);
@@ -95,22 +96,38 @@ impl Etcd {
     }
 
     /// Gives the routed groups a moment to get these users, whose tokens they might refuse.
-    async fn hurry_copies(&self, revision: u64) {
-        let asked = &Asked::by_this_node().within(SHORT_WAIT);
+    /// A group that had them at an earlier login is not asked again. `before`: the users as they were
+    /// read ahead of the login.
+    async fn hurry_copies(&self, asked: &Asked, before: UsersVersion, revision: u64) {
+        let asked = &asked.own().within(SHORT_WAIT);
         let hurry = async |group| {
-            if self.users_version(asked, group, true).await.is_ok_and(|it| it.revision < revision) {
-                let _ = self.hand_over(group, Instant::now() + 2 * SHORT_WAIT).await;
-            }
+            let has_them = match self.users_version(asked, group, true).await {
+                Ok(copy) if copy.revision < revision => {
+                    let _ = self.hand_over(group, Instant::now() + 2 * SHORT_WAIT).await;
+                    false
+                }
+                copy => copy.is_ok(),
+            };
+            (!has_them).then_some(group)
         };
-        join_all(self.0.other_groups().into_iter().map(hurry)).await;
+        let last = || self.0.lagging_copies.lock().unwrap_or_else(PoisonError::into_inner);
+        let known =
+            last().clone().filter(|it| it.0 == before.digest && before.revision == revision);
+        let groups = known.map_or_else(|| self.0.other_groups(), |(_, lagging)| lagging);
+        let lagging = join_all(groups.into_iter().map(hurry)).await;
+        *last() = Some((before.digest, lagging.into_iter().flatten().collect()));
     }
 
     /// Before a login: a token of a key that is about to be replaced would end within seconds.
     pub async fn replace_due_key(&self, group: GroupId) -> Result<(), Status> {
-        self.replace_key_if_due(&Asked::by_this_node(), group).await
+        self.replace_key_if_due(&Asked::by_this_node(), group).await.map(drop)
     }
 
-    async fn replace_key_if_due(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
+    async fn replace_key_if_due(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+    ) -> Result<UsersVersion, Status> {
         let version = self.users_version(asked, group, false).await?;
         if needs_key(version) && !matches!(version.origin(), Some(Origin::Copy(_))) {
             let _ = if self.0.first_group().is_ok_and(|first| first == group) {
@@ -119,7 +136,7 @@ impl Etcd {
                 self.replace_key(asked, group, version).await
             };
         }
-        Ok(())
+        Ok(version)
     }
 
     /// Logs in by the users of one group. This node asks, and waits for a leader as the client would.
@@ -132,14 +149,14 @@ impl Etcd {
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let request = Request::Auth(AuthRequest::Login(name.clone()));
-        self.replace_key_if_due(asked, group).await?;
+        let before = self.replace_key_if_due(asked, group).await?;
         let (header, answer) =
             answer(&self.0.query_anywhere(asked, group, &request, false).await?)?;
         let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;
         if !self.0.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
-        self.hurry_copies(answer.users_revision).await;
+        self.hurry_copies(asked, before, answer.users_revision).await;
         let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };
         let token = jwt.sign(name, answer.users_revision).ok_or_else(|| {
             Status::failed_precondition(

@@ -58,6 +58,10 @@ impl Alarms {
         alarms.map_err(|error| corrupt(format_args!("alarms cannot be read: {error}")))
     }
 
+    pub(super) fn is_raised(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     pub(super) fn list(&self) -> Vec<Alarm> {
         self.0.iter().copied().collect()
     }

@@ -22,7 +22,10 @@ use super::{
     auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, internal::HeldLease, item::corrupt,
     response::KvError,
 };
-use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite, Timed};
+use roadstead_base::{
+    state_machine::{StateMachineError, StateRead, StateWrite, Timed},
+    tags::{Tag, Tags},
+};
 
 /// What begins the keys of leases' records; they sort before all items.
 const RECORDS: &[u8] = b"\0lease";
@@ -149,6 +152,8 @@ pub(super) struct Leases {
     due: BTreeSet<(u64, i64)>,
     /// Whether renewals may have been impossible since the last reading of the clock.
     had_outage: bool,
+    /// The node's index of leases, which the machine also reports its alarms to.
+    pub(super) tags: Tags,
 }
 
 impl Leases {
@@ -176,6 +181,7 @@ impl Leases {
     }
 
     fn insert(&mut self, id: i64, record: Record) {
+        self.tags.set(Tag::Lease(id), true);
         self.all.insert(id, Lease { record, keys: BTreeSet::new(), timer: Timer::Renewed });
         self.due.insert((Timer::Renewed.due(), id));
     }
@@ -244,6 +250,7 @@ impl Leases {
     /// Takes a lease out; its keys are to be deleted.
     pub(super) fn remove(&mut self, id: i64, state: &mut dyn StateWrite) -> Option<Vec<Box<[u8]>>> {
         let lease = self.all.remove(&id)?;
+        self.tags.set(Tag::Lease(id), false);
         self.due.remove(&(lease.timer.due(), id));
         state.delete(record_key(id));
         if self.lenders.remove(&id).is_some() {

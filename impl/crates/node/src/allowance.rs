@@ -4,6 +4,7 @@
 use super::Handle;
 use roadstead_base::{
     flow::{Account, Permit},
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use std::sync::{Arc, OnceLock};
@@ -30,7 +31,14 @@ impl Allowance {
 
 impl Charge {
     /// The response, or a refusal if there is no memory for it.
-    pub(crate) fn admit(self, response: Response) -> Response {
+    pub(crate) fn admit(self, outcome: Outcome) -> Outcome {
+        match outcome {
+            Outcome::Plain(response) => self.admit_response(response).into(),
+            Outcome::Unavailable(_) => outcome,
+        }
+    }
+
+    fn admit_response(self, response: Response) -> Response {
         let bytes = response.answer_bytes();
         let Some((account, held)) = self.0.as_deref().filter(|_| bytes > UNCHARGED_BYTES) else {
             return response;

@@ -175,6 +175,7 @@ impl EventLoop {
         }
         let mut published = self.parts.conditions.lock();
         for (group, condition) in changed {
+            self.parts.router.condition_changed(group, condition);
             self.listeners.changed(&self.parts.shard, self.parts.options.node, group);
             let condition = condition
                 .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });

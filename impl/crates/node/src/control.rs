@@ -11,7 +11,8 @@ use super::{
 use roadstead_applier::{GroupKey, Job, Work};
 use roadstead_base::{
     api_types::{Alarm, AlarmKind, NodeStatus, PeerState, PeerStatus, StorageStatus},
-    response::{Rejection, Response},
+    outcome::Outcome,
+    response::Rejection,
     state_machine::StateMachine,
 };
 use roadstead_config::{HeaderPolicy, Protocol};
@@ -174,7 +175,7 @@ impl EventLoop {
         operation: Operation,
         timeout: Duration,
         answer_bytes_max: Option<usize>,
-        reply: (oneshot::Sender<Response>, super::allowance::Charge),
+        reply: (oneshot::Sender<Outcome>, super::allowance::Charge),
     ) {
         self.next_number += 1;
         let token = self.next_number;
@@ -278,6 +279,7 @@ impl EventLoop {
         match self.waiting.changes.remove(&ticket) {
             Some(Change::Peer(peer)) => {
                 let is_up = self.introductions.stored(peer, ticket);
+                self.parts.router.links_changed();
                 self.inbox.extend(is_up.then_some(Input::PeerUp(peer)));
                 self.parts.surveyed.routes.linked.notify_one();
                 self.census.due.notify_one();

@@ -19,7 +19,7 @@ use super::{
 use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
 use roadstead_base::{
-    flow::AtomicQuota, memory::CLIENT_ANSWERS_BYTES_MAX, response::Response,
+    flow::AtomicQuota, memory::CLIENT_ANSWERS_BYTES_MAX, outcome::Outcome,
     state_machine::StateMachine,
 };
 use roadstead_net::port::{Port, PortEvent};
@@ -95,6 +95,7 @@ pub(crate) struct Parts {
     pub(crate) flushes: Option<super::alarms::FlushWatch>,
     pub(crate) conditions: Published,
     pub(crate) calls: Calls,
+    pub(crate) router: crate::router::Server,
     pub(crate) surveyed: Surveyed,
     /// Where the run is recorded.
     pub(crate) trace: Option<TraceFile>,
@@ -134,7 +135,7 @@ pub struct EventLoop {
     /// state machine.
     pub(super) unclaimed: BTreeMap<GroupId, OpenedGroup>,
     /// Requests of callers in this process.
-    pub(super) local: BTreeMap<u64, (oneshot::Sender<Response>, super::allowance::Charge)>,
+    pub(super) local: BTreeMap<u64, (oneshot::Sender<Outcome>, super::allowance::Charge)>,
     /// Bytes of answers that native clients have not taken yet.
     pub(super) client_answers: AtomicQuota,
     /// Who wants to know what groups have applied.
@@ -218,7 +219,8 @@ impl EventLoop {
         if first != group.record.incarnation {
             self.parts.shard.supersede(id, first);
         }
-        let opening = open::opening(&self.parts.options, group, machine);
+        let mut opening = open::opening(&self.parts.options, group, machine);
+        self.parts.router.index(&mut opening);
         self.waiting.opening.insert(id);
         let now = self.now();
         if let Err(error) = self.parts.shard.open(now, opening) {
@@ -366,6 +368,7 @@ impl EventLoop {
 
     pub(super) fn turn(&mut self) {
         loop {
+            self.update_links();
             let (now, backlog) = (self.now(), self.parts.durability.backlog());
             let Parts { port, shard, calls, space, .. } = &mut self.parts;
             if let Some(space) = space {

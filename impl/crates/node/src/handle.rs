@@ -6,11 +6,13 @@ use super::{
     calls::Calls,
     conditions::Published,
     options::{GroupError, GroupOptions},
+    router::{Directory, Retry},
 };
 use roadstead_applier::database::Export;
 use roadstead_backup::Fault;
 use roadstead_base::{
     api_types::{Approval, Approvals, GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
+    outcome::Outcome,
     response::{Rejection, Response},
     state_machine::StateMachine,
 };
@@ -19,16 +21,11 @@ use roadstead_shard::{Counters, Latencies, NotApproved, NotChanged, NotPassedOn,
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, raft::Goal};
 use roadstead_store::stats::StorageStats;
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep},
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Commands that wait for the event loop; whoever brings one more waits.
 pub(crate) const COMMANDS_MAX: usize = 4096;
 
-/// Time between two looks at who leads.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// How long a transfer waits for its leader to be ready for it.
 const TOO_EARLY_MAX: Duration = Duration::from_secs(1);
 
@@ -40,7 +37,7 @@ pub(crate) enum Command {
         timeout: Duration,
         answer_bytes_max: Option<usize>,
         charge: Charge,
-        reply: oneshot::Sender<Response>,
+        reply: oneshot::Sender<Outcome>,
     },
     Batch(Vec<Self>),
     Add {
@@ -204,6 +201,7 @@ pub struct Handle {
     pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
     pub(super) routes: Arc<super::RouteBoard>,
+    pub(super) directory: Arc<Directory>,
     pub(super) allowance: Allowance,
     pub(super) duplicates: Arc<crate::duplicates::Settings>,
 }
@@ -216,6 +214,7 @@ impl Handle {
             calls: Calls::default(),
             backups: Arc::default(),
             routes: Arc::default(),
+            directory: Arc::default(),
             allowance: Allowance::default(),
             duplicates: Arc::default(),
         }
@@ -238,6 +237,12 @@ impl Handle {
         operation: Operation,
         timeout: Duration,
     ) -> Response {
+        self.submit(group, operation, timeout).await.into()
+    }
+
+    /// The same with the reason of a rejection.
+    #[doc(hidden)]
+    pub async fn submit(&self, group: GroupId, operation: Operation, timeout: Duration) -> Outcome {
         let write = !matches!(operation, Operation::Query { .. });
         let (reply, answer) = oneshot::channel();
         let answer_bytes_max = self.allowance.bytes_max.filter(|_| !write);
@@ -247,14 +252,15 @@ impl Handle {
             Command::Request { group, operation, timeout, answer_bytes_max, charge, reply };
         let batching = self.batching();
         if batching.as_ref().unwrap_or(&self.commands).send(request).await.is_err() {
-            return Response::Rejected(Rejection::ShuttingDown);
+            return Rejection::ShuttingDown.into();
         }
         match answer.await {
             Ok(response) => response,
             Err(_) if write => {
                 Response::Unknown { why: "the node ended before the outcome was known".into() }
+                    .into()
             }
-            Err(_) => Response::Rejected(Rejection::ShuttingDown),
+            Err(_) => Rejection::ShuttingDown.into(),
         }
     }
 
@@ -361,30 +367,28 @@ impl Handle {
     /// When this node does not lead the group, or the other one does not take over.
     pub async fn lead(&self, group: GroupId, to: NodeId) -> Result<(), GroupError> {
         let time_limit = self.begin_transfer(group, to).await?;
-        let begun = Instant::now();
+        let mut retry = Retry::within(time_limit);
         loop {
             let status = self.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
             if status.leader == Some(to.0) {
                 return Ok(());
             }
-            if begun.elapsed() >= time_limit {
+            if !retry.pause().await {
                 return Err(GroupError::NotPassedOn { group, why: NotPassedOn::GivenUp(to) });
             }
-            sleep(LOOK_AGAIN).await;
         }
     }
 
     /// A new leader first commits an entry. `node drain` right after `group balance` meets that.
     async fn begin_transfer(&self, group: GroupId, to: NodeId) -> Result<Duration, GroupError> {
-        let begun = Instant::now();
+        let mut retry = Retry::within(TOO_EARLY_MAX);
         loop {
             let answer = self.ask(|reply| Command::Lead { group, to, reply }).await;
             match answer.unwrap_or(Err(GroupError::ShuttingDown)) {
                 Err(GroupError::NotPassedOn { why: NotPassedOn::TooEarly, .. })
-                    if begun.elapsed() < TOO_EARLY_MAX => {}
+                    if retry.pause().await => {}
                 answer => return answer,
             }
-            sleep(LOOK_AGAIN).await;
         }
     }
 

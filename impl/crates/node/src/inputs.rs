@@ -58,7 +58,8 @@ impl EventLoop {
             Some(link) => link.take(&self.parts.port, event),
             None => Some(event),
         };
-        let Some(event) = event else { return };
+        let Some(mut event) = event else { return };
+        self.parts.router.observe(&mut event, &self.introductions);
         match event {
             PortEvent::PeerUp { peer, lane, via, conn, identity, version } => {
                 let dialled = via == Via::Dialled;

@@ -33,6 +33,8 @@ mod options;
 mod outputs;
 mod plan;
 mod relay;
+#[doc(hidden)]
+pub mod router;
 mod routes;
 mod set_aside;
 mod stored_users;

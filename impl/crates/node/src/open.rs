@@ -197,6 +197,7 @@ pub async fn open(
         flushes,
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
+        router: crate::router::Server::new(handle.clone()),
         surveyed,
         trace,
         dumps,
@@ -410,6 +411,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_LOGIN
                 | wire::body::FEATURE_EXACT_LIMITS
                 | wire::body::FEATURE_USERS
+                | wire::body::FEATURE_ROUTING
                 | wire::body::FEATURE_RESTORE
                 | wire::body::FEATURE_REJOIN
                 | wire::body::FEATURE_CONTRACTS

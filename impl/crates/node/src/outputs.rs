@@ -53,6 +53,7 @@ impl EventLoop {
                 let _ = reply.send(charge.admit(response));
             }
         }
+        outputs.calls.into_iter().for_each(|call| self.parts.router.serve(call));
         for (group, index) in outputs.applied {
             if let Some(followed) = self.followed.get(&group)
                 && followed.send(index).is_err()

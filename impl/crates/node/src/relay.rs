@@ -1,26 +1,30 @@
-//! Lets the etcd API use [`roadstead_shard`]'s relay (requests via peers) and gates (on groups).
+//! The router's access to [`roadstead_shard`]'s relay (requests via peers) and gates (on groups).
 
 use super::{
     allowance::Charge,
     event_loop::EventLoop,
     handle::{Command, Handle},
 };
-use roadstead_base::response::{Rejection, Response};
-use roadstead_shard::{Operation, ReplyTo, Request};
-use roadstead_spec::{GroupId, NodeId, wire::body::RelayKind};
+use roadstead_base::{
+    outcome::Outcome,
+    response::{Rejection, Response},
+};
+use roadstead_shard::{Hop, Operation, PeerCall, ReplyTo, Request};
+use roadstead_spec::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::sync::oneshot;
 
 /// See the methods of [`Handle`] below.
 pub(crate) enum RelayCommand {
     Request {
-        via: Option<(NodeId, RelayKind)>,
+        via: Option<Hop>,
         group: GroupId,
         operation: Operation,
         timeout: Duration,
         charge: Charge,
-        reply: oneshot::Sender<Response>,
+        reply: oneshot::Sender<Outcome>,
     },
+    Respond(PeerCall, Response),
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
     CanRelay(oneshot::Sender<bool>),
     Tls(oneshot::Sender<Option<roadstead_net::tls::NodeTls>>),
@@ -28,48 +32,56 @@ pub(crate) enum RelayCommand {
     OpenGate(GroupId, u64, oneshot::Sender<()>),
 }
 
+/// A request that the event loop has been given.
+#[derive(Debug)]
+pub(crate) struct InFlight {
+    outcome: oneshot::Receiver<Outcome>,
+    is_query: bool,
+    _charge: Charge,
+}
+
+impl InFlight {
+    pub(crate) async fn outcome(self) -> Outcome {
+        match self.outcome.await {
+            Ok(outcome) => outcome,
+            Err(_) if self.is_query => Rejection::ShuttingDown.into(),
+            Err(_) => Response::Unknown { why: "the node has ended".into() }.into(),
+        }
+    }
+}
+
 impl Handle {
-    /// Hands a request to a peer's member of a group, or to this node's, whose gate lets it pass.
+    /// Submits a request to a peer, or to this node's replica past its gate.
     #[doc(hidden)]
     pub async fn request_as_node(
         &self,
-        via: Option<NodeId>,
+        via: Option<Hop>,
         group: GroupId,
         operation: Operation,
         timeout: Duration,
     ) -> Response {
-        self.relay(via.map(|peer| (peer, RelayKind::Own)), group, operation, timeout).await
+        self.relay(via, group, operation, timeout).await.outcome().await.into()
     }
 
-    /// Hands a request of any kind to a peer.
-    #[doc(hidden)]
-    pub async fn ask_peer(
+    /// The same without waiting for the outcome. Requests leave in the order of these calls.
+    pub(crate) async fn relay(
         &self,
-        peer: NodeId,
-        kind: RelayKind,
+        via: Option<Hop>,
         group: GroupId,
         operation: Operation,
         timeout: Duration,
-    ) -> Response {
-        self.relay(Some((peer, kind)), group, operation, timeout).await
+    ) -> InFlight {
+        let is_query = matches!(operation, Operation::Query { .. });
+        let ((reply, outcome), charge) = (oneshot::channel(), self.allowance.charge());
+        let in_flight = InFlight { outcome, is_query, _charge: charge.clone() };
+        let request = RelayCommand::Request { via, group, operation, timeout, charge, reply };
+        // A failure drops `reply`, which the receiver notices.
+        let _ = self.commands.send(Command::Relay(request)).await;
+        in_flight
     }
 
-    async fn relay(
-        &self,
-        via: Option<(NodeId, RelayKind)>,
-        group: GroupId,
-        operation: Operation,
-        timeout: Duration,
-    ) -> Response {
-        let ended = match operation {
-            Operation::Query { .. } => Response::Rejected(Rejection::ShuttingDown),
-            _ => Response::Unknown { why: "the node has ended".into() },
-        };
-        let charge = self.allowance.charge();
-        let _held = charge.clone();
-        let request =
-            |reply| RelayCommand::Request { via, group, operation, timeout, charge, reply };
-        self.ask(|reply| Command::Relay(request(reply))).await.unwrap_or(ended)
+    pub(crate) async fn respond(&self, call: PeerCall, response: Response) {
+        let _ = self.commands.send(Command::Relay(RelayCommand::Respond(call, response))).await;
     }
 
     /// The peers that were met since the start, and whether each shares users as this release does.
@@ -101,6 +113,15 @@ impl Handle {
 }
 
 impl EventLoop {
+    /// Before each turn: tells the router about connections that have changed.
+    pub(super) fn update_links(&mut self) {
+        if self.parts.router.has_stale_links() {
+            let (node, peers) = (self.parts.options.node, self.port_status().peers);
+            let is_up = |peer| self.introductions.is_up(peer) && !self.refused.contains(&peer);
+            self.parts.router.set_links(node, &peers, is_up, &mut self.inbox);
+        }
+    }
+
     pub(super) fn relay(&mut self, command: RelayCommand) {
         match command {
             RelayCommand::Request { via, group, operation, timeout, charge, reply } => {
@@ -111,6 +132,7 @@ impl EventLoop {
                 let request = Request { operation, deadline, reply };
                 self.parts.shard.request_as_node(now, via, group, request);
             }
+            RelayCommand::Respond(call, response) => self.parts.shard.respond(call, response),
             RelayCommand::PeersMet(reply) => drop(reply.send(self.parts.shard.peers_met())),
             RelayCommand::CanRelay(reply) => _ = reply.send(self.parts.shard.can_relay()),
             RelayCommand::Tls(reply) => {
@@ -118,6 +140,7 @@ impl EventLoop {
                 let _ = reply.send(first.filter(|_| self.parts.options.tls.is_some()).cloned());
             }
             RelayCommand::Route(groups) => {
+                self.parts.router.set_routed(&groups);
                 let shard = &mut self.parts.shard;
                 groups.first().into_iter().for_each(|first| shard.set_users_group(*first));
                 if groups.len() > 1 {

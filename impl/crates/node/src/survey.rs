@@ -17,7 +17,7 @@ use roadstead_net::{
     port::LinkState,
     tls::{Expiry, NodeTls},
 };
-use roadstead_shard::{Millis, Operation, Summary};
+use roadstead_shard::{Hop, Millis, Operation, Summary};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::body::{Consistency, Relay, RelayKind},
@@ -156,7 +156,8 @@ impl Handle {
     pub(super) async fn survey_peer(&self, peer: NodeId, question: Question) -> Response {
         let bytes = encode(&question).unwrap_or_default();
         let query = Operation::Query { bytes, consistency: Consistency::Stale };
-        self.ask_peer(peer, RelayKind::Survey, Relay::USERS, query, TIMEOUT).await
+        self.request_as_node(Some(Hop::new(peer, RelayKind::Survey)), Relay::USERS, query, TIMEOUT)
+            .await
     }
 
     pub(super) async fn survey<T: DeserializeOwned>(

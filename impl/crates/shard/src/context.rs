@@ -30,6 +30,7 @@ use roadstead_applier::TransferId;
 use roadstead_base::settings;
 use roadstead_base::{
     keys::Keyring,
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
@@ -38,7 +39,7 @@ use roadstead_spec::{
     raft::{Effect, ReadId},
     wire::{
         Lane, StoreId, WireError,
-        body::{ForwardResponse, Route},
+        body::{FEATURE_ROUTING, ForwardResponse, Route},
     },
 };
 use roadstead_store::{Backlog, stats::Histogram};
@@ -335,19 +336,21 @@ impl Context {
     }
 
     /// Answers a request.
-    pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, response: Response) {
-        let from = self.options.node;
-        let response = response.unless_closed().unless_omitted();
-        self.counters.unknown += u64::from(matches!(response, Response::Unknown { .. }));
-        let response =
-            if let ReplyTo::Local(_) = reply { response } else { response.that_travels() };
+    pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, outcome: impl Into<Outcome>) {
+        let outcome = outcome.into();
+        self.counters.unknown +=
+            u64::from(matches!(outcome, Outcome::Plain(Response::Unknown { .. })));
+        let ReplyTo::Local(token) = reply else { return self.send_reply(group, reply, outcome) };
+        self.own_requests.remove(&token);
+        self.queries.limits.remove(&token);
+        self.out.local.push((token, outcome));
+    }
+
+    fn send_reply(&mut self, group: GroupId, reply: ReplyTo, outcome: Outcome) {
+        let (from, reason) = (self.options.node, outcome.reason());
+        let response = Response::from(outcome).that_travels();
         match reply {
-            ReplyTo::Local(token) => {
-                self.own_requests.remove(&token);
-                self.queries.limits.remove(&token);
-                self.out.local.push((token, response));
-            }
-            ReplyTo::Nobody => {}
+            ReplyTo::Local(_) | ReplyTo::Nobody => {}
             ReplyTo::Legacy { conn, number } => self.legacy.reply(conn, number, &response),
             ReplyTo::Client { conn, request } => {
                 let response = response.as_wire(&self.options.addresses);
@@ -363,8 +366,13 @@ impl Context {
                         Some(lane) => (response, lane),
                         None => (answers::left_out(bytes), Lane::Control),
                     };
-                let term =
-                    if let Response::Answered { term, .. } = response { term } else { Term(0) };
+                let term = match (&response, reason) {
+                    (Response::Answered { term, .. }, _) => *term,
+                    (_, Some(reason)) if self.features.has(node, FEATURE_ROUTING) => {
+                        Term(reason.code().into())
+                    }
+                    _ => Term(0),
+                };
                 let outcome = response.as_wire(&self.options.addresses);
                 let answer = ForwardResponse { origin_boot: boot, request, outcome };
                 encoded(answer.encode_with_term(&route, term, self.out.peer(node, lane)));

@@ -25,6 +25,8 @@ pub(crate) struct Forwarded {
     pub(crate) group: GroupId,
     pub(crate) deadline: Millis,
     pub(crate) is_query: bool,
+    /// Whether it is the credit of a stream, which always has some outstanding.
+    pub(crate) is_credit: bool,
     /// The answer to a query must be as of this entry, or a later one (I-L6).
     pub(crate) floor: Index,
 }
@@ -37,8 +39,9 @@ pub(crate) struct Forwards {
 }
 
 impl Forwards {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.by_number.is_empty()
+    /// Whether a shutdown has no response to wait for.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.by_number.values().all(|it| it.is_credit)
     }
 
     /// The lane for one more write of so many bytes, or why the group is busy. `room`: what the

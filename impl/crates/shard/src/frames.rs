@@ -11,6 +11,7 @@ use super::{
 };
 use roadstead_base::{
     frame::{ConnId, Frame},
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
@@ -60,7 +61,7 @@ impl Shard {
         self.ctx.counters.frames_received += 1;
         let decoded = match header.message_type {
             MessageType::Forward => self.forward(peer, &header, &frame, local),
-            MessageType::ForwardResponse => self.forward_response(&header, &frame, local),
+            MessageType::ForwardResponse => self.forward_response(peer, &header, &frame, local),
             MessageType::Comparison => self.comparison_frame(peer, &header, &frame.body, local),
             _ => self.group_frame(peer, &header, &frame, local),
         };
@@ -182,6 +183,7 @@ impl Shard {
 
     fn forward_response(
         &mut self,
+        peer: NodeId,
         header: &ExtendedHeader,
         frame: &Frame,
         local: Local,
@@ -189,15 +191,22 @@ impl Shard {
         let (_, response) = ForwardResponse::decode(header, &frame.body)?;
         if response.origin_boot == self.ctx.options.boot {
             let outcome = Response::from_wire(response.outcome, &frame.body);
+            let outcome = self.ctx.outcome_from(peer, header, outcome);
             self.leader_answered(local, response.request, outcome);
         }
         Ok(())
     }
 
     /// Passes the leader's answer to a forwarded write on to its client.
-    pub(super) fn leader_answered(&mut self, local: Local, number: u64, response: Response) {
+    pub(super) fn leader_answered(
+        &mut self,
+        local: Local,
+        number: u64,
+        response: impl Into<Outcome>,
+    ) {
+        let response = response.into();
         let Some(write) = self.ctx.forwarded.remove(number) else { return };
-        if let Response::Committed { index, .. } = response {
+        if let Outcome::Plain(Response::Committed { index, .. }) = response {
             self.with_raft(local, |replica, _| replica.raise_floor(index));
         }
         self.ctx.reply(write.group, write.reply, response);

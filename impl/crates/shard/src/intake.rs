@@ -22,6 +22,7 @@ use roadstead_applier::GroupKey;
 use roadstead_base::{
     api_types::Queues,
     flow::Usage,
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
@@ -280,33 +281,37 @@ impl Intake {
         ctx.counters.writes += 1;
         ctx.latencies.writes.record(ctx.lasted(since));
         self.written.record(ctx.now, ctx.lasted(since));
-        self.finish(ctx, reply, bytes, response);
+        self.finish(ctx, reply, bytes, Outcome::from_applier(response));
     }
 
     /// Answers a write of `bytes` whose outcome this node cannot learn.
     pub(crate) fn unknown(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, why: &str) {
-        self.finish(ctx, reply, bytes, Response::Unknown { why: why.into() });
+        self.finish(ctx, reply, bytes, Response::Unknown { why: why.into() }.into());
     }
 
     /// Answers a write that had arrived and is in no log.
     pub(crate) fn refuse(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
         self.note_refusal(ctx, request, &rejection);
-        self.finish(ctx, request.reply, request.bytes(), Response::Rejected(rejection));
+        self.finish(ctx, request.reply, request.bytes(), rejection.into());
     }
 
-    fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, response: Response) {
+    fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, outcome: Outcome) {
         self.write_bytes = self.write_bytes.saturating_sub(bytes);
         ctx.large.end(ctx.now, bytes);
-        ctx.reply(self.group, reply, response);
+        ctx.reply(self.group, reply, outcome);
     }
 
     /// Answers a request that holds no part of a quota.
-    pub(crate) fn reject(&self, ctx: &mut Context, reply: ReplyTo, rejection: Rejection) {
-        ctx.reject(self.group, reply, rejection);
+    pub(crate) fn reject(&self, ctx: &mut Context, reply: ReplyTo, rejection: impl Into<Outcome>) {
+        ctx.reply(self.group, reply, rejection);
     }
 
     /// Rejects all reads that wait.
-    pub(crate) fn reject_reads(&mut self, ctx: &mut Context, rejection: &Rejection) {
+    pub(crate) fn reject_reads(
+        &mut self,
+        ctx: &mut Context,
+        rejection: &(impl Into<Outcome> + Clone),
+    ) {
         for query in self.reads.take_all() {
             self.reject(ctx, query.reply, rejection.clone());
         }

@@ -5,7 +5,7 @@ use crate::trace::Dump;
 use bytes::Bytes;
 use roadstead_applier as applier;
 use roadstead_applier::GroupKey;
-use roadstead_base::{close::CloseReason, frame::ConnId, response::Response};
+use roadstead_base::{close::CloseReason, frame::ConnId, outcome::Outcome};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     raft::HardState,
@@ -256,7 +256,9 @@ pub struct Outputs {
     /// For other threads, once [`super::Shard::lend_checks`] was called. Each must come back.
     pub checks: Vec<crate::pbft::check::Check>,
     /// Answers for callers in this process.
-    pub local: Vec<(u64, Response)>,
+    pub local: Vec<(u64, Outcome)>,
+    /// Requests of peers that the node serves itself.
+    pub calls: Vec<crate::PeerCall>,
     /// What groups have applied, once [`super::Shard::tell_applied`] was called.
     pub applied: Vec<(GroupId, Index)>,
     /// Lifecycle changes for the launcher.

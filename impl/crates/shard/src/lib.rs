@@ -66,6 +66,7 @@ pub use member::Extent;
 pub use meter::Load;
 pub use pbft::epochs::{Joining, NotApproved};
 pub use raft::{leadership::NotPassedOn, membership::NotChanged};
+pub use relay::{Hop, PeerCall};
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
 pub use summary::{Size, Summary};
@@ -323,7 +324,7 @@ impl Shard {
     fn is_quiet(&self) -> bool {
         let busy = |slot: &Slot| matches!(&slot.phase, Phase::Running(it) if it.member().is_busy());
         self.ctx.queries.is_empty()
-            && self.ctx.forwarded.is_empty()
+            && self.ctx.forwarded.is_idle()
             && !self.slots.iter().flatten().any(|slot| busy(slot))
     }
 

@@ -3,8 +3,7 @@
 
 use super::{
     Lifecycle, Millis, NotChanged, Shard,
-    raft::membership::SUPERSEDED,
-    slot::{Phase, Running, Slot},
+    slot::{Halt, Phase, Running, Slot},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, quiet,
@@ -72,8 +71,7 @@ impl Shard {
 
     /// Whether a group has stopped here because another incarnation of it has begun.
     pub fn is_superseded(&self, group: GroupId) -> bool {
-        self.slot(group)
-            .is_some_and(|it| matches!(&it.phase, Phase::Failed(why) if why == SUPERSEDED))
+        self.slot(group).is_some_and(|it| matches!(&it.phase, Phase::Failed(Halt::Superseded)))
     }
 
     /// Where clients reach a node from now on.

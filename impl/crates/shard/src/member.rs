@@ -33,8 +33,13 @@ pub struct Extent {
 pub(crate) enum Origin {
     /// A client of this node or of another member.
     Client,
-    /// A client of a peer that has no member of the group, and so no gate that would stop it.
-    Proxy,
+    /// A peer's router.
+    Peer {
+        /// Whether it comes from a client that no gate has checked yet.
+        is_gated: bool,
+        /// Whether the peer cannot reach the leader itself.
+        may_forward: bool,
+    },
     /// This node itself. No gate stops it, and its stale reads are about this very member.
     Node,
 }
@@ -122,5 +127,5 @@ pub(crate) trait Member {
     /// How far the log reaches.
     fn extent(&self) -> Extent;
     /// Why the group must stop, if it must.
-    fn broken(&mut self) -> Option<String>;
+    fn broken(&mut self) -> Option<crate::slot::Halt>;
 }

@@ -12,13 +12,17 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     frame::Frame,
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, Index, NodeId, Term,
+    GroupId, Incarnation, Index, NodeId, Term,
     wire::{
-        ExtendedHeader, WireError,
-        body::{self, ClientResponse, FEATURE_USERS, ForwardResponse, Relay, RelayKind, Route},
+        ExtendedHeader, Lane, WireError,
+        body::{
+            self, ClientResponse, FEATURE_ROUTING, FEATURE_USERS, ForwardResponse, Purpose, Relay,
+            RelayKind, Route, Routing,
+        },
     },
 };
 use roadstead_store::prefix::Local;
@@ -29,6 +33,42 @@ const SURVEYS_MAX: usize = 16;
 
 /// The groups that have a gate, each with the generation for which it is open.
 pub(super) type Gates = BTreeMap<GroupId, Option<u64>>;
+
+/// How a request travels to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hop {
+    peer: NodeId,
+    kind: RelayKind,
+    purpose: Option<Purpose>,
+}
+
+impl Hop {
+    /// A plain request.
+    pub const fn new(peer: NodeId, kind: RelayKind) -> Self {
+        Self { peer, kind, purpose: None }
+    }
+
+    /// The same with a purpose, for a peer with [`FEATURE_ROUTING`].
+    #[must_use]
+    pub const fn with(self, purpose: Purpose) -> Self {
+        Self { purpose: Some(purpose), ..self }
+    }
+}
+
+/// A peer's request that no single query answers. The node passes it to [`Shard::respond`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct PeerCall {
+    /// The caller.
+    pub peer: NodeId,
+    /// The group in the frame's header.
+    pub group: GroupId,
+    /// What it asks for.
+    pub purpose: Purpose,
+    /// Its arguments.
+    pub bytes: Bytes,
+    reply: ReplyTo,
+}
 
 impl Shard {
     /// From now on a group serves clients only in this generation; `None`: in none.
@@ -53,7 +93,7 @@ impl Shard {
         let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
         let has_passed = match origin {
             Origin::Client => matches!(reply, ReplyTo::Peer { .. }),
-            Origin::Proxy => false,
+            Origin::Peer { is_gated, .. } => !is_gated,
             Origin::Node => true,
         };
         !has_passed && slot.is_some_and(|slot| *open_for != Some(slot.record.generation))
@@ -76,13 +116,14 @@ impl Shard {
     pub fn request_as_node(
         &mut self,
         now: Millis,
-        via: Option<(NodeId, RelayKind)>,
+        via: Option<Hop>,
         group: GroupId,
         request: Request,
     ) {
         self.ctx.now = now;
-        if let Some((peer, kind)) = via {
-            if let Err(rejection) = self.ctx.relay(kind, peer, group, &request, Index(0)) {
+        if let Some(hop) = via {
+            let own = self.slot(group).filter(|it| !it.is_removed()).map(|it| it.key.incarnation);
+            if let Err(rejection) = self.ctx.relay(hop, (group, own), &request, Index(0)) {
                 self.ctx.reject(group, request.reply, rejection);
             }
             return;
@@ -91,6 +132,11 @@ impl Shard {
             self.ctx.own_requests.insert(token);
         }
         self.request(Origin::Node, group, request);
+    }
+
+    /// Responds to a peer's call, with the next turn.
+    pub fn respond(&mut self, call: PeerCall, response: Response) {
+        self.ctx.reply(call.group, call.reply, response);
     }
 
     /// The questions that peers have put to this node since the last call.
@@ -121,10 +167,24 @@ impl Shard {
         header: &ExtendedHeader,
         frame: &Frame,
     ) -> Result<(), WireError> {
-        let (incarnation, relay) = Relay::decode(header, &frame.body)?;
+        let (relay, routing) = Relay::decode_routed(header, &frame.body)?;
+        let (incarnation, purpose) = (Relay::INCARNATION, routing.map(|it| it.purpose));
+        let may_forward = purpose == Some(Purpose::Forward);
         let reply =
             ReplyTo::Peer { node, boot: relay.origin_boot, request: relay.request, incarnation };
+        if let Some(wanted) = routing.and_then(|it| it.incarnation)
+            && self.slot(header.group).is_none_or(|slot| slot.key.incarnation.0 != wanted)
+        {
+            self.ctx.reject(header.group, reply, Rejection::NoSuchGroup);
+            return Ok(());
+        }
         let operation = match relay.operation {
+            // The log of group 0 must remain one that the legacy header can carry.
+            body::Operation::Numbered(command)
+                if may_forward && header.group != GroupId::DEFAULT =>
+            {
+                Operation::Numbered(frame.body.slice_ref(command))
+            }
             body::Operation::Write(command) => Operation::Write(frame.body.slice_ref(command)),
             body::Operation::Query { bytes, consistency } => {
                 Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
@@ -134,15 +194,22 @@ impl Shard {
                 return Ok(());
             }
         };
+        if let Some(purpose) = purpose.filter(|_| !may_forward) {
+            // A copy, since a credit would keep the connection's read buffer while it waits.
+            let (group, bytes) = (header.group, Bytes::copy_from_slice(operation.payload()));
+            self.ctx.out.calls.push(PeerCall { peer: node, group, purpose, bytes, reply });
+            return Ok(());
+        }
+        let origin = Origin::Peer { is_gated: kind == RelayKind::Proxy, may_forward };
         let deadline = self.ctx.now.plus(relay.timeout_ms.into());
         let request = Request { operation, deadline, reply };
         match kind {
             RelayKind::Own => {
                 let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
                 let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
-                self.request(Origin::Client, group, request);
+                self.request(origin, group, request);
             }
-            RelayKind::Proxy => self.request(Origin::Proxy, header.group, request),
+            RelayKind::Proxy => self.request(origin, header.group, request),
             RelayKind::Survey if self.surveys.len() < SURVEYS_MAX => {
                 self.surveys.push((reply, request.operation.payload().clone()));
             }
@@ -180,12 +247,30 @@ impl Shard {
         if let Response::Committed { index, .. } = response {
             self.ctx.relayed.note(asked.group, index, self.ctx.now);
         }
-        self.ctx.reply(asked.group, asked.reply, response);
+        let outcome = self.ctx.outcome_from(peer, header, response);
+        self.ctx.reply(asked.group, asked.reply, outcome);
         Ok(())
     }
 }
 
 impl Context {
+    /// Adds the reason code of a peer's `forward_response` to its response.
+    pub(crate) fn outcome_from(
+        &self,
+        peer: NodeId,
+        header: &ExtendedHeader,
+        response: Response,
+    ) -> Outcome {
+        // There the field holds a term.
+        if header.accepted {
+            return response.into();
+        }
+        Outcome::from_peer(
+            response,
+            self.features.has(peer, FEATURE_ROUTING).then_some(header.term),
+        )
+    }
+
     pub(crate) fn can_relay_to(&self, to: NodeId, kind: RelayKind) -> bool {
         self.links.contains(&to) && !self.features.may_lack(to, kind.feature())
     }
@@ -193,17 +278,19 @@ impl Context {
     /// Hands a request to a peer. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
-        kind: RelayKind,
-        to: NodeId,
-        group: GroupId,
+        Hop { peer: to, kind, purpose }: Hop,
+        (group, incarnation): (GroupId, Option<Incarnation>),
         request: &Request,
         floor: Index,
     ) -> Result<(), Rejection> {
-        if !self.can_relay_to(to, kind) {
+        if !self.can_relay_to(to, kind)
+            || (purpose.is_some() && !self.features.has(to, FEATURE_ROUTING))
+        {
             return Err(Rejection::NoSuchGroup);
         }
         let operation = match &request.operation {
             Operation::Write(command) => body::Operation::Write(command),
+            Operation::Numbered(command) if purpose.is_some() => body::Operation::Numbered(command),
             Operation::Numbered(_) => return Err(Rejection::Unnumbered),
             Operation::Query { bytes, consistency } => {
                 body::Operation::Query { bytes, consistency: *consistency }
@@ -211,16 +298,24 @@ impl Context {
         };
         let (number, bytes, room) = (self.number(), request.bytes(), self.bulk_room_left(to));
         let lane = self.forwarded.lane_for(&self.options.limits, group, bytes, room);
-        let lane = lane.map_err(Rejection::Busy)?;
+        // Credits must arrive in order, and their stream's window bounds them.
+        let is_credit = matches!(purpose, Some(Purpose::Changes { .. }));
+        let lane = if is_credit { Lane::Control } else { lane.map_err(Rejection::Busy)? };
         let Request { reply, deadline, .. } = *request;
         let timeout_ms = deadline.since(self.now).try_into().unwrap_or(u32::MAX);
         let relay =
             Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
         let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
-        encoded(relay.encode_as(kind, &route, self.out.peer(to, lane)));
+        let out = self.out.peer(to, lane);
+        encoded(match purpose {
+            Some(it) => relay.encode_routed(kind, Routing::new(it, incarnation), &route, out),
+            None => relay.encode_as(kind, &route, out),
+        });
         let is_query = matches!(request.operation, Operation::Query { .. });
-        self.forwarded
-            .insert(number, Forwarded { to, lane, bytes, reply, group, deadline, is_query, floor });
+        self.forwarded.insert(
+            number,
+            Forwarded { to, lane, bytes, reply, group, deadline, is_query, is_credit, floor },
+        );
         Ok(())
     }
 }

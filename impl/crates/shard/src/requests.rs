@@ -5,7 +5,10 @@ use super::{
     Operation, Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked,
 };
 use roadstead_applier::{GroupKey, QueryId};
-use roadstead_base::restore;
+use roadstead_base::{
+    outcome::{Outcome, Reason},
+    restore,
+};
 use roadstead_spec::{GroupId, quiet, wire::body::Consistency};
 use roadstead_store::prefix::Local;
 
@@ -45,20 +48,15 @@ impl Shard {
                 &request.operation
             && !restore::is_message(bytes)
         {
-            let rejection = Rejection::GroupFailed(restore::FOLLOWS.to_owned());
-            return self.ctx.reject(group, request.reply, rejection);
+            return self.ctx.reply(group, request.reply, Reason::FollowsNuRaft);
         }
         match slot.running() {
-            // Every client waits for a leader, or tries another member.
-            Some(_) if is_gated => {
-                let rejection = Rejection::NotLeader { leader: None };
-                self.ctx.reject(group, request.reply, rejection);
-            }
+            Some(_) if is_gated => self.ctx.reply(group, request.reply, Reason::AwaitsUsers),
             Some(running) => {
                 running.member_mut().request(&mut self.ctx, origin, request);
                 self.dirty.push(local);
             }
-            None => self.ctx.reject(group, request.reply, slot.rejection()),
+            None => self.ctx.reply(group, request.reply, slot.outcome()),
         }
     }
 
@@ -83,6 +81,6 @@ impl Shard {
         }
         self.ctx.counters.queries += 1;
         self.ctx.latencies.reads.record(self.ctx.lasted(since));
-        self.ctx.reply(group, reply, response);
+        self.ctx.reply(group, reply, Outcome::from_applier(response));
     }
 }

@@ -15,6 +15,7 @@ use super::{
 use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work, database};
 use roadstead_base::restore::Closure;
 use roadstead_base::{
+    outcome::{self, Reason},
     response::Rejection,
     state_machine::{SizeGauge, StateMachine},
 };
@@ -42,9 +43,26 @@ pub(crate) enum Phase {
     /// It takes part.
     Running(Running),
     /// It stopped permanently; the others go on.
-    Failed(String),
+    Failed(Halt),
     /// Its data is being deleted.
     Removing,
+}
+
+/// Why a group has stopped on this node.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Halt {
+    #[error("{}", raft::membership::SUPERSEDED)]
+    Superseded,
+    #[error("{}", MET_NURAFT)]
+    MetNuRaft,
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for Halt {
+    fn from(message: String) -> Self {
+        Self::Other(message)
+    }
 }
 
 impl Phase {
@@ -146,7 +164,7 @@ impl Slot {
         let mut has_database = false;
         let phase = match (recovered, machine) {
             (Ok(recovered), _) if recovered.has_met_nuraft(record.protocol) => {
-                fail(ctx, &record, MET_NURAFT.to_owned())
+                fail(ctx, &record, Halt::MetNuRaft)
             }
             (Ok(recovered), Ok(mut machine)) => {
                 has_database = database::prepare(&mut *machine, &record, recovered.last);
@@ -188,7 +206,7 @@ impl Slot {
                 Some(Condition { trouble, ..condition })
             }
             Phase::Opening(_) => out(Trouble::Recovering),
-            Phase::Failed(why) if why == MET_NURAFT => out(Trouble::NuRaft),
+            Phase::Failed(Halt::MetNuRaft) => out(Trouble::NuRaft),
             Phase::Failed(_) => out(Trouble::Failed),
             Phase::Removing => None,
         };
@@ -249,11 +267,12 @@ impl Slot {
     }
 
     /// Stops the group permanently.
-    pub(crate) fn fail(&mut self, ctx: &mut Context, reason: String) {
+    pub(crate) fn fail(&mut self, ctx: &mut Context, reason: impl Into<Halt>) {
+        let reason = reason.into();
         if let Phase::Running(_) = self.phase {
             ctx.dump(|| format!("group {} stopped: {reason}", self.record.group));
         }
-        self.stop(ctx, &Rejection::GroupFailed(reason.clone()));
+        self.stop(ctx, &Rejection::GroupFailed(reason.to_string()));
         self.phase = fail(ctx, &self.record, reason);
         self.report(ctx);
     }
@@ -290,22 +309,32 @@ impl Slot {
         self.phase.running()
     }
 
+    /// The outcome of a request while the group does not run.
+    pub(crate) fn outcome(&self) -> outcome::Outcome {
+        if let Phase::Opening(_) = self.phase {
+            Reason::Opening.into()
+        } else {
+            self.rejection().into()
+        }
+    }
+
     /// Why a client's request cannot be served here.
     pub(crate) fn rejection(&self) -> Rejection {
         match &self.phase {
-            Phase::Failed(reason) => Rejection::GroupFailed(reason.clone()),
+            Phase::Failed(reason) => Rejection::GroupFailed(reason.to_string()),
             Phase::Removing => Rejection::NoSuchGroup,
-            Phase::Opening(..) | Phase::Running(_) => Rejection::OPENING,
+            Phase::Opening(..) | Phase::Running(_) => outcome::public_rejection(Reason::Opening),
         }
     }
 }
 
-fn fail(ctx: &mut Context, record: &GroupRecord, reason: String) -> Phase {
+fn fail(ctx: &mut Context, record: &GroupRecord, reason: impl Into<Halt>) -> Phase {
+    let reason = reason.into();
     tracing::error!(
         group = %record.group,
         %reason,
         "the group has stopped on this node; the others go on"
     );
-    ctx.out.lifecycle.push(Lifecycle::Failed(record.group, reason.clone()));
+    ctx.out.lifecycle.push(Lifecycle::Failed(record.group, reason.to_string()));
     Phase::Failed(reason)
 }

@@ -103,8 +103,8 @@ impl Shard {
             }
             Phase::Removing => status.state = GroupState::Removing,
             Phase::Failed(reason) => {
-                status.state = GroupState::Failed { reason: reason.clone() };
-                status.unavailable = Some(reason.clone());
+                status.state = GroupState::Failed { reason: reason.to_string() };
+                status.unavailable = Some(reason.to_string());
             }
             Phase::Running(running) => running.member().fill(&mut status, &self.ctx),
         }

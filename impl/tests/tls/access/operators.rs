@@ -90,6 +90,25 @@ async fn a_node_whose_users_are_out_of_reach_takes_no_client_for_an_operator() {
     }
 }
 
+/// The last member still leads when the request arrives, and steps down while it reads the users.
+#[tokio::test]
+async fn a_client_certificate_removes_the_last_replica_while_authentication_is_disabled() {
+    let (certificates, mut nodes) = (crate::Certificates::new(), embedded::Nodes::new(2));
+    for id in nodes.ids() {
+        let groups = vec![GroupOptions::raft(super::GROUP, "kv", &nodes.ids())];
+        let tls = Some(certificates.options(id.0));
+        nodes.launch(NodeOptions { groups, tls, ..nodes.options(id) }).await;
+    }
+    let leader = nodes.leader(1).await;
+    for id in [NodeId(3 - leader.0), leader] {
+        let tls = config(&certificates, Some("guest"), &["h2"]);
+        let answer =
+            Caller::connect(nodes.address(id), Some(tls)).await.ask("DELETE /v1/groups/1").await;
+        assert_eq!(answer.status, 200, "{answer:?}");
+    }
+    nodes.shutdown().await;
+}
+
 /// Goal: a certificate is an identity, not a right. Method: a node with and without an admin token,
 /// before and after users are turned on.
 #[tokio::test]

@@ -39,7 +39,9 @@ pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,
 };
-pub use relay::{FEATURE_DISCOVERY, FEATURE_USERS, Relay, RelayKind};
+pub use relay::{
+    FEATURE_DISCOVERY, FEATURE_ROUTING, FEATURE_USERS, Purpose, Reason, Relay, RelayKind, Routing,
+};
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 
 use super::bytes::Reader;

@@ -16,6 +16,84 @@ pub const FEATURE_USERS: u64 = 512;
 /// [`MessageType::Discover`], [`super::Members::Leader`] and [`super::Members::Priority`].
 pub const FEATURE_DISCOVERY: u64 = 8192;
 
+/// Feature bit of a hello: this node accepts [`Routing`] options, and reads [`Reason`] codes.
+pub const FEATURE_ROUTING: u64 = 1 << 27;
+
+/// Why a replica does not serve, where its [`super::Rejection`] is ambiguous. The code travels in
+/// the header's term of a [`super::ForwardResponse`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reason {
+    /// The replica is opening its data.
+    Opening = 1,
+    /// The replica has joined or lost data, and has not caught up.
+    CatchingUp = 2,
+    /// Members have different histories. That ends when one side elects a leader.
+    Disputed = 3,
+    /// The replica has not received the default group's users yet.
+    AwaitsUsers = 4,
+    /// The whole group is being restored from a backup.
+    Restoring = 5,
+    /// The whole group follows a NuRaft cluster.
+    FollowsNuRaft = 6,
+}
+
+impl Reason {
+    /// All that this release knows.
+    pub const ALL: &[Self] = &[
+        Self::Opening,
+        Self::CatchingUp,
+        Self::Disputed,
+        Self::AwaitsUsers,
+        Self::Restoring,
+        Self::FollowsNuRaft,
+    ];
+
+    /// Its code on the wire.
+    pub const fn code(self) -> u8 {
+        self as u8
+    }
+
+    /// `None` for 0, and for the codes of later releases.
+    pub fn from_code(code: u64) -> Option<Self> {
+        Self::ALL.iter().copied().find(|reason| u64::from(reason.code()) == code)
+    }
+}
+
+/// Options that may follow a [`Relay`] in its frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Routing {
+    /// What the receiver is to do with the request.
+    pub purpose: Purpose,
+    /// The incarnation of the sender's replica, if it has one. No other may serve the request.
+    pub incarnation: Option<u64>,
+}
+
+impl Routing {
+    /// The options of a sender whose replica has this incarnation.
+    pub fn new(purpose: Purpose, incarnation: Option<Incarnation>) -> Self {
+        Self { purpose, incarnation: incarnation.map(|it| it.0) }
+    }
+}
+
+/// See [`Routing`]. Variants are only ever added at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// The sender cannot reach the leader, so a follower forwards the write for it.
+    Forward,
+    /// A credit for one message of a stream of the group's changes.
+    Changes {
+        /// Identifies the stream at the sender.
+        stream: u64,
+        /// Position of the message. Credit 0 opens the stream.
+        sequence: u64,
+    },
+    /// Asks which of the receiver's groups hold certain leases or alarms.
+    FindTags,
+}
+
 /// The frames that carry a [`Relay`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelayKind {
@@ -91,7 +169,34 @@ impl<'a> Relay<'a> {
         encode_group(header, route.incarnation, self, out)
     }
 
-    /// Reads a body of any kind.
+    /// The same with options, for a receiver that has announced [`FEATURE_ROUTING`].
+    pub fn encode_routed(
+        &self,
+        kind: RelayKind,
+        routing: Routing,
+        route: &Route,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
+        let header = route.header(kind.message_type(), 1, self.request, false);
+        encode_group(header, route.incarnation, &(self, routing), out)
+    }
+
+    /// Reads a body of any kind. It has options if the header's term is not 0.
+    pub fn decode_routed(
+        header: &ExtendedHeader,
+        body: &'a [u8],
+    ) -> Result<(Self, Option<Routing>), WireError> {
+        if header.term == 0 {
+            return Ok((Self::decode(header, body)?.1, None));
+        }
+        let kind = RelayKind::of(header.message_type).unwrap_or(RelayKind::Own);
+        let (_, (relay, routing)): (_, (Self, _)) =
+            decode_group(header, kind.message_type(), body)?;
+        in_frame(header, || agree("index", header.index, relay.request))?;
+        Ok((relay, Some(routing)))
+    }
+
+    /// Reads a body of any kind that has no options.
     pub fn decode(
         header: &ExtendedHeader,
         body: &'a [u8],

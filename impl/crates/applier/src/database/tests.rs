@@ -318,7 +318,7 @@ fn steps_of_nuraft_apply_once_and_in_order() {
     );
     assert!(host.export().is_none());
     host.reopen(SETUP, 0);
-    assert_eq!(host.answer(query()), roadstead_base::restore::FOLLOWS);
+    assert_eq!(host.answer(query()), roadstead_base::restore::Closure::NuRaft.refusal());
     assert!(take(&mut host, 5, Action::Install(2)));
     assert_eq!(host.durable(), Some(8));
     let piece = prefix::state_data(KEY.local, 1).key(&1_u64.to_be_bytes());

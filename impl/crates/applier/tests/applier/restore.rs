@@ -5,7 +5,7 @@ use bytes::Bytes;
 use roadstead_applier::{Done, Job, Outcome, QueryId, Work, standing};
 use roadstead_base::{
     nuraft::{Action, Answer, Step},
-    restore::{Begin, Body, CLOSED, Closure, Message, Progress, link},
+    restore::{Begin, Body, Closure, Message, Progress, link},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{
@@ -136,9 +136,12 @@ fn a_group_is_closed_until_it_has_all_pieces_in_order() {
     for (message, pieces) in [(0, 0), (2, 0), (1, 1), (1, 1), (0, 1), (2, 2)] {
         assert_eq!(member.send(&messages[message]), Progress::Loading(pieces));
     }
-    assert_eq!(member.write("put b 1"), CLOSED);
+    assert_eq!(member.write("put b 1"), Closure::Restore.refusal());
     member.restart();
-    assert_eq!(member.node.answer(group(1), "get a"), CLOSED);
+    let read = member.node.one(group(1), crate::support::query("get a", 0));
+    assert!(
+        matches!(read, Outcome::Answered { answer, .. } if answer == Closure::Restore.refusal())
+    );
     assert!(standing(&member.node.engine, group(1).local, FIRST_EPOCH).unwrap().is_closed);
     assert_eq!(member.send(&messages[3]), Progress::Done);
     assert_eq!(member.closures, [Some(Closure::Restore), Some(Closure::Restore), None]);

@@ -17,7 +17,8 @@ use roadstead_backup::{Fault, Format, Part, Plan, Routes, Source, Target, persis
 use roadstead_base::{
     api_types::{ErrorCode, GroupSpec, Routed, RoutedParts},
     hex,
-    restore::{Asked, Begin, CLOSED, Progress, Reached},
+    outcome::{Reason, reason_of_v0_3},
+    restore::{Asked, Begin, Progress, Reached},
     settings::HostPort,
 };
 use roadstead_client::{Client, ClientOptions, GroupClient, Outcome, Rejected};
@@ -236,7 +237,8 @@ impl<'a> Loader<'a> {
             self.inventory
                 .groups
                 .get(&group)
-                .is_some_and(|it| it.status.unavailable.as_deref() == Some(CLOSED))
+                .and_then(|it| reason_of_v0_3(it.status.unavailable.as_deref()?))
+                == Some(Reason::Restoring)
         };
         let mut new = targets
             .iter()

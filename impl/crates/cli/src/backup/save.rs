@@ -72,6 +72,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         args,
         admin,
         runtime: &runtime,
+        has_lost_group: false,
         bar: progress(groups.len() as u64, "{bar:30} {pos} of {len} groups, {msg}"),
         file: file::Writer::new(destination).map_err(failed)?,
         contents: Contents::default(),
@@ -130,6 +131,7 @@ struct Saver<'a> {
     file: file::Writer<Destination>,
     contents: Contents,
     bytes: u64,
+    has_lost_group: bool,
 }
 
 /// Why a member has not given its group.
@@ -172,20 +174,17 @@ impl Saver<'_> {
             }
             let waited = first_miss.get_or_insert_with(Instant::now).elapsed();
             // With one gap the backup has failed, and thousands of groups must not each be waited for.
-            if waited >= self.args.writer.endpoints.timeout || self.has_lost_group() {
+            if waited >= self.args.writer.endpoints.timeout || self.has_lost_group {
+                self.has_lost_group = true;
                 reasons.extend(refusals.iter().map(ToString::to_string));
                 return self.record(Record::Gap(format!(
-                    "{GROUP}{} is missing ({})",
+                    "group {} is missing ({})",
                     status.id,
                     reasons.join("; ")
                 )));
             }
             std::thread::sleep(PAUSE);
         }
-    }
-
-    fn has_lost_group(&self) -> bool {
-        self.contents.gaps.last().is_some_and(|gap| gap.starts_with(GROUP))
     }
 
     /// The outer error is one of the file.
@@ -227,9 +226,6 @@ impl Saver<'_> {
         Ok(Err(Miss::BrokeOff(why)))
     }
 }
-
-/// How the gap of a group begins.
-const GROUP: &str = "group ";
 
 /// A node's answer, for a reader that blocks.
 struct Arriving<'a> {

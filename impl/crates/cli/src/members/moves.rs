@@ -208,8 +208,10 @@ fn request(nodes: &Nodes, seen: &Seen, planned: &Group) -> Result<MembersChange,
 /// Among thousands, a failure must say which group it is about.
 pub(super) fn naming(id: i32, failure: Failure) -> Failure {
     match failure {
-        Failure::Failed(body) if !body.error.contains(&format!("group {id}")) => {
-            Failure::Failed(ErrorBody { error: format!("group {id}: {}", body.error), ..body })
+        Failure::Failed(body) => {
+            let prefix = format!("group {id}: ");
+            let error = format!("{prefix}{}", body.error.trim_start_matches(&prefix));
+            Failure::Failed(ErrorBody { error, ..body })
         }
         other => other,
     }

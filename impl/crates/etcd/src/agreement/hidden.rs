@@ -4,6 +4,7 @@ use super::{peers::Survey, rules::Reason};
 use crate::{KV_SERVICE, asked::Asked, shared::Shared};
 use bytes::Bytes;
 use roadstead_kv::{self as kv, RangeRequest, Request, prefix_end};
+use roadstead_node::router::Scope;
 use roadstead_spec::GroupId;
 
 /// The keys from `start` on and before `end`.
@@ -74,7 +75,8 @@ impl Segment<'_> {
         let key = if self.start.is_empty() { open.clone() } else { self.start.clone() };
         let range_end = self.end.cloned().unwrap_or(open);
         let range = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
-        let asked = Asked { anywhere: !is_local, ..Asked::by_this_node() };
+        let scope = if is_local { Scope::Replica } else { Scope::Proxy };
+        let asked = Asked { scope, ..Asked::by_this_node() };
         let answered = shared.query(&asked, group, &Request::Range(range), is_local).await.ok()?;
         match answered.response() {
             Ok(kv::Response::Range(range)) => Some(range.count),

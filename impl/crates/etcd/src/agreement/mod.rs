@@ -12,10 +12,10 @@ mod task;
 
 use self::{hidden::Segment, rules::Reason};
 use super::{
-    asked::Asked,
+    asked::{Asked, left},
     error,
     keyspace::{KeyPosition, overlapping},
-    reach::{SHORT_WAIT, left},
+    routed::SHORT_WAIT,
     shared::Shared,
 };
 use bytes::Bytes;
@@ -113,7 +113,7 @@ impl Shared {
                 let is_over = left(deadline).is_zero();
                 match dispute_in(&refusals, ranges) {
                     // Right after a start, most are about to be settled.
-                    Some(why) if is_over || !self.reach.is_dialling() => return Err(why),
+                    Some(why) if is_over || !self.handle.is_dialling() => return Err(why),
                     None if is_over => return Ok(false),
                     _ => {}
                 }
@@ -133,8 +133,7 @@ impl Shared {
         if asked.group.is_some() || self.refusals.borrow().is_empty() {
             return Ok(());
         }
-        let wait =
-            if is_stale { SHORT_WAIT.min(asked.timeout / 2) } else { asked.timeout * 9 / 10 };
+        let wait = if is_stale { SHORT_WAIT.min(asked.left() / 2) } else { asked.left() * 9 / 10 };
         let is_settled =
             Box::pin(self.settled(ranges, wait)).await.map_err(|why| unavailable(&why))?;
         if is_settled || is_stale { Ok(()) } else { Err(error::no_leader()) }

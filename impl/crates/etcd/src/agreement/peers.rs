@@ -4,7 +4,7 @@ use super::{
     record::Claims,
     rules::{Claim, Coverage},
 };
-use crate::{proxy::Standing, shared::Shared};
+use crate::{replicas::Standing, shared::Shared};
 use axum::{
     body::{Body, to_bytes},
     http::{Request, header},
@@ -53,7 +53,7 @@ pub(super) async fn survey(shared: &Shared) -> Option<Survey> {
         }
     }
     // A sole voter leads before it has dialled anybody.
-    let is_early = shared.reach.is_dialling() && reached.is_empty();
+    let is_early = shared.handle.is_dialling() && reached.is_empty();
     survey.coverage.in_contact =
         shared.is_unconfirmed() && !is_early && reaches_a_leader(shared, &reached).await;
     survey.coverage.faulty = faulty(shared).await;

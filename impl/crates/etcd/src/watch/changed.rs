@@ -3,7 +3,7 @@
 use super::{
     super::{Etcd, asked::Asked},
     cursors::{CursorId, Waker, Wanted},
-    feed::{Feed, Step, changes},
+    feed::{Feed, Step},
 };
 use roadstead_spec::GroupId;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(in super::super) async fn changed(
                 }
             }
             Step::Store { from } => {
-                let found = changes(etcd, &waits.feed.asked, group, &wanted, (from, false)).await?;
+                let found = waits.feed.changes(etcd, &wanted, (from, false)).await?;
                 if found.compact_revision > 0 || !found.events.marks().is_empty() {
                     return Ok(());
                 }

@@ -4,8 +4,8 @@ use super::{
     super::{
         Etcd, answer,
         answer::Answerer,
-        asked::Asked,
-        error,
+        asked::{Asked, left},
+        error::{self, Cause},
         shared::{Answered, query},
     },
     cursors::{CursorId, Cursors, Waker, Wanted},
@@ -18,6 +18,7 @@ use roadstead_base::{
     memory::{WATCH_CACHE_BYTES_MAX, WATCH_SCANS_BYTES_MAX},
 };
 use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
+use roadstead_node::router::{Retry, Scope};
 use roadstead_shard::Trouble;
 use roadstead_spec::{
     GroupId,
@@ -28,7 +29,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::MissedTickBehavior};
 use tonic::Status;
 
 /// Bytes of recent changes that one feed may keep, however many feeds there are.
@@ -36,7 +37,7 @@ const FEED_BYTES_MIN: usize = 64 << 10;
 /// Memory of the batches that one step of a watch takes, and the rest of the last one. Most clients
 /// refuse a response of more than 4 MiB.
 const STEP_BYTES_MAX: usize = 512 << 10;
-/// Wait after a read that was refused since too much else waits.
+/// How long a replica that has stopped may take to report why.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The feeds of the groups that are watched on this node.
@@ -57,7 +58,7 @@ impl Default for Feeds {
 #[derive(Debug)]
 pub(super) struct Feed {
     pub(super) group: GroupId,
-    /// For its reads: through a peer only if this node had no member when the feed began.
+    /// For its reads: through any peer if this node had no member when the feed began.
     pub(super) asked: Asked,
     state: Mutex<State>,
     /// The window has moved, or the feed has ended.
@@ -76,6 +77,8 @@ struct State {
     from: Answerer,
     /// The stamp of the users: of the moment of the newest change in the window, or of a later one.
     users: u64,
+    /// The newest revision and stamp that came from another replica, until the local one has them.
+    ahead: Option<(i64, u64)>,
     /// How many watches want to know what was there before.
     want_previous: usize,
     /// There will be no more, and the reason is being looked for.
@@ -116,10 +119,11 @@ impl Feeds {
         }
         let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
         let anywhere = etcd.0.member(group).is_none();
-        let asked = &Asked { anywhere, ..asked.clone() };
-        let (revision, from) = retry(|| etcd.0.revision(asked, group, true)).await?;
+        let scope = if anywhere { Scope::Proxy } else { Scope::Members };
+        let asked = &Asked { scope, ..asked.clone() };
+        let (revision, from) = retry(asked, || etcd.0.revision(asked, group, true)).await?;
         let users: UsersVersion =
-            read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion).await?.decode()?;
+            read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion, true).await?.decode()?;
         let mut feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         feeds.retain(|_, feed| feed.strong_count() > 0);
         if let Some(feed) = running(&feeds, group) {
@@ -132,29 +136,32 @@ impl Feeds {
             recent: VecDeque::new(),
             from,
             users: users.stamp(),
+            ahead: None,
             want_previous: 0,
             is_ending: false,
             ended: None,
         };
         let feed = Arc::new(Feed {
             group,
-            asked: Asked { anywhere, require_leader: !anywhere, ..Asked::by_this_node() },
+            asked: Asked { scope, require_leader: !anywhere, ..Asked::by_this_node() },
             state: Mutex::new(state),
             moved: Notify::new(),
             scans: Scans::default(),
         });
         feeds.insert(group, Arc::downgrade(&feed));
         if anywhere {
-            tokio::spawn(remote::poll(etcd.clone(), Arc::downgrade(&feed)));
+            tokio::spawn(remote::run(etcd.clone(), Arc::downgrade(&feed)));
         } else {
             tokio::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
         }
         Ok(feed)
     }
 
-    /// The [stamp](Feed::users) of a group's feed, if it has one.
+    /// The [stamp](Feed::users) of a group's feed, if it has one and a stale read sees those users.
     pub(super) fn users(&self, group: GroupId) -> Option<u64> {
-        self.known(group).map(|feed| feed.users())
+        let feed = self.known(group)?;
+        let state = feed.lock();
+        state.ahead.is_none().then_some(state.users)
     }
 
     /// The scan for a watch that is behind the window of its feed.
@@ -187,16 +194,22 @@ async fn run(
     let asked = &Asked::by_this_node();
     let mut stopped = moved.clone();
     let follow = async {
+        let mut checks = tokio::time::interval(remote::CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let Some(feed) = feed.upgrade() else { return };
-            match feed.read_on(&etcd).await {
-                Ok(newest) if feed.now().1 < newest => continue,
+            let Some(held) = feed.upgrade() else { return };
+            match held.read_on(&etcd, true).await {
+                Ok(newest) if held.now().1 < newest => continue,
                 Ok(_) => {}
-                Err(refused) => return feed.end(refused),
+                Err(refused) => return held.end(refused),
             }
-            drop(feed);
-            if moved.changed().await.is_err() {
-                return std::future::pending().await;
+            drop(held);
+            tokio::select! {
+                biased;
+                changed = moved.changed() => if changed.is_err() {
+                    return std::future::pending().await;
+                },
+                () = remote::while_cut_off(&etcd, &feed, &mut checks) => return,
             }
         }
     };
@@ -228,20 +241,19 @@ pub(super) fn another_history(group: GroupId) -> Status {
 }
 
 fn is_busy(status: &Status) -> bool {
-    [error::TOO_MANY_REQUESTS, error::TIMEOUT].contains(&status.message())
+    matches!(Cause::of(status), Some(Cause::Overloaded | Cause::TimedOut))
 }
 
 /// Repeats a read of this member's store while the member is too busy for it. Clients give up a
 /// watch that is canceled.
-pub(super) async fn retry<T, F>(read: impl Fn() -> F) -> Result<T, Status>
+pub(super) async fn retry<T, F>(asked: &Asked, read: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
+    let mut retry = Retry::within(asked.deadline.map_or(Duration::MAX, left));
     loop {
         match read().await {
-            Err(status) if is_busy(&status) => {
-                tokio::time::sleep(PAUSE).await;
-            }
+            Err(status) if is_busy(&status) && retry.pause().await => {}
             outcome => return outcome,
         }
     }
@@ -342,13 +354,72 @@ impl Feed {
         }
     }
 
+    /// Whether a stale read sees all changes and users that watches have been given.
+    pub(super) fn is_local(&self) -> bool {
+        self.lock().ahead.is_none()
+    }
+
+    /// The next revision to read, and whether previous values are wanted.
+    pub(super) fn next(&self) -> (i64, bool) {
+        let state = self.lock();
+        (state.window.through + 1, state.want_previous > 0)
+    }
+
+    /// Reads changes for a watch that is behind the window.
+    pub(super) async fn changes(
+        &self,
+        etcd: &Etcd,
+        wanted: &Wanted,
+        next: (i64, bool),
+    ) -> Result<Changes, Status> {
+        self.fetch(etcd, wanted, next, self.is_local()).await
+    }
+
+    async fn fetch(
+        &self,
+        etcd: &Etcd,
+        wanted: &Wanted,
+        (from, prev_kv): (i64, bool),
+        serializable: bool,
+    ) -> Result<Changes, Status> {
+        let Wanted { key, range_end } = wanted.clone();
+        let request = NodeRequest::Changes(ChangesRequest { key, range_end, from, prev_kv });
+        let answered = read(etcd, &self.asked, self.group, request, serializable).await?;
+        if serializable {
+            Changes::decode(&answered, prev_kv)
+        } else {
+            self.received(&answered, prev_kv)
+        }
+    }
+
+    /// Decodes changes that may come from another replica.
+    pub(super) fn received(&self, answered: &Answered, prev_kv: bool) -> Result<Changes, Status> {
+        let (changes, mut state) = (Changes::decode(answered, prev_kv)?, self.lock());
+        // Without a local replica, all reads are linearizable.
+        if self.asked.scope == Scope::Members
+            && state.ahead.is_none_or(|(revision, _)| revision <= changes.revision)
+        {
+            state.ahead = Some((changes.revision, changes.users));
+        }
+        Ok(changes)
+    }
+
     /// Reads what is new, or some of it. Returns the group's newest revision.
-    pub(super) async fn read_on(&self, etcd: &Etcd) -> Result<i64, Status> {
-        let next = {
-            let state = self.lock();
-            (state.window.through + 1, state.want_previous > 0)
-        };
-        let changes = changes(etcd, &self.asked, self.group, &Wanted::all(), next).await?;
+    pub(super) async fn read_on(&self, etcd: &Etcd, serializable: bool) -> Result<i64, Status> {
+        let changes = self.fetch(etcd, &Wanted::all(), self.next(), serializable).await?;
+        let newest = changes.revision;
+        if serializable {
+            self.lock().ahead.take_if(|it| it.0 < newest || *it == (newest, changes.users));
+        }
+        // A replica that is still behind the window has older users than the events in it.
+        if !serializable || self.is_local() || self.now().1 < newest {
+            self.advance(etcd, changes);
+        }
+        Ok(newest)
+    }
+
+    /// Moves the window over changes that begin at its end.
+    pub(super) fn advance(&self, etcd: &Etcd, changes: Changes) {
         let (newest, share) = (changes.revision, etcd.0.feeds.share());
         let state = &mut *self.lock();
         state.from = changes.from;
@@ -362,7 +433,6 @@ impl Feed {
         }
         state.cursors.moved(state.window);
         self.moved.notify_waiters();
-        Ok(newest)
     }
 
     /// Nothing more will come: the group is not here any more, or the node ends.
@@ -418,15 +488,15 @@ impl Batch {
     }
 }
 
-/// Asks this member.
 async fn read(
     etcd: &Etcd,
     asked: &Asked,
     group: GroupId,
     request: NodeRequest,
+    serializable: bool,
 ) -> Result<Answered, Status> {
-    let query = query(request.encode(), true);
-    retry(|| etcd.0.ask(asked, group, query.clone())).await
+    let query = query(request.encode(), serializable);
+    retry(asked, || etcd.0.ask(asked, group, query.clone())).await
 }
 
 /// Changes as the store has them.
@@ -440,28 +510,20 @@ pub(super) struct Changes {
     pub(super) events: Arc<Events>,
 }
 
-/// Asks this member for changes from a revision on.
-pub(super) async fn changes(
-    etcd: &Etcd,
-    asked: &Asked,
-    group: GroupId,
-    wanted: &Wanted,
-    (from, prev_kv): (i64, bool),
-) -> Result<Changes, Status> {
-    let Wanted { key, range_end } = wanted.clone();
-    let request = NodeRequest::Changes(ChangesRequest { key, range_end, from, prev_kv });
-    let answered = read(etcd, asked, group, request).await?;
-    let (users, response): (u64, ChangesResponse<&[u8]>) = answered.decode()?;
-    let ChangesResponse { revision, through, compact_revision, changes } = response;
-    let events = changes.into_iter().map(|change| answer::event(change, &answered.bytes));
-    Ok(Changes {
-        from: answered.from,
-        revision,
-        through,
-        compact_revision,
-        users,
-        events: Arc::new(Events::new(events, prev_kv)),
-    })
+impl Changes {
+    fn decode(answered: &Answered, prev_kv: bool) -> Result<Self, Status> {
+        let (users, response): (u64, ChangesResponse<&[u8]>) = answered.decode()?;
+        let ChangesResponse { revision, through, compact_revision, changes } = response;
+        let events = changes.into_iter().map(|change| answer::event(change, &answered.bytes));
+        Ok(Self {
+            from: answered.from,
+            revision,
+            through,
+            compact_revision,
+            users,
+            events: Arc::new(Events::new(events, prev_kv)),
+        })
+    }
 }
 
 #[cfg(test)]
@@ -477,6 +539,7 @@ mod tests {
             recent_bytes: 0,
             from: Answerer { cluster_id: 1, member_id: 1, raft_term: 1 },
             users: 0,
+            ahead: None,
             want_previous: 0,
             is_ending: false,
             ended: None,

@@ -1,36 +1,90 @@
-//! Keeps the feed of a group on other nodes up to date. This node is not notified of changes there,
-//! so it asks: often while the group changes, and less often while it does not.
+//! Keeps a feed up to date from another node's replica: if this node has none, or while its own is
+//! cut off from the leader. The peer streams its changes. One of release 0.3 is polled instead.
 
 use super::{
-    super::Etcd,
+    super::{Etcd, error},
     feed::{Feed, another_history},
 };
+use roadstead_shard::Trouble;
 use std::{sync::Weak, time::Duration};
+use tokio::time::{Interval, sleep};
 use tonic::Status;
 
+/// Time between two checks of the local replica's condition.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Bounds of the pause between two streams, or two polls.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// A change is seen so much later at most.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Reads on until nobody watches the group any more.
-pub(super) async fn poll(etcd: Etcd, feed: Weak<Feed>) {
-    let mut pause = PAUSE_MIN;
-    while let Some(feed) = feed.upgrade() {
-        let (group, before) = (feed.group, feed.now().1);
-        let read = feed.read_on(&etcd).await;
-        if etcd.0.member(group).is_some() {
-            let why = format!("roadstead: group {group} has moved to this node; watch again");
-            return feed.end(Status::unavailable(why));
+/// Feeds a group without a local replica, until nobody watches it any more.
+pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
+    let Some(group) = feed.upgrade().map(|it| it.group) else { return };
+    let moved = async {
+        while etcd.0.member(group).is_none() {
+            if etcd.0.handle.has_left() {
+                return error::of_trouble(group, Trouble::Removed);
+            }
+            sleep(CHECK_INTERVAL).await;
         }
-        match read {
-            Err(why) => return feed.end(why),
-            // The read was linearizable.
-            Ok(newest) if newest < before => return feed.end(another_history(group)),
-            Ok(newest) if feed.now().1 < newest => continue,
-            Ok(newest) if newest > before => pause = PAUSE_MIN,
-            Ok(_) => pause = (pause * 2).min(PAUSE_MAX),
-        }
-        drop(feed);
-        tokio::time::sleep(pause).await;
+        Status::unavailable(format!("roadstead: group {group} has moved to this node; watch again"))
+    };
+    let ended = tokio::select! {
+        biased;
+        why = moved => Err(why),
+        ended = follow(&etcd, &feed) => ended,
+    };
+    if let (Err(why), Some(feed)) = (ended, feed.upgrade()) {
+        feed.end(why);
     }
+}
+
+/// Feeds a group whenever its local replica is cut off. Returns once nobody watches it.
+pub(super) async fn while_cut_off(etcd: &Etcd, feed: &Weak<Feed>, checks: &mut Interval) {
+    while let Some(group) = feed.upgrade().map(|it| it.group) {
+        checks.tick().await;
+        if !etcd.0.handle.is_cut_off(group) {
+            continue;
+        }
+        let reconnected = async {
+            while etcd.0.handle.is_cut_off(group) {
+                checks.tick().await;
+            }
+        };
+        // As in etcd, a watch outlasts the lack of a leader. So a failure ends nothing.
+        tokio::select! {
+            biased;
+            () = reconnected => {}
+            _ = Box::pin(follow(etcd, feed)) => {}
+        }
+    }
+}
+
+async fn follow(etcd: &Etcd, feed: &Weak<Feed>) -> Result<(), Status> {
+    let mut pause = PAUSE_MIN;
+    while let Some(held) = feed.upgrade() {
+        // A linearizable read finds a current replica, and shows whether revisions have gone back.
+        let (group, before) = (held.group, held.now().1);
+        match held.read_on(etcd, false).await? {
+            newest if newest < before => return Err(another_history(group)),
+            newest if held.now().1 < newest => continue,
+            newest if newest > before => pause = PAUSE_MIN,
+            _ => pause = (pause * 2).min(PAUSE_MAX),
+        }
+        let (from, prev_kv) = held.next();
+        drop(held);
+        if let Some(mut stream) = etcd.0.handle.stream_changes(group, from, prev_kv) {
+            while let Some(page) = stream.next().await
+                && let Some(feed) = feed.upgrade()
+                && let Ok(answered) = etcd.0.answered(&feed.asked, group, page)
+            {
+                feed.advance(etcd, feed.received(&answered, prev_kv)?);
+                pause = PAUSE_MIN;
+                if feed.next().1 != prev_kv {
+                    break;
+                }
+            }
+        }
+        sleep(pause).await;
+    }
+    Ok(())
 }

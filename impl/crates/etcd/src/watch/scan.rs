@@ -5,7 +5,7 @@
 use super::{
     super::Etcd,
     cursors::Wanted,
-    feed::{Changes, Feed, changes},
+    feed::{Changes, Feed},
     message::Events,
 };
 use roadstead_base::flow::{Account, Permit};
@@ -86,8 +86,8 @@ impl Scan {
         feed: &Feed,
         from: i64,
     ) -> Result<Changes, Status> {
-        let (asked, group, (wanted, prev_kv)) = (&feed.asked, feed.group, &self.subject);
-        let read_store = || changes(etcd, asked, group, wanted, (from, *prev_kv));
+        let (wanted, prev_kv) = &self.subject;
+        let read_store = || feed.changes(etcd, wanted, (from, *prev_kv));
         let mut pages = self.pages.lock().await;
         let Some((through, events)) = pages.find(from) else {
             let read = read_store().await?;
@@ -99,7 +99,7 @@ impl Scan {
         drop(pages);
         // The store says who the users are now, and whether the page was compacted meanwhile. What
         // was there before its first change is of the revision before.
-        let now = changes(etcd, asked, group, &Wanted::none(), (from - 1, false)).await?;
+        let now = feed.changes(etcd, &Wanted::none(), (from - 1, false)).await?;
         if now.compact_revision > 0 {
             read_store().await
         } else {

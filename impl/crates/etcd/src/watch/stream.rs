@@ -178,7 +178,9 @@ impl Stream {
         // Not the feed's revision, which may be behind: a client has seen its own writes. A member
         // that lags answers without them, and it may begin or cease to lag during the read.
         self.etcd.0.applies(group)?;
-        let (revision, from) = retry(|| self.etcd.0.revision(&self.asked, group, true)).await?;
+        let is_current = || !self.etcd.0.handle.has_detour(group);
+        let (revision, from) =
+            retry(&self.asked, || self.etcd.0.revision(&self.asked, group, is_current())).await?;
         self.etcd.0.applies(group)?;
         *now = (from, revision);
         if wanted.is_empty() {
@@ -227,7 +229,8 @@ impl Stream {
     /// without [asking again](Watch::may_go_on).
     async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
         let request = may_read(wanted);
-        let answered = retry(|| self.etcd.0.query(&self.asked, group, &request, true)).await?;
+        let answered =
+            retry(&self.asked, || self.etcd.0.query(&self.asked, group, &request, true)).await?;
         if matches!(answered.response(), Ok(kv::Response::Auth(users)) if !users.enabled) {
             return Ok(());
         }
@@ -428,7 +431,9 @@ impl Watch {
     /// Whether the users of this member still permit it.
     async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
         let request = may_read(&self.wanted);
-        let answered = retry(|| etcd.0.query(asked, self.feed.group, &request, true)).await?;
+        let answered =
+            retry(asked, || etcd.0.query(asked, self.feed.group, &request, self.feed.is_local()))
+                .await?;
         // The user may be able to log in again, as after a change of the key that signs tokens.
         // etcd's clients do so when they open the next stream, and resume their watches.
         if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {

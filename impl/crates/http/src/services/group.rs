@@ -14,6 +14,7 @@ use roadstead_base::{
     flow::Permit,
     response::{NoAnswer, Rejection},
 };
+use roadstead_node::router::Target;
 use roadstead_shard::Operation;
 use roadstead_spec::GroupId;
 use roadstead_spec::wire::body::Consistency;
@@ -126,7 +127,8 @@ impl Group {
         };
         let handle = self.host.handle.charging(Some(&self.visitor.memory));
         let handle = handle.with_answer_limit(Some(REQUEST_BYTES_MAX / ANSWERED));
-        let response = handle.request(self.id, operation, self.host.request_timeout).await;
+        let target = Target::new(self.id, self.host.request_timeout).without_waiting();
+        let response = roadstead_shard::Response::from(handle.send(target, operation).await);
         if let roadstead_shard::Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
             *self.spent() = Err(Unserved::TooLarge);
             return Err(Unserved::TooLarge);

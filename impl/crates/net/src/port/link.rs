@@ -471,7 +471,7 @@ fn detach(links: &Links, via: Via, connection: &Rc<Connection>) {
         }
         Via::Accepted(_) => {
             let mut accepted = links.accepted.borrow_mut();
-            if accepted.as_ref().is_some_and(|(_, current)| Rc::ptr_eq(current, connection)) {
+            if accepted.as_ref().is_some_and(|(_, current)| current.id == connection.id) {
                 *accepted = None;
             }
         }

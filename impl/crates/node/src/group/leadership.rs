@@ -1,13 +1,13 @@
 //! What a program needs to work beside its group: a watch, a read barrier, and leadership.
 
-use super::{FIRST_PAUSE, Group};
-use crate::{GroupError, MemberState, Role, Watch, handle::Command};
+use super::Group;
+use crate::{GroupError, MemberState, Role, Watch, handle::Command, router::Retry};
 use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
     restore::Message,
 };
 use roadstead_spec::{Index, NodeId, Term};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 /// This member has led in one term, with a quorum's confirmation. It may lead no more.
 #[derive(Clone, Debug)]
@@ -83,13 +83,14 @@ impl Group {
     /// When the group is not here, or stops.
     pub async fn leadership(&self) -> Result<Leadership, GroupError> {
         let mut watch = self.watch().await?;
+        let mut retry = Retry::within(std::time::Duration::MAX);
         while let Some(MemberState { term, .. }) =
             watch.wait_for(|it| it.role == Role::Leader).await
         {
             if self.barrier().await.is_ok() && leads_in(&watch.get(), term) {
                 return Ok(Leadership { term, watch });
             }
-            sleep(FIRST_PAUSE).await;
+            retry.pause().await;
         }
         Err(match self.status().await.and_then(|status| status.unavailable) {
             Some(reason) => GroupError::Failed { group: self.id, reason },
@@ -140,7 +141,7 @@ mod tests {
                 [Response::Rejected(Rejection::DeadlineExceeded), confirmed].into_iter();
             let handle = scripted(move |command| match command {
                 Command::Request { reply, .. } => {
-                    sender.send(reply.send(script.next().unwrap())).unwrap()
+                    sender.send(reply.send(script.next().unwrap().into())).unwrap()
                 }
                 other => node.command(other),
             });

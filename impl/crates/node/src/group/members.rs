@@ -1,11 +1,11 @@
 //! A Raft group's members, as a program reads and changes them.
 
-use super::{Group, LONGEST_PAUSE};
-use crate::GroupError;
+use super::Group;
+use crate::{GroupError, router::Retry};
 use roadstead_base::api_types::MembersChange;
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
-use tokio::time::sleep;
+use std::time::Duration;
 
 /// Who is a member, or will be when a change that is under way is over. Edit it, and give it to
 /// [`Group::change_members`].
@@ -62,12 +62,13 @@ impl Group {
     pub async fn change_members(&self, members: Members) -> Result<(), GroupError> {
         let goal = members.0.goal();
         self.handle.change_members(self.id, Index(members.0.on), &goal).await?;
+        let mut retry = Retry::within(Duration::MAX);
         while let Some(status) = self.status().await {
             let why = match &status.configuration {
                 Some(now) if now.goal() != goal => Unchanged::Outdated(Index(now.index)).into(),
                 Some(_) if status.is_settled() => return Ok(()),
                 Some(_) => {
-                    sleep(LONGEST_PAUSE).await;
+                    retry.pause().await;
                     continue;
                 }
                 None => NotChanged::NotHere,

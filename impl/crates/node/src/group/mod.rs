@@ -8,19 +8,12 @@ pub use leadership::Leadership;
 pub use members::Members;
 pub use once::Ticket;
 
-use super::{GroupError, Handle};
+use super::{GroupError, Handle, router::Target};
 use bytes::Bytes;
-use roadstead_base::{
-    api_types::GroupStatus,
-    response::{Rejection, Response},
-    sessions::Sessions,
-};
+use roadstead_base::{api_types::GroupStatus, response::Response, sessions::Sessions};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 /// A group of this process's node. Cheap to clone; works from any thread.
 #[derive(Clone, Debug)]
@@ -76,18 +69,7 @@ impl Group {
     /// over.
     #[doc(hidden)]
     pub async fn request(&self, operation: Operation) -> Response {
-        let begun = Instant::now();
-        let mut pause = FIRST_PAUSE;
-        loop {
-            let left = self.timeout.saturating_sub(begun.elapsed());
-            let response = self.handle.request(self.id, operation.clone(), left).await;
-            if !matches!(response, Response::Rejected(Rejection::NotLeader { .. })) || left <= pause
-            {
-                return response;
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
-        }
+        self.handle.send(Target::new(self.id, self.timeout), operation).await.into()
     }
 
     /// How the group stands on this node; `None` once it was removed.
@@ -103,7 +85,3 @@ impl Group {
         self.handle.snapshot(self.id).await
     }
 }
-
-/// Waits between two attempts while a group has no leader.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LONGEST_PAUSE: Duration = Duration::from_millis(100);

@@ -1,6 +1,7 @@
 //! Exactly-once writes of a program in the node's own process.
 
-use super::{Group, LONGEST_PAUSE};
+use super::Group;
+use crate::router::Retry;
 use bytes::Bytes;
 use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
@@ -8,7 +9,6 @@ use roadstead_base::{
 };
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Receipt};
-use std::time::Instant;
 
 /// A command with its number: however often it is [sent](Group::send), it happens at most once.
 #[derive(Debug)]
@@ -53,12 +53,12 @@ impl Group {
     /// dropped, send it again: the answer is that of its one execution. Once the group has forgotten
     /// the ticket, the outcome stays unknown.
     pub async fn send(&self, ticket: &mut Ticket) -> Response {
-        let begun = Instant::now();
+        let mut retry = Retry::within(self.timeout);
         loop {
             let is_first = !std::mem::replace(&mut ticket.may_have_happened, true);
-            let group = self.clone().with_timeout(self.timeout.saturating_sub(begun.elapsed()));
+            let group = self.clone().with_timeout(retry.left());
             let response = group.request(Operation::Numbered(ticket.numbered.clone())).await;
-            let why = match response.unless_closed() {
+            let why = match response {
                 Response::Committed { index, answer, .. } => {
                     self.sessions.set_floor(Some(index));
                     return self.receipt(ticket, &answer, is_first);
@@ -71,10 +71,9 @@ impl Group {
                 Response::Unknown { why } => why,
                 Response::Answered { .. } => "a write was answered as a query".to_owned(),
             };
-            if begun.elapsed() + LONGEST_PAUSE >= self.timeout {
+            if !retry.pause().await {
                 return Response::Unknown { why };
             }
-            tokio::time::sleep(LONGEST_PAUSE).await;
         }
     }
 

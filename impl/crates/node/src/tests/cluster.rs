@@ -2,8 +2,14 @@
 
 use super::*;
 use crate::{GroupError, Role};
-use roadstead_base::api_types::{Approval, PeerState};
+use roadstead_base::{
+    api_types::{Approval, PeerState},
+    outcome::Reason,
+    response::Rejection,
+};
 use roadstead_config::HeaderPolicy;
+use roadstead_shard::{Hop, Operation};
+use roadstead_spec::wire::body::{Purpose, RelayKind};
 
 /// Nodes 1 to `size`. The members of `group` have it.
 async fn cluster(size: u32, group: GroupOptions, header: HeaderPolicy) -> Vec<Handle> {
@@ -134,5 +140,25 @@ fn a_group_without_a_quorum_is_recovered_under_a_new_incarnation() {
         until(async || node.recover(id(1)).await.is_ok()).await;
         assert_eq!(group.write("b").await.answer().unwrap(), "ab");
         assert_ne!(node.condition(id(1)).unwrap().lineage, before);
+    });
+}
+
+#[test]
+fn a_peer_sends_the_reason_of_a_rejection_and_checks_the_incarnation() {
+    run(async {
+        let nodes = cluster(2, raft(1, "text", &[2]), HeaderPolicy::Auto).await;
+        nodes[1].route(vec![id(2), id(1)]);
+        let hop = Hop::new(NodeId(2), RelayKind::Proxy).with(Purpose::Forward);
+        let write = async || {
+            nodes[0]
+                .relay(Some(hop), id(1), Operation::Write("a".into()), DEADLINE)
+                .await
+                .outcome()
+                .await
+        };
+        assert_eq!(write().await, Reason::AwaitsUsers.into());
+        let other = GroupOptions { generation: 2, ..raft(1, "text", &[1]) };
+        nodes[0].add_group(other, None).await.unwrap();
+        assert_eq!(write().await, Rejection::NoSuchGroup.into());
     });
 }

@@ -1,10 +1,13 @@
 //! What the event loop makes of the port's events.
 
 use super::{groups::is_recovering, *};
-use roadstead_base::{close::CloseReason, frame::ConnId};
+use roadstead_base::{close::CloseReason, frame::ConnId, frame::Frame};
 use roadstead_net::port::{PeerIdentity, PortEvent, Via};
 use roadstead_shard::{Input, Millis};
-use roadstead_spec::wire::{Lane, Start, StoreId, Version, body::Address, negotiation::Loss};
+use roadstead_spec::wire::{
+    ExtendedHeader, Header, Lane, MessageType, Start, StoreId, Version, body::Address,
+    negotiation::Loss,
+};
 use tokio::net::TcpSocket;
 
 const PEER: NodeId = NodeId(2);
@@ -217,5 +220,36 @@ fn a_peer_connects_only_with_the_directory_that_a_leader_named() {
             until(async || node.can_know_that_a_group_is_new() || (is_other && is_refused())).await;
             assert_eq!(node.can_know_that_a_group_is_new(), !is_other);
         }
+    });
+}
+
+#[test]
+fn a_request_waits_until_its_response_can_be_sent() {
+    run(async {
+        let node = &mut stepped(&[]).await;
+        let (lane, via, version) = (Lane::Control, Via::Accepted(CONN), Version::Extended);
+        let header = Header::Extended(ExtendedHeader {
+            message_type: MessageType::Forward,
+            src: Some(PEER),
+            dst: Some(NodeId(1)),
+            term: 0,
+            index: 1,
+            accepted: false,
+            group: id(1),
+        });
+        let request = || {
+            let frames = vec![Frame { header, body: Bytes::new() }];
+            PortEvent::PeerFrames { peer: PEER, lane, via, conn: CONN, version, frames }
+        };
+        // Before and after the peer's identity is stored. The shard counts each empty body.
+        node.take_port(up(lane, via, Some(5)));
+        for _ in 0..2 {
+            node.take_port(request());
+            node.turn();
+            assert_eq!(node.parts.shard.counters().malformed, 0);
+        }
+        node.take_port(up(lane, Via::Dialled, Some(5)));
+        node.turn();
+        assert_eq!(node.parts.shard.counters().malformed, 2);
     });
 }

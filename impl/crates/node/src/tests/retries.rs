@@ -20,7 +20,7 @@ fn responding(mut responses: Vec<Response>) -> Group {
             }
             _ => next(&mut responses),
         };
-        reply.send(response).unwrap();
+        reply.send(response.into()).unwrap();
     });
     member(&node, 1)
 }
@@ -83,7 +83,7 @@ fn requests_that_arrive_together_are_one_batch() {
             let size = all.len().to_string();
             for command in all {
                 if let Command::Request { reply, .. } = command {
-                    reply.send(committed(size.clone())).unwrap();
+                    reply.send(committed(size.clone()).into()).unwrap();
                 }
             }
         });
@@ -219,11 +219,14 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
             let handle = scripted(move |command| match command {
                 Command::Request { reply, .. } => {
                     reply
-                        .send(Response::Answered {
-                            applied: Index(9),
-                            term: Term(1),
-                            answer: Bytes::new(),
-                        })
+                        .send(
+                            Response::Answered {
+                                applied: Index(9),
+                                term: Term(1),
+                                answer: Bytes::new(),
+                            }
+                            .into(),
+                        )
                         .unwrap();
                 }
                 Command::View { reply, .. } => {

@@ -3,6 +3,7 @@
 
 use roadstead_base::{
     api_types::{GroupState, GroupStatus, NodeStatus, PeerState},
+    outcome::{Outcome, Reason, public_rejection},
     response::{Rejection, Response},
 };
 use roadstead_config::Protocol;
@@ -12,7 +13,10 @@ use roadstead_kv::{
     Asker, AuthError, AuthRequest, AuthResponse, KvError, LoginAnswer, Request, jwt, jwt::Jwt,
 };
 use roadstead_net::{access::Credentials, tls::ClientName};
-use roadstead_node::{Handle, NodeOptions};
+use roadstead_node::{
+    Handle, NodeOptions,
+    router::{Scope, Target},
+};
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId,
@@ -54,7 +58,28 @@ pub(super) enum Standing {
 }
 
 /// The inner error is the service's.
-type Answer<T> = Result<Result<T, AuthError>, Rejection>;
+type Answer<T> = Result<Result<T, AuthError>, Unanswered>;
+
+/// Why a group has not answered a query about its users.
+enum Unanswered {
+    Rejected(Rejection),
+    Unavailable(Reason),
+}
+
+impl From<Rejection> for Unanswered {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected(rejection)
+    }
+}
+
+impl From<Unanswered> for Rejection {
+    fn from(why: Unanswered) -> Self {
+        match why {
+            Unanswered::Rejected(rejection) => rejection,
+            Unanswered::Unavailable(reason) => public_rejection(reason),
+        }
+    }
+}
 
 /// The users of this node's groups.
 pub(crate) struct Users {
@@ -123,7 +148,7 @@ impl Users {
                 self.peers_had_users.store(!matches!(standing, Standing::Off), Relaxed);
                 standing
             }
-            Err(Rejection::NoSuchGroup) => {
+            Err(Unanswered::Rejected(Rejection::NoSuchGroup)) => {
                 let Some(node) = self.handle.status().await else { return Standing::Unknown };
                 let has_asked = could_ask && self.handle.can_relay().await;
                 // Nothing is relayed over the legacy header, so waiting for such a peer would never end.
@@ -149,16 +174,17 @@ impl Users {
         if Protocol::parse(&status.consensus_protocol) == Some(Protocol::Raft) {
             match self.standing(group, Consistency::Linearizable, identity).await {
                 Ok(standing) => return Some(standing),
-                // So answers a routed group that waits for its copy of them.
-                Err(Rejection::NotLeader { .. }) => may_lack_users |= status.leader.is_some(),
+                Err(Unanswered::Unavailable(Reason::AwaitsUsers)) => {
+                    may_lack_users |= status.leader.is_some()
+                }
                 Err(_) => {}
             }
         }
         Some(match self.standing(group, Consistency::Stale, identity).await {
             Ok(Standing::Off) if may_lack_users => Standing::Unknown,
             Ok(standing) => standing,
-            Err(Rejection::NoSuchGroup) => return None,
-            Err(Rejection::GroupFailed(_)) => Standing::Unknown,
+            Err(Unanswered::Rejected(Rejection::NoSuchGroup)) => return None,
+            Err(Unanswered::Rejected(Rejection::GroupFailed(_))) => Standing::Unknown,
             // Or a flood of requests would open the node to its own machine.
             Err(_) => Standing::Refused(Refusal::Busy),
         })
@@ -170,7 +196,7 @@ impl Users {
         group: GroupId,
         consistency: Consistency,
         identity: &Identity,
-    ) -> Result<Standing, Rejection> {
+    ) -> Result<Standing, Unanswered> {
         if !self.are_on(group, consistency).await? {
             return Ok(Standing::Off);
         }
@@ -198,7 +224,7 @@ impl Users {
         }
     }
 
-    async fn are_on(&self, group: GroupId, consistency: Consistency) -> Result<bool, Rejection> {
+    async fn are_on(&self, group: GroupId, consistency: Consistency) -> Result<bool, Unanswered> {
         let status = self.ask(group, consistency, &Asker::Node, AuthRequest::Status).await?;
         Ok(status.map_or(true, |status| status.enabled))
     }
@@ -308,9 +334,14 @@ impl Users {
             Consistency::Linearizable => {
                 let query = Operation::Query { bytes, consistency };
                 match timeout(QUERY_TIMEOUT, self.query(group, query)).await {
-                    Ok(Response::Answered { answer, .. }) => Some(answer),
-                    Ok(Response::Rejected(Rejection::DeadlineExceeded)) => None,
-                    Ok(Response::Rejected(rejection)) => return Err(rejection),
+                    Ok(Outcome::Unavailable(reason)) => {
+                        return Err(Unanswered::Unavailable(reason));
+                    }
+                    Ok(Outcome::Plain(Response::Answered { answer, .. })) => Some(answer),
+                    Ok(Outcome::Plain(Response::Rejected(Rejection::DeadlineExceeded))) => None,
+                    Ok(Outcome::Plain(Response::Rejected(rejection))) => {
+                        return Err(rejection.into());
+                    }
                     _ => None,
                 }
             }
@@ -324,16 +355,16 @@ impl Users {
         match kv::decode::<kv::Answer>(&answer.ok_or_else(unknown)?) {
             Ok(Ok(kv::Response::Auth(answer))) => Ok(Ok(answer)),
             Ok(Err(KvError::Auth(why))) => Ok(Err(why)),
-            _ => Err(unknown()),
+            _ => Err(unknown().into()),
         }
     }
 
-    async fn query(&self, group: GroupId, query: Operation) -> Response {
-        #[cfg(feature = "etcd")]
-        if group == Relay::USERS && self.handle.group(group).await.is_none() {
-            return self.etcd.ask_users_elsewhere(query, QUERY_TIMEOUT).await;
+    async fn query(&self, group: GroupId, query: Operation) -> Outcome {
+        let mut target = Target::new(group, QUERY_TIMEOUT).without_waiting();
+        if cfg!(feature = "etcd") && group == Relay::USERS {
+            target.scope = Scope::Relay;
         }
-        self.handle.request(group, query, QUERY_TIMEOUT).await
+        self.handle.send(target, query).await
     }
 
     /// For a node whose peers need no certificate: warns once that this undoes users and the token.

@@ -1,7 +1,10 @@
 //! Stops group 0, durably, when a NuRaft server leads it. A member that cannot follow must not look
 //! healthy: an operator who replaces one server after the other would lose the cluster's log.
 
-use crate::{Shard, slot::Phase};
+use crate::{
+    Shard,
+    slot::{Halt, Phase},
+};
 use bytes::Bytes;
 use roadstead_spec::{GroupId, Index, NodeId, outbox::Ticket};
 use roadstead_store::{Protocol, Submission, Write};
@@ -26,7 +29,7 @@ impl Shard {
             return;
         }
         tracing::warn!(%peer, "the peer is a NuRaft server, and leads group 0");
-        slot.fail(&mut self.ctx, MET_NURAFT.to_owned());
+        slot.fail(&mut self.ctx, Halt::MetNuRaft);
         self.ctx.legacy.follow(GroupId::DEFAULT, None);
         // See `Recovered::has_met_nuraft`.
         let write = Write::Keep { record: Bytes::from_static(b"nuraft"), since: Index(0) };

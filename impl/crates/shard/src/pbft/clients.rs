@@ -18,6 +18,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roadstead_base::{
+    outcome,
     response::{Rejection, Response},
     restore, signing,
 };
@@ -197,9 +198,7 @@ impl Clients {
     ) {
         let mut applied = self.bundles.on_applied(through.index, answers);
         let receipts = applied.answered.iter_mut().filter(|it| {
-            it.command.kind == EntryKind::Numbered
-                && restore::Closure::of_answer(&it.answer).is_none()
-                && roadstead_base::answer_limit::omitted_size(&it.answer).is_none()
+            it.command.kind == EntryKind::Numbered && outcome::is_verbatim(&it.answer)
         });
         let receipts = receipts.map(|it| (&it.command.payload[..], &mut it.answer));
         signing::sign_receipts(core.signer.secret(), core.group, receipts);

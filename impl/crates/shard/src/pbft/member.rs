@@ -12,6 +12,7 @@ use roadstead_applier::Outcome;
 use roadstead_base::{
     api_types::{GroupState, GroupStatus, Queues, Role},
     frame::Frame,
+    outcome::{self, Reason},
     response::Rejection,
 };
 use roadstead_spec::{
@@ -30,7 +31,7 @@ use roadstead_store::entry::Entry;
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, _: Origin, request: Request) {
         let too_new = || self.clients.intake.too_new(ctx, &request, self.core.others());
-        if let Some(rejection) = self.without_vote(&request).or_else(too_new) {
+        if let Some(rejection) = self.without_vote(&request).or_else(|| too_new().map(Into::into)) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
         let (is_cut_off, is_congested) = (self.timer.is_cut_off, self.outbox.is_congested());
@@ -415,8 +416,8 @@ impl Member for Replica {
         Extent { first: self.log.first, last, commit: self.core.committed() }
     }
 
-    fn broken(&mut self) -> Option<String> {
-        self.broken.take()
+    fn broken(&mut self) -> Option<crate::slot::Halt> {
+        self.broken.take().map(Into::into)
     }
 }
 
@@ -430,7 +431,7 @@ impl Replica {
     }
 
     /// Why a node that does not vote refuses a request. A member that is only behind queues it.
-    fn without_vote(&self, request: &Request) -> Option<Rejection> {
+    fn without_vote(&self, request: &Request) -> Option<outcome::Outcome> {
         match request.operation {
             _ if self.core.has_seat()
                 && self.apply.given.next() >= self.core.epoch().base.index =>
@@ -438,13 +439,13 @@ impl Replica {
                 None
             }
             _ if self.is_removed() && !matches!(request.reply, ReplyTo::Peer { .. }) => {
-                Some(Rejection::NoSuchGroup)
+                Some(Rejection::NoSuchGroup.into())
             }
             // A state that is empty or old has no users yet, and would let everybody read.
             Operation::Query { consistency: Consistency::Stale, .. } => {
-                Some(Rejection::CATCHING_UP)
+                Some(Reason::CatchingUp.into())
             }
-            _ => (!self.core.has_seat()).then_some(Rejection::NotLeader { leader: None }),
+            _ => (!self.core.has_seat()).then_some(Rejection::NotLeader { leader: None }.into()),
         }
     }
 

@@ -11,8 +11,12 @@ use crate::{
     legacy,
     member::Origin,
     progress::Progress,
+    relay::Hop,
 };
-use roadstead_base::response::Rejection;
+use roadstead_base::{
+    outcome::{Outcome, Reason},
+    response::Rejection,
+};
 use roadstead_spec::{
     Index, NodeId,
     wire::{
@@ -42,9 +46,14 @@ impl Admission<'_> {
         let Self { intake, core, apply, .. } = self;
         let is_stale =
             matches!(request.operation, Operation::Query { consistency: Consistency::Stale, .. });
-        let unavailable = (self.membership.rejection_if_removed(ctx, request.reply))
-            .or_else(|| self.histories.disputed_by(core).map(|_| Rejection::DISPUTED))
-            .or_else(|| if is_stale { None } else { legacy::blocks_quorum(ctx, core) });
+        let unavailable = (self
+            .membership
+            .rejection_if_removed(ctx, request.reply)
+            .map(Outcome::from))
+        .or_else(|| self.histories.disputed_by(core).map(|_| Reason::Disputed.into()))
+        .or_else(
+            || if is_stale { None } else { legacy::blocks_quorum(ctx, core).map(Outcome::from) },
+        );
         if let Some(rejection) = unavailable {
             return intake.reject(ctx, request.reply, rejection);
         }
@@ -64,7 +73,8 @@ impl Admission<'_> {
             }
             // A state that is empty or old has no users yet, and would let everybody watch.
             Operation::Query { .. } if is_stale && apply.applied < core.state.hard.held => {
-                Some(Rejection::CATCHING_UP)
+                ctx.counters.busy += 1;
+                return intake.reject(ctx, request.reply, Reason::CatchingUp);
             }
             Operation::Query { .. }
                 if !is_about_itself
@@ -76,8 +86,19 @@ impl Admission<'_> {
             Operation::Query { .. } if is_full => {
                 Some(Rejection::NotLeader { leader: core.state.leader() })
             }
+            // A learner never campaigns, so it would keep waiting for a leader that it cannot reach.
+            Operation::Query { .. }
+                if !is_about_itself
+                    && is_cut_off(ctx, core)
+                    && !core.config().is_voter(core.state.id)
+                    && (!is_stale || ctx.relayed.index(core.group).is_some()) =>
+            {
+                Some(Rejection::NotLeader { leader: None })
+            }
             Operation::Query { bytes, .. } => intake.read_backpressure(ctx, bytes.len()),
-            _ if !core.leads() => return forward(ctx, core, self.histories, intake, &request),
+            _ if !core.leads() => {
+                return forward(ctx, core, self.histories, intake, origin, &request);
+            }
             write => space::rejects_write(ctx, core, intake.classifier, write.for_machine())
                 .or_else(|| {
                     intake.write_backpressure(
@@ -93,12 +114,17 @@ impl Admission<'_> {
             ctx.quorum_time(core.group, core.config().voters(), |has| core.config().is_quorum(has))
         };
         let rejection = rejection.or_else(|| intake.stamp(ctx, &mut request, time));
-        if is_about_itself && matches!(self.lag, Level::Behind(_)) {
+        let cannot_catch_up = || ctx.relayed.index(core.group).is_some() && is_cut_off(ctx, core);
+        if is_about_itself && (matches!(self.lag, Level::Behind(_)) || cannot_catch_up()) {
             intake.admit_as_is(ctx, request, rejection);
         } else {
             intake.admit(ctx, request, rejection);
         }
     }
+}
+
+fn is_cut_off(ctx: &Context, core: &Core) -> bool {
+    !core.leads() && core.state.leader().is_none_or(|leader| !ctx.reaches(core.group, leader))
 }
 
 /// The leader, if it can answer reads in this member's place.
@@ -111,7 +137,9 @@ pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Optio
 /// Relays a read of this process to the leader. Others can go there themselves.
 fn read_at(ctx: &mut Context, core: &Core, leader: NodeId, request: &Request, floor: Index) {
     let relayed = match request.reply {
-        ReplyTo::Local(_) => ctx.relay(RelayKind::Own, leader, core.group, request, floor),
+        ReplyTo::Local(_) => {
+            ctx.relay(Hop::new(leader, RelayKind::Own), (core.group, None), request, floor)
+        }
         _ => Err(Rejection::NotLeader { leader: Some(leader) }),
     };
     if let Err(rejection) = relayed {
@@ -126,10 +154,12 @@ fn forward(
     core: &Core,
     histories: &Histories,
     intake: &Intake,
+    origin: Origin,
     request: &Request,
 ) {
     let leader = histories.trusted_leader(ctx, core);
-    let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. });
+    let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. })
+        && !matches!(origin, Origin::Peer { may_forward: true, .. });
     let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.reaches(core.group, *to)) else {
         return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });
     };
@@ -168,8 +198,17 @@ fn send_to_leader(
         encoded(forward.encode(&core.route(to), ctx.out.peer(to, lane)));
         lane
     };
-    let write =
-        Forwarded { to, lane, bytes, reply, group, deadline, is_query: false, floor: Index(0) };
+    let write = Forwarded {
+        to,
+        lane,
+        bytes,
+        reply,
+        group,
+        deadline,
+        is_query: false,
+        is_credit: false,
+        floor: Index(0),
+    };
     ctx.forwarded.insert(number, write);
     Ok(())
 }

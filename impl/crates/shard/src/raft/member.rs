@@ -358,7 +358,7 @@ impl Member for Replica {
         }
     }
 
-    fn broken(&mut self) -> Option<String> {
+    fn broken(&mut self) -> Option<crate::slot::Halt> {
         self.broken.take()
     }
 }

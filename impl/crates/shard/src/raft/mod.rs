@@ -87,7 +87,7 @@ pub(crate) struct Replica {
     /// Since when the disk owes an answer.
     waits_for_disk: Option<Millis>,
     /// Why the group must stop. The shard looks after each call.
-    pub(crate) broken: Option<String>,
+    pub(crate) broken: Option<crate::slot::Halt>,
 }
 
 impl Replica {

@@ -3,14 +3,12 @@
 use super::{
     Replica,
     histories::{Check, YIELDS},
-    leadership,
-    membership::SUPERSEDED,
-    records, space,
+    leadership, records, space,
     step::Payloads,
 };
-use crate::{context::Context, io::Lifecycle, member::Member};
+use crate::{context::Context, io::Lifecycle, member::Member, slot::Halt};
 use bytes::Bytes;
-use roadstead_base::response::Rejection;
+use roadstead_base::outcome::Reason;
 use roadstead_spec::{
     Index, NodeId,
     history::{Summary, Verdict},
@@ -145,12 +143,12 @@ impl Replica {
             Verdict::Stands => {}
             Verdict::Undecided => {
                 ctx.out.lifecycle.push(Lifecycle::Removed(self.core.group)); // ends its watches
-                self.intake.reject_reads(ctx, &Rejection::DISPUTED);
+                self.intake.reject_reads(ctx, &Reason::Disputed);
             }
             Verdict::Yields => {
                 // First of all, so that it does not lead again after a crash.
                 self.recover(ctx);
-                self.broken = Some(YIELDS.to_owned());
+                self.broken = Some(YIELDS.to_owned().into());
                 ctx.out.lifecycle.push(Lifecycle::Diverged(self.core.key, self.core.group));
             }
         }
@@ -171,7 +169,7 @@ impl Replica {
                 self.step(ctx, event);
             }
             Members::Superseded if !ctx.may_lie.contains(&from) => {
-                self.broken = Some(SUPERSEDED.to_owned());
+                self.broken = Some(Halt::Superseded);
             }
             _ => {}
         }

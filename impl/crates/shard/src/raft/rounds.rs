@@ -25,7 +25,7 @@ const ROUND_MAX: u64 = 10;
 /// What a round needs of this node's replica.
 pub(crate) struct Participant<'a> {
     pub(super) apply: &'a mut Progress,
-    pub(super) broken: &'a mut Option<String>,
+    pub(super) broken: &'a mut Option<crate::slot::Halt>,
     pub(super) core: &'a Core,
     pub(super) histories: &'a Histories,
     pub(super) membership: &'a Membership,
@@ -201,7 +201,7 @@ impl Rounds {
         if next.is_some() {
             if finding.outvotes(own.core.state.id) {
                 ctx.out.job(own.core.key, Work::MarkCorrupt { at: request.at });
-                *own.broken = Some(outvoted(own.core.group, Protocol::Raft, request.at));
+                *own.broken = Some(outvoted(own.core.group, Protocol::Raft, request.at).into());
             }
             ctx.counters.comparisons += 1;
             self.findings.push(finding);

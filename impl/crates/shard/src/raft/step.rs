@@ -262,6 +262,6 @@ impl Replica {
 
     /// Stops the group. The first reason counts.
     fn halt(&mut self, reason: String) {
-        self.broken.get_or_insert(reason);
+        self.broken.get_or_insert(reason.into());
     }
 }

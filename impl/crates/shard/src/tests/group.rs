@@ -358,6 +358,7 @@ impl Group {
             self.told.extend(frames);
         }
         for (request, response) in out.local {
+            let response = response.into();
             assert_eq!(self.answers[request as usize].replace(response), None, "answered twice");
         }
         assert!(out.closes.is_empty(), "{:?}", out.closes);

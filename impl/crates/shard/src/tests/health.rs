@@ -63,7 +63,12 @@ impl Group {
         self.answers.push(None);
         let (operation, reply) = (Operation::Write("a".into()), ReplyTo::Local(place as u64));
         let request = Request { operation, deadline: now.plus(1_000), reply };
-        self.host(node).shard.request_as_node(now, Some(via), GROUP, request);
+        self.host(node).shard.request_as_node(
+            now,
+            Some(crate::Hop::new(via.0, via.1)),
+            GROUP,
+            request,
+        );
         place
     }
 
@@ -333,7 +338,12 @@ fn a_relayed_read_names_the_entry_that_it_has_seen() {
     let operation = Operation::Query { bytes: Bytes::new(), consistency: Stale };
     let request =
         Request { operation, deadline: now.plus(1_000), reply: ReplyTo::Local(read as u64) };
-    group.host(asker).shard.request_as_node(now, Some((follower, RelayKind::Own)), GROUP, request);
+    group.host(asker).shard.request_as_node(
+        now,
+        Some(crate::Hop::new(follower, RelayKind::Own)),
+        GROUP,
+        request,
+    );
     let Response::Answered { applied, term: seen, .. } = group.answer(read, 200) else { panic!() };
     assert_eq!((applied, seen), (index, term));
 }

@@ -6,7 +6,7 @@ use roadstead_base::{
     call::Call,
     response::{NoAnswer, Rejection, Response},
 };
-use roadstead_node::Handle;
+use roadstead_node::{Handle, router::Target};
 use roadstead_services::contract::{Data, Refusal, calls, rpc};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
@@ -129,7 +129,8 @@ impl Member {
                 Some(_) => Operation::Query { bytes, consistency: Consistency::Stale },
                 None => Operation::Query { bytes, consistency: Consistency::Linearizable },
             };
-            let response = self.handle.request(self.id, operation, self.timeout).await;
+            let target = Target::new(self.id, self.timeout).without_waiting();
+            let response = Response::from(self.handle.send(target, operation).await);
             match &response {
                 Response::Answered { applied, .. } if Some(*applied) < floor => {
                     self.seen = None;

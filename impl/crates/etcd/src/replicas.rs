@@ -1,0 +1,108 @@
+//! What this node knows about the replicas of a group, here or on its peers.
+
+use super::{error, shared::Shared};
+use roadstead_base::api_types::GroupStatus;
+use roadstead_shard::{Condition, Summary, Trouble};
+use roadstead_spec::{GroupId, NodeId};
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, PoisonError},
+};
+use tonic::Status;
+
+/// The local replicas that serve nobody until they have the users.
+#[derive(Debug, Default)]
+pub(super) struct Gates(Mutex<BTreeSet<GroupId>>);
+
+impl Gates {
+    pub(super) fn is_closed(&self, group: GroupId) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&group)
+    }
+
+    pub(super) fn set_closed(&self, group: GroupId, is_closed: bool) {
+        let mut closed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_closed {
+            closed.insert(group)
+        } else {
+            closed.remove(&group)
+        };
+    }
+}
+
+/// What etcd's API reports of a group, wherever it is.
+#[derive(Debug)]
+pub(super) struct Standing {
+    pub(super) id: GroupId,
+    pub(super) leader: Option<u32>,
+    pub(super) term: u64,
+    pub(super) commit: u64,
+    pub(super) applied: u64,
+    pub(super) voters: Vec<u32>,
+    /// Learners that are to vote once they have caught up.
+    pub(super) joining: Vec<u32>,
+    pub(super) learners: Vec<u32>,
+}
+
+impl Standing {
+    fn here(id: GroupId, status: GroupStatus) -> Self {
+        let (learners, mut joining): (_, Vec<_>) =
+            status.everybody().into_iter().partition(|it| status.is_learner(*it));
+        joining.retain(|it| !status.members.contains(it));
+        let GroupStatus { leader, epoch: term, commit, applied, members: voters, .. } = status;
+        Self { id, leader, term, commit, applied, voters, joining, learners }
+    }
+
+    /// Voters and others, ascending.
+    pub(super) fn everybody(&self) -> Vec<u32> {
+        let mut all = [&self.voters[..], &self.joining, &self.learners].concat();
+        all.sort_unstable();
+        all.dedup();
+        all
+    }
+
+    fn elsewhere(id: GroupId, summary: Summary) -> Self {
+        let Summary { leader, epoch: term, commit, applied, voters, learners, .. } = summary;
+        Self { id, leader, term, commit, applied, voters, joining: Vec::new(), learners }
+    }
+}
+
+impl Shared {
+    /// The condition of this node's member of a group. One that was removed is no member.
+    pub(super) fn member(&self, group: GroupId) -> Option<Condition> {
+        self.handle.condition(group).filter(|it| it.trouble != Some(Trouble::Removed))
+    }
+
+    /// How a group stands here, or else on the first peer that has it.
+    pub(super) async fn standing(&self, group: GroupId) -> Result<Standing, Status> {
+        if let Some(status) = self.handle.group(group).await {
+            return Ok(Standing::here(group, status));
+        }
+        if self.handle.has_left() {
+            return Err(error::of_trouble(group, Trouble::Removed));
+        }
+        let report = self.handle.remote_member(group).await.ok_or_else(|| error::nowhere(group))?;
+        Ok(Standing::elsewhere(group, report.summary))
+    }
+
+    /// Whether this node has a member of a group. To look for news, a stale read of that one will
+    /// do, and unlike a linearizable one it adds no entry to the log of a PBFT group. A peer's
+    /// member may be cut off from its group while others are not.
+    pub(super) async fn is_here(&self, group: GroupId) -> bool {
+        self.handle.group(group).await.is_some()
+    }
+
+    /// Whether a peer is known to run an earlier release.
+    pub(super) async fn has_old_peers(&self) -> bool {
+        self.handle.peers_met().await.into_values().any(|is_new| !is_new)
+    }
+
+    /// Whether a group, wherever it is, may get its first [`NodeRequest`] command: each member has
+    /// said that it knows these, and no peer that it does not. Silence is not enough, since a
+    /// member that is down will apply the log, too.
+    pub(super) async fn is_upgraded(&self, group: GroupId) -> bool {
+        let met = self.handle.peers_met().await;
+        let is_met = |id: u32| u64::from(id) == self.member_id || met.contains_key(&NodeId(id));
+        met.values().all(|is_new| *is_new)
+            && self.standing(group).await.is_ok_and(|it| it.everybody().into_iter().all(is_met))
+    }
+}

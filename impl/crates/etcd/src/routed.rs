@@ -1,0 +1,87 @@
+//! Requests about users and leases, which reach a routed group on any node and past its gate.
+
+use super::{
+    asked::Asked,
+    shared::{Answered, Shared, encode, query},
+};
+use roadstead_base::tags::Tag;
+use roadstead_kv::{NodeRequest, Request};
+use roadstead_node::router::Scope;
+use roadstead_shard::Operation;
+use roadstead_spec::GroupId;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+use tonic::Status;
+
+/// How long a request waits for a group that it can do without.
+pub(super) const SHORT_WAIT: Duration = Duration::from_millis(500);
+
+impl Shared {
+    /// Replicates a request in a group, wherever it is.
+    pub(super) async fn write_anywhere(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+    ) -> Result<Answered, Status> {
+        self.ask_anywhere(asked, group, Operation::Write(encode(asked, request))).await
+    }
+
+    /// Asks a group, wherever it is.
+    pub(super) async fn query_anywhere(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+        serializable: bool,
+    ) -> Result<Answered, Status> {
+        self.ask_anywhere(asked, group, query(encode(asked, request), serializable)).await
+    }
+
+    /// A command that only nodes may give, to a group anywhere.
+    pub(super) async fn node_write<T: DeserializeOwned>(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &NodeRequest,
+    ) -> Result<T, Status> {
+        let write = Operation::Write(request.encode());
+        self.ask_anywhere(&asked.by_node(), group, write).await?.decode()
+    }
+
+    /// The same for a query.
+    pub(super) async fn node_query<T: DeserializeOwned>(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &NodeRequest,
+        serializable: bool,
+    ) -> Result<T, Status> {
+        let query = query(request.encode(), serializable);
+        self.ask_anywhere(&asked.by_node(), group, query).await?.decode()
+    }
+
+    async fn ask_anywhere(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        operation: Operation,
+    ) -> Result<Answered, Status> {
+        // Clients may name any group. Only routed ones are asked past their gates.
+        let scope = if self.keyspace.is_routed(group) { Scope::Relay } else { asked.scope };
+        self.ask(&Asked { scope, ..asked.clone() }, group, operation).await
+    }
+
+    /// The routed groups that may hold one of these tags.
+    pub(super) async fn groups_with(
+        &self,
+        asked: &Asked,
+        tags: &[Tag],
+        serializable: bool,
+    ) -> Vec<GroupId> {
+        match self.handle.groups_with(tags, serializable, asked.left().min(SHORT_WAIT)).await {
+            Some(groups) => groups.into_iter().filter(|it| self.keyspace.is_routed(*it)).collect(),
+            None => self.keyspace.groups().collect(),
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! What the router knows about peers and groups. All handles of a node share it.
+
+use crate::Handle;
+use roadstead_base::tags::TagIndex;
+use roadstead_shard::Hop;
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::body::{Purpose, RelayKind},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::time::Instant;
+
+/// How long a node takes after its start to reach the peers that run.
+const DIALLING: Duration = Duration::from_secs(2);
+
+/// The connections with a peer. A request needs the outgoing one, and its response the incoming one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Link {
+    Down,
+    OnlyIncoming,
+    OnlyOutgoing,
+    /// It carries group 0, and no relayed requests.
+    Legacy,
+    Up {
+        has_routing: bool,
+    },
+}
+
+pub(super) const ROUTING: Link = Link::Up { has_routing: true };
+
+/// A peer that serves a group for this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Host {
+    pub(super) peer: NodeId,
+    pub(super) path: Path,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Path {
+    Direct,
+    /// The peer forwards writes, since this node has no connection to the leader.
+    Forwarded,
+    /// The same for a local replica, confirmed by a probe.
+    Detour,
+}
+
+impl Host {
+    pub(super) fn hop(self, kind: RelayKind) -> Hop {
+        let hop = Hop::new(self.peer, kind);
+        if self.path == Path::Direct { hop } else { hop.with(Purpose::Forward) }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Directory {
+    state: Mutex<State>,
+    pub(super) tags: TagIndex,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    /// This node, once its event loop has run.
+    pub(super) node: Option<NodeId>,
+    /// When the node began to serve routed groups.
+    pub(super) started: Option<Instant>,
+    pub(super) links: Arc<BTreeMap<NodeId, Link>>,
+    /// The peer that served each group last. Only groups that exist get an entry.
+    pub(super) hosts: BTreeMap<GroupId, Host>,
+    /// The peer that let a request time out last. Searches begin behind it.
+    pub(super) slow: Option<NodeId>,
+    /// When each local replica may probe for a detour again.
+    pub(super) next_probe: BTreeMap<GroupId, Instant>,
+    /// Routed groups without a local replica.
+    pub(super) absent: BTreeSet<GroupId>,
+    /// Routed groups whose local replica may hold more than the tag index says.
+    pub(super) unindexed: BTreeSet<GroupId>,
+    /// The id of the last change stream that this node has opened.
+    pub(super) streams: u64,
+}
+
+impl Directory {
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    pub(super) fn link(&self, peer: NodeId) -> Link {
+        self.links.get(&peer).copied().unwrap_or(Link::Down)
+    }
+
+    fn is_dialling(&self) -> bool {
+        self.started.is_none_or(|at| at.elapsed() < DIALLING)
+    }
+
+    /// Whether some peer is likely to be up in a moment.
+    pub(super) fn is_connecting(&self) -> bool {
+        self.links.values().any(|link| match link {
+            Link::OnlyIncoming | Link::OnlyOutgoing => true,
+            Link::Down => self.is_dialling(),
+            Link::Legacy | Link::Up { .. } => false,
+        })
+    }
+
+    /// The connected peers, in the order in which to try them for a group.
+    pub(super) fn candidates(&self, group: GroupId) -> Vec<Host> {
+        let cached = self.hosts.get(&group).copied();
+        let up = self.links.iter().filter(|(_, link)| matches!(link, Link::Up { .. }));
+        let host =
+            |peer| cached.filter(|it| it.peer == peer).unwrap_or(Host { peer, path: Path::Direct });
+        let mut hosts = Vec::from_iter(up.map(|(peer, _)| host(*peer)));
+        hosts.sort_by_key(|it| (Some(*it) != cached, Some(it.peer) <= self.slow));
+        hosts
+    }
+}
+
+impl Handle {
+    /// Whether the node has started so recently that it may not have reached its peers.
+    #[doc(hidden)]
+    pub fn is_dialling(&self) -> bool {
+        self.directory.lock().is_dialling()
+    }
+}

@@ -1,0 +1,172 @@
+//! The request router: takes a request to a replica that can serve it, and retries until the
+//! caller's deadline.
+//!
+//! Each attempt begins at the local replica. If there is none, the router searches the peers. If the
+//! replica is cut off from its leader, the router takes a detour through another member. A write is
+//! sent again only after a rejection, which guarantees that it has had no effect.
+
+mod changes;
+mod detour;
+mod directory;
+mod early;
+mod retry;
+mod search;
+mod server;
+mod tags;
+#[cfg(test)]
+mod tests;
+
+pub use changes::ChangeStream;
+pub(crate) use directory::Directory;
+pub use retry::Retry;
+pub(crate) use server::Server;
+
+use crate::Handle;
+use roadstead_base::{
+    outcome::{Outcome, Reason},
+    response::{Rejection, Response},
+};
+use roadstead_shard::Operation;
+use roadstead_spec::{
+    GroupId,
+    wire::body::{Consistency, RelayKind},
+};
+use std::time::Duration;
+
+/// Which replicas may serve a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Scope {
+    /// The local replica, which may forward to its leader.
+    Replica,
+    /// Also other members, while the local replica is cut off from its leader.
+    Members,
+    /// Also any peer, if there is no local replica. The peer admits it as a client's request.
+    Proxy,
+    /// The same, but the request passes the peer's gate, and a stale read stays stale.
+    Relay,
+}
+
+/// Where a request goes, and how long it may take.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Target {
+    /// The group.
+    pub group: GroupId,
+    /// For all attempts together.
+    pub timeout: Duration,
+    /// Which replicas may serve it.
+    pub scope: Scope,
+    /// Whether it is the node's own: it passes the local gate, and a stale read is about the local
+    /// replica itself.
+    pub as_node: bool,
+    /// Whether to retry while the group has no leader.
+    pub waits_for_leader: bool,
+}
+
+impl Target {
+    /// A client's request to a group of this node.
+    pub const fn new(group: GroupId, timeout: Duration) -> Self {
+        Self { group, timeout, scope: Scope::Members, as_node: false, waits_for_leader: true }
+    }
+
+    /// The same, failing at once while there is no leader.
+    #[must_use]
+    pub const fn without_waiting(self) -> Self {
+        Self { waits_for_leader: false, ..self }
+    }
+
+    /// Whether another attempt is safe, and may end differently.
+    fn retries(&self, operation: &Operation, outcome: &Outcome) -> bool {
+        match outcome {
+            Outcome::Unavailable(Reason::AwaitsUsers) => self.waits_for_leader,
+            Outcome::Plain(Response::Rejected(Rejection::NotLeader { leader })) => {
+                // A replica that begins to lag returns its reads, so that they go to the leader.
+                self.waits_for_leader || (leader.is_some() && is_query(operation))
+            }
+            // The connection had no capacity for the response.
+            Outcome::Plain(Response::Unknown { .. }) => is_query(operation),
+            _ => false,
+        }
+    }
+}
+
+impl Handle {
+    /// Routes a request; see the [module](self).
+    #[doc(hidden)]
+    pub async fn send(&self, target: Target, operation: Operation) -> Outcome {
+        let (mut retry, mut left) = (Retry::within(target.timeout), target.timeout);
+        // A future is as large as its largest branch, so the rare ones are boxed.
+        loop {
+            let local = if target.as_node {
+                Box::pin(self.relay(None, target.group, operation.clone(), left))
+                    .await
+                    .outcome()
+                    .await
+            } else {
+                self.submit(target.group, operation.clone(), left).await
+            };
+            if local.is_done() {
+                return local;
+            }
+            match Box::pin(self.reroute(&target, &operation, local, &mut retry)).await {
+                Some(outcome) => return outcome,
+                None => left = retry.left(),
+            }
+        }
+    }
+
+    /// The rest of an attempt that the local replica has not served. `None`: begin the next one.
+    async fn reroute(
+        &self,
+        target: &Target,
+        operation: &Operation,
+        local: Outcome,
+        retry: &mut Retry,
+    ) -> Option<Outcome> {
+        let (group, is_absent) = (target.group, local.rejection() == Some(&Rejection::NoSuchGroup));
+        let is_leaderless = matches!(local.rejection(), Some(Rejection::NotLeader { .. }));
+        let (outcome, is_provisional) = match target.scope {
+            Scope::Replica => (local, false),
+            // A node that has left all groups is about to stop, so its clients should move on.
+            Scope::Proxy
+                if (is_absent && !self.has_left()) || local.reason() == Some(Reason::Opening) =>
+            {
+                self.search(RelayKind::Proxy, group, &linearizable(operation), retry).await
+            }
+            Scope::Relay if is_absent => self.search(RelayKind::Own, group, operation, retry).await,
+            _ if is_leaderless => {
+                (self.detour(target, operation, retry).await.unwrap_or(local), false)
+            }
+            _ => (local, false),
+        };
+        let retries = is_provisional || target.retries(operation, &outcome);
+        if retries && retry.pause().await { None } else { Some(outcome) }
+    }
+}
+
+const fn is_query(operation: &Operation) -> bool {
+    matches!(operation, Operation::Query { .. })
+}
+
+/// A stale read on another node could miss what the client has written or seen.
+fn linearizable(operation: &Operation) -> Operation {
+    match operation.clone() {
+        Operation::Query { bytes, .. } => {
+            Operation::Query { bytes, consistency: Consistency::Linearizable }
+        }
+        write => write,
+    }
+}
+
+/// Whether a replica has rejected a request that another one may serve.
+fn is_about_the_replica(outcome: &Outcome) -> bool {
+    use Rejection::{GroupFailed, NoSuchGroup, NotLeader, ShuttingDown};
+    match outcome.reason() {
+        Some(reason) => !matches!(reason, Reason::Restoring | Reason::FollowsNuRaft),
+        None => matches!(
+            outcome.rejection(),
+            Some(NoSuchGroup | NotLeader { .. } | ShuttingDown | GroupFailed(_))
+        ),
+    }
+}

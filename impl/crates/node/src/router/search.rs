@@ -1,0 +1,124 @@
+//! Finds a replica of a group that this node does not host.
+
+use super::{
+    Retry,
+    directory::{Host, Link, Path, ROUTING},
+    is_about_the_replica,
+};
+use crate::{Handle, MemberReport};
+use roadstead_base::{
+    outcome::{Outcome, Reason},
+    response::{Rejection, Response},
+};
+use roadstead_shard::Operation;
+use roadstead_spec::{GroupId, wire::body::RelayKind};
+use std::collections::VecDeque;
+
+impl Handle {
+    /// Tries one peer after another while they reject the request. Also returns whether the outcome
+    /// is provisional: a peer is still connecting, or the leader has just changed.
+    pub(super) async fn search(
+        &self,
+        kind: RelayKind,
+        group: GroupId,
+        operation: &Operation,
+        retry: &Retry,
+    ) -> (Outcome, bool) {
+        let (mut queue, links, is_connecting) = {
+            let state = self.directory.lock();
+            (VecDeque::from(state.candidates(group)), state.links.clone(), state.is_connecting())
+        };
+        let mut best = Outcome::from(Rejection::NoSuchGroup);
+        while let Some(host) = queue.pop_front() {
+            if retry.left().is_zero() {
+                return (Rejection::DeadlineExceeded.into(), false);
+            }
+            let outcome = self.ask_host(host, kind, group, operation.clone(), retry).await;
+            let has_routing = links.get(&host.peer) == Some(&ROUTING);
+            match outcome.rejection() {
+                Some(&Rejection::NotLeader { leader: Some(leader) }) => {
+                    if let Some(at) = queue.iter().position(|it| it.peer == leader) {
+                        queue.swap(0, at);
+                    } else if has_routing
+                        && host.path == Path::Direct
+                        && !matches!(links.get(&leader), Some(Link::Up { .. }))
+                    {
+                        queue.push_front(Host { path: Path::Forwarded, ..host });
+                    }
+                }
+                // Without a reason code, this may also mean that the replica is not ready.
+                Some(Rejection::Busy(_)) if !has_routing => {}
+                _ if is_about_the_replica(&outcome) => {}
+                _ => {
+                    if outcome.is_done() {
+                        self.directory.lock().hosts.insert(group, host);
+                    }
+                    return (outcome, false);
+                }
+            }
+            best = std::cmp::max_by_key(best, outcome, significance);
+        }
+        match best.rejection() {
+            // Status shows such a peer as connected, so callers would conclude that it lacks the group.
+            Some(Rejection::NoSuchGroup) if links.values().any(|it| *it == Link::OnlyOutgoing) => {
+                (Rejection::DeadlineExceeded.into(), true)
+            }
+            Some(Rejection::NoSuchGroup) => (best, is_connecting),
+            Some(Rejection::NotLeader { leader: Some(_) }) => (best, true),
+            _ => (best, false),
+        }
+    }
+
+    /// One request to one peer. A peer that fails is no longer the group's host.
+    pub(super) async fn ask_host(
+        &self,
+        host: Host,
+        kind: RelayKind,
+        group: GroupId,
+        operation: Operation,
+        retry: &Retry,
+    ) -> Outcome {
+        let outcome =
+            self.relay(Some(host.hop(kind)), group, operation, retry.left()).await.outcome().await;
+        let is_slow = matches!(
+            outcome,
+            Outcome::Plain(
+                Response::Unknown { .. } | Response::Rejected(Rejection::DeadlineExceeded)
+            )
+        );
+        if is_slow || is_about_the_replica(&outcome) {
+            let mut state = self.directory.lock();
+            if state.hosts.get(&group) == Some(&host) {
+                state.hosts.remove(&group);
+            }
+            if is_slow {
+                state.slow = Some(host.peer);
+            }
+        }
+        outcome
+    }
+
+    /// The report of the first peer that has a replica of the group.
+    #[doc(hidden)]
+    pub async fn remote_member(&self, group: GroupId) -> Option<MemberReport> {
+        let hosts = self.directory.lock().candidates(group);
+        for host in hosts {
+            if let Ok(Some(report)) = self.member_report(Some(host.peer), group).await {
+                return Some(report);
+            }
+        }
+        None
+    }
+}
+
+/// Of several rejections, the caller gets the one that says most about the group as a whole.
+fn significance(outcome: &Outcome) -> u8 {
+    match outcome.rejection() {
+        Some(Rejection::NoSuchGroup) => 0,
+        Some(Rejection::NotLeader { leader: None }) => 2,
+        Some(Rejection::NotLeader { leader: Some(_) }) => 3,
+        Some(Rejection::Busy(_)) => 4,
+        _ if outcome.reason() == Some(Reason::AwaitsUsers) => 2,
+        _ => 1,
+    }
+}

@@ -1,0 +1,184 @@
+//! Requests and watches that reach their group through another node, their deadlines and their cost.
+
+use crate::{
+    proxy::next_key,
+    support::{Alone, Cluster, NODES, get, group, put, routes, until},
+    users::Client,
+};
+use roadstead::{
+    Goal, GroupOptions, Index, NodeId, NodeSet,
+    config::{Protocol, Timers},
+};
+use roadstead_harness::embedded::{DEADLINE, Nodes};
+use roadstead_proto::{
+    etcdserverpb::{self as pb, maintenance_client::MaintenanceClient},
+    v3lockpb::{LockRequest, lock_client::LockClient},
+};
+use std::net::TcpListener;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::timeout,
+};
+
+const ONE: NodeId = NODES[0];
+const TWO: NodeId = NODES[1];
+const THREE: NodeId = NODES[2];
+
+/// Node 1 is the only voter, and so stays the leader. It has no connection with node 3, since each
+/// dials the returned listener in place of the other.
+async fn without_link(learners: &[NodeId]) -> (Nodes, TcpListener) {
+    let (mut nodes, void) = (Nodes::new(3), TcpListener::bind("127.0.0.1:0").unwrap());
+    let start = async |nodes: &mut Nodes, id, unreachable: Option<NodeId>| {
+        let mut options = nodes.options(id);
+        options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
+        options.etcd = routes(1, &[]);
+        options.groups.extend((id == ONE).then(|| GroupOptions::raft(group(1), "kv", &[ONE])));
+        options.peers.extend(unreachable.map(|it| (it, void.local_addr().unwrap().to_string())));
+        nodes.launch(options).await;
+    };
+    for id in NODES {
+        start(&mut nodes, id, None).await;
+    }
+    Client::of(nodes.address(THREE)).await.put("first").await.unwrap();
+    let mut goal = Goal { voters: NodeSet::of(ONE), learners: NodeSet::new() };
+    learners.iter().for_each(|it| _ = goal.learners.insert(*it));
+    nodes.node(ONE).handle().change_members(group(1), Index(0), &goal).await.unwrap();
+    for id in learners {
+        let node = nodes.node(*id);
+        until("a replica", || async { node.group(group(1)).await?.barrier().await.ok() }).await;
+    }
+    for id in [THREE, ONE] {
+        nodes.stop_node(id).await;
+    }
+    start(&mut nodes, ONE, Some(THREE)).await;
+    start(&mut nodes, THREE, Some(ONE)).await;
+    (nodes, void)
+}
+
+async fn serves_through_node_two(learners: &[NodeId]) {
+    let (nodes, _void) = without_link(learners).await;
+    let nobody = Client::of(nodes.address(THREE)).await;
+    nobody.put("first").await.unwrap();
+    let mut watch = nobody.watch("a").await;
+    for (version, serializable) in [(1, false), (2, true)] {
+        nobody.put("a").await.unwrap();
+        let read = nobody.kv().range(pb::RangeRequest { serializable, ..get("a") }).await;
+        assert_eq!(read.unwrap().into_inner().kvs[0].version, version);
+        assert_eq!(next_key(&mut watch).await, "a");
+    }
+    let root = nobody.turn_users_on().await;
+    root.put("a").await.unwrap();
+    let ended = timeout(DEADLINE, watch.message()).await.unwrap().unwrap().unwrap();
+    assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
+    root.grant(7, 600).await.unwrap();
+    assert_eq!(root.renew(7).await.unwrap(), 600);
+    assert!(nodes.node(THREE).handle().ping(ONE).await.is_err());
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_member_that_is_cut_off_from_its_leader_serves_through_another() {
+    serves_through_node_two(&[TWO, THREE]).await;
+}
+
+#[tokio::test]
+async fn a_node_without_a_replica_reaches_the_leader_through_a_follower() {
+    serves_through_node_two(&[TWO]).await;
+}
+
+/// Node 3's replica never learns that authentication is enabled.
+#[tokio::test]
+async fn a_watch_on_a_cut_off_member_obeys_the_newest_users() {
+    let (nodes, _void) = without_link(&[TWO, THREE]).await;
+    let at_leader = Client::of(nodes.address(ONE)).await;
+    let cut_off = Client::of(nodes.address(THREE)).await;
+    cut_off.kv().range(get("a")).await.unwrap();
+    let mut watch = cut_off.watch("a").await;
+    at_leader.put("a").await.unwrap();
+    assert_eq!(next_key(&mut watch).await, "a");
+    at_leader.turn_users_on().await.put("a").await.unwrap();
+    let ended = timeout(DEADLINE, watch.message()).await.unwrap().unwrap().unwrap();
+    assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_proxied_watch_keeps_up_with_compaction() {
+    let groups = vec![(1, vec![TWO])];
+    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, routes(1, &[])).await;
+    let mut kv = cluster.kv(TWO).await;
+    let mut watch = Client::at(&cluster, ONE).await.watch("a").await;
+    for round in 0..20 {
+        kv.put(put("a", "")).await.unwrap();
+        assert_eq!(next_key(&mut watch).await, "a");
+        // The first event may come from the read that precedes the stream.
+        if round > 0 {
+            kv.put(put("b", "")).await.unwrap();
+            let revision =
+                kv.put(put("b", "")).await.unwrap().into_inner().header.unwrap().revision;
+            kv.compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
+        }
+    }
+    cluster.shutdown().await;
+}
+
+/// Background tasks query groups too, so one cheap round is enough.
+#[tokio::test]
+async fn leases_logins_and_status_do_not_query_every_routed_group() {
+    const GROUPS: i32 = 40;
+    let prefixes = Vec::from_iter((2..=GROUPS).map(|id| (format!("/{id}/"), id)));
+    let etcd = routes(1, &Vec::from_iter(prefixes.iter().map(|(it, id)| (it.as_str(), *id))));
+    let groups = (1..=GROUPS).map(|id| (id, vec![ONE])).collect();
+    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, etcd).await;
+    let root = Client::at(&cluster, ONE).await.turn_users_on().await;
+    let queries = async || cluster.node(ONE).handle().observe().await.unwrap().counters.queries;
+    for node in [ONE, TWO] {
+        let root = root.moved(&cluster, node).await;
+        until("a round with fewer queries than groups", || async {
+            let before = queries().await;
+            root.login("root").await;
+            root.grant(7, 600).await.unwrap();
+            root.put_with("/2/a", 7).await.unwrap();
+            assert_eq!(root.renew(7).await.unwrap(), 600);
+            root.leases()
+                .lease_revoke(root.request(pb::LeaseRevokeRequest { id: 7 }))
+                .await
+                .unwrap();
+            let read = root.kv().range(root.request(get("/2/a"))).await.unwrap();
+            assert_eq!(read.into_inner().count, 0);
+            let mut maintenance = MaintenanceClient::new(root.channel.clone());
+            maintenance.status(root.request(pb::StatusRequest {})).await.unwrap();
+            (queries().await - before < GROUPS as u64).then_some(())
+        })
+        .await;
+    }
+    cluster.shutdown().await;
+}
+
+/// Through the JSON gateway, since a gRPC client would enforce the deadline itself.
+#[tokio::test]
+async fn a_waiting_call_ends_at_its_deadline() {
+    let node = Alone::start(Protocol::Raft).await;
+    let client = Client::of(node.address).await;
+    client.grant(7, 600).await.unwrap();
+    LockClient::new(client.channel)
+        .lock(LockRequest { name: "job".into(), lease: 7 })
+        .await
+        .unwrap();
+    for (path, body) in
+        [("lock/lock", r#"{"name":"am9i"}"#), ("watch", r#"{"create_request":{"key":"YQ=="}}"#)]
+    {
+        let request = format!(
+            "POST /v3/{path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
+             grpc-timeout: 200m\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let (mut stream, mut response) =
+            (TcpStream::connect(node.address).await.unwrap(), String::new());
+        stream.write_all(request.as_bytes()).await.unwrap();
+        timeout(DEADLINE, stream.read_to_string(&mut response)).await.unwrap().unwrap();
+        assert!(response.contains("request timed out"), "{response}");
+    }
+    node.shutdown().await;
+}
