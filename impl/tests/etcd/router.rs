@@ -67,7 +67,8 @@ async fn serves_through_node_two(learners: &[NodeId]) {
         assert_eq!(read.unwrap().into_inner().kvs[0].version, version);
         assert_eq!(next_key(&mut watch).await, "a");
     }
-    let root = nobody.turn_users_on().await;
+    Client::of(nodes.address(ONE)).await.turn_users_on().await;
+    let root = nobody.login("root").await;
     root.put("a").await.unwrap();
     let ended = timeout(DEADLINE, watch.message()).await.unwrap().unwrap().unwrap();
     assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
@@ -123,7 +124,7 @@ async fn a_proxied_watch_keeps_up_with_compaction() {
     cluster.shutdown().await;
 }
 
-/// Background tasks query groups too, so one cheap round is enough.
+/// Background tasks query groups too, so each step counts with its cheapest round.
 #[tokio::test]
 async fn leases_logins_and_status_do_not_query_every_routed_group() {
     const GROUPS: i32 = 40;
@@ -135,23 +136,33 @@ async fn leases_logins_and_status_do_not_query_every_routed_group() {
     let queries = async || cluster.node(ONE).handle().observe().await.unwrap().counters.queries;
     for node in [ONE, TWO] {
         let root = root.moved(&cluster, node).await;
-        until("a round with fewer queries than groups", || async {
-            let before = queries().await;
-            root.login("root").await;
-            root.grant(7, 600).await.unwrap();
-            root.put_with("/2/a", 7).await.unwrap();
-            assert_eq!(root.renew(7).await.unwrap(), 600);
-            root.leases()
-                .lease_revoke(root.request(pb::LeaseRevokeRequest { id: 7 }))
-                .await
-                .unwrap();
-            let read = root.kv().range(root.request(get("/2/a"))).await.unwrap();
-            assert_eq!(read.into_inner().count, 0);
-            let mut maintenance = MaintenanceClient::new(root.channel.clone());
-            maintenance.status(root.request(pb::StatusRequest {})).await.unwrap();
-            (queries().await - before < GROUPS as u64).then_some(())
-        })
-        .await;
+        let mut fewest = [u64::MAX; 6];
+        for round in 0.. {
+            for (step, fewest) in fewest.iter_mut().enumerate() {
+                let before = queries().await;
+                match step {
+                    0 => drop(root.login("root").await),
+                    1 => root.grant(7, 600).await.unwrap(),
+                    2 => root.put_with("/2/a", 7).await.unwrap(),
+                    3 => assert_eq!(root.renew(7).await.unwrap(), 600),
+                    4 => {
+                        let revoke = root.request(pb::LeaseRevokeRequest { id: 7 });
+                        root.leases().lease_revoke(revoke).await.unwrap();
+                        let read = root.kv().range(root.request(get("/2/a"))).await.unwrap();
+                        assert_eq!(read.into_inner().count, 0);
+                    }
+                    _ => {
+                        let mut maintenance = MaintenanceClient::new(root.channel.clone());
+                        maintenance.status(root.request(pb::StatusRequest {})).await.unwrap();
+                    }
+                }
+                *fewest = (queries().await - before).min(*fewest);
+            }
+            if fewest.iter().all(|it| *it < prefixes.len() as u64) {
+                break;
+            }
+            assert!(round < 100, "queries of each step through node {node}: {fewest:?}");
+        }
     }
     cluster.shutdown().await;
 }

@@ -347,6 +347,7 @@ fn what_other_groups_have_forwarded_refuses_no_write() {
     let other = Forwarded {
         floor: Index(0),
         is_query: false,
+        is_credit: false,
         to: group.leader,
         lane: Lane::Control,
         bytes: Limits::default().group_write_bytes,
