@@ -130,7 +130,7 @@ impl Cluster {
             refused: None,
             backup: None,
         };
-        let witnesses = plan.members().into_iter().filter(|node| plan.is_witness(*node));
+        let witnesses = plan.members().into_iter().filter(|node| !plan.lies(*node));
         let founded =
             |it: &GroupId| roadstead::GroupOptions::raft(*it, "kv", &plan.founders_of(*it));
         let groups = plan.groups.iter().map(founded).collect();
@@ -175,6 +175,11 @@ impl Cluster {
         }
         for client in 0..cluster.plan.clients {
             cluster.at(SECOND, Event::Client(client));
+        }
+        for node in cluster.plan.members() {
+            if cluster.plan.forgets(node) && cluster.plan.may_vote_alone(node) {
+                cluster.evidence.checker.check_apart(node);
+            }
         }
         if cluster.plan.members().into_iter().any(|node| cluster.plan.forgets(node)) {
             cluster.at(SECOND, Event::Survey);

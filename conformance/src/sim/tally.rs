@@ -27,6 +27,8 @@ pub enum Check {
     ReadFloor,
     /// Two members have the same data at the same index.
     SameData,
+    /// Two members of a group that waits serve prefixes of one log.
+    SameLog,
     /// A node learns of its loss from a peer that knows of it (I-Y4).
     Detection,
     /// A member acknowledges a write at the end.

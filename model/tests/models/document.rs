@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 16] = [
+const MODELS: [(&str, &str); 20] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -20,11 +20,15 @@ const MODELS: [(&str, &str); 16] = [
     ("lease", "## Leases"),
     ("checkpoint", "## Checkpoints"),
     ("epochs", "## Epochs"),
+    ("catch-up", "## Fetched entries"),
+    ("epoch-start", "## The start of an epoch"),
+    ("invitations", "## Invitations to a PBFT group"),
     ("sessions", "## The client table"),
     ("clients", "## Verifying clients"),
     ("database", "## A state machine's own database"),
     ("nuraft", "## A learner beside NuRaft"),
     ("histories", "## Two histories"),
+    ("joining", "## Raft invitations"),
     ("watermarks", "## Restored snapshots"),
     ("quiet", "## Quiet groups"),
 ];

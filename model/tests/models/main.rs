@@ -8,11 +8,13 @@ mod counterexamples;
 mod dice;
 mod document;
 mod engines;
+mod pbft_recovery;
 mod raft;
 mod raft_document;
 mod raft_symmetry;
 mod steps;
 mod toy;
+mod trust;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -87,7 +87,7 @@ impl Probe for Taps {
     fn opened(&self, store: &Store) {
         observe(|cluster, id| {
             cluster.oracle.start(id, &store.groups);
-            if cluster.plan.is_witness(id) {
+            if !cluster.plan.lies(id) {
                 world::outside(|| cluster.evidence.begin(id, store.boot));
             }
             cluster.begins_on_folder(id, store.boot);

@@ -113,7 +113,10 @@ impl Drop for Destination {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::{
+        fs,
+        os::unix::fs::{PermissionsExt, symlink},
+    };
 
     #[test]
     fn a_file_appears_whole_behind_its_link_and_for_its_owner_alone() {

@@ -289,6 +289,7 @@ pub enum KeyError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn a_key_comes_back_from_its_file_and_is_never_overwritten() {

@@ -44,6 +44,8 @@ mod plan;
 #[doc(hidden)]
 pub mod probe;
 mod relay;
+#[doc(hidden)]
+pub mod router;
 mod routes;
 mod set_aside;
 mod stored_users;

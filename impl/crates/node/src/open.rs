@@ -221,6 +221,7 @@ pub async fn open_probed(
         flushes,
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
+        router: crate::router::Server::new(handle.clone()),
         surveyed,
         trace,
         dumps,
@@ -435,8 +436,10 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_LOGIN
                 | wire::body::FEATURE_EXACT_LIMITS
                 | wire::body::FEATURE_USERS
+                | wire::body::FEATURE_ROUTING
                 | wire::body::FEATURE_RESTORE
                 | wire::body::FEATURE_REJOIN
+                | wire::body::FEATURE_REACH
                 | wire::body::FEATURE_CONTRACTS
                 | wire::body::FEATURE_CLOCKS
                 | wire::body::FEATURE_EPOCHS

@@ -130,6 +130,9 @@ mod tests {
     #[test]
     fn a_sync_reaches_the_system() {
         let pipe = std::os::fd::OwnedFd::from(io::pipe().unwrap().1);
-        assert!(DiskFile(pipe.into()).sync().is_err(), "a pipe cannot be synced");
+        assert!(
+            DiskFile(Box::new(std::fs::File::from(pipe))).sync().is_err(),
+            "a pipe cannot be synced"
+        );
     }
 }

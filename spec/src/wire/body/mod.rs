@@ -27,7 +27,9 @@ pub use epochs::{
     Ballot, EpochBody, EpochInvitation, Epochs, EpochsAnswer, FEATURE_EPOCHS, Founding, Resolution,
 };
 pub use history::FEATURE_HISTORY;
-pub use members::{Address, FEATURE_MEMBERS, FEATURE_REJOIN, Invitation, Locate, Located, Members};
+pub use members::{
+    Address, FEATURE_MEMBERS, FEATURE_REACH, FEATURE_REJOIN, Invitation, Locate, Located, Members,
+};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
 pub use numbered::{FEATURE_NUMBERS, Numbered, PATH_MAX, Path, Receipt, split_path};
 pub use pbft::{
@@ -39,7 +41,9 @@ pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,
 };
-pub use relay::{FEATURE_DISCOVERY, FEATURE_USERS, Relay, RelayKind};
+pub use relay::{
+    FEATURE_DISCOVERY, FEATURE_ROUTING, FEATURE_USERS, Purpose, Reason, Relay, RelayKind, Routing,
+};
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 
 use super::bytes::Reader;

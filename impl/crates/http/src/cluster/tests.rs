@@ -1,8 +1,8 @@
 use super::merge::{Heard, Said, believe_other_links, detail, keep_earlier_answers, overview};
 use roadstead_base::overview::{Health, NodeState};
 use roadstead_node::{MemberReport, NodeReport};
+use roadstead_rt::time::Instant;
 use roadstead_shard::{Summary, Trouble};
-use std::time::Instant;
 
 fn member(id: i32, voters: &[u32], leader: u32) -> Summary {
     let (voters, leader) = (voters.to_vec(), Some(leader));

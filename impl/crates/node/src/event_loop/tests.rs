@@ -63,7 +63,7 @@ fn a_shutdown_ends_at_its_deadline() {
         let mut node = stepped(&[]).await;
         node.turn();
         assert!(node.next_deadline() > Millis(0));
-        node.parts.started -= Duration::from_secs(1);
+        node.parts.started = node.parts.started - Duration::from_secs(1);
         for (deadline, is_over) in [(Millis::NEVER, false), (Millis(1_000), true)] {
             node.ending = Some(Ending { deadline, replies: Vec::new() });
             assert_eq!(node.is_over(), is_over);

@@ -24,7 +24,7 @@ fn the_port_gets_the_configured_limits_and_all_features() {
 
 #[test]
 fn seeds_differ() {
-    assert_ne!(seed(), seed());
+    assert_ne!(random::seed(), random::seed());
 }
 
 #[test]

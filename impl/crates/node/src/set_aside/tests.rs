@@ -49,6 +49,6 @@ fn a_file_does_not_use_the_reserve() {
         let written =
             write_file(&dir.path().join("file"), reserve, |out| Ok(out.write_all(&[0; 999])?));
         assert_eq!(written.is_ok(), fits);
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), usize::from(fits));
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), usize::from(fits));
     }
 }

@@ -120,6 +120,11 @@ impl Log {
         }
     }
 
+    /// Opens the log for the next epoch, in which the stored COMMITs prove nothing.
+    pub(super) fn end_epoch(&mut self) {
+        (self.change, self.record.commits) = (None, None);
+    }
+
     pub(super) fn change_index(&self) -> Option<Index> {
         self.change.as_ref().map(|change| change.at.index)
     }
@@ -151,8 +156,9 @@ impl Log {
         self.submit(ctx, self.last_save, write);
     }
 
-    pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) {
+    pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) -> Ticket {
         self.save(ctx, None, Write::KeepMembers(members));
+        self.last_save
     }
 
     pub(super) fn is_saved(&self) -> bool {

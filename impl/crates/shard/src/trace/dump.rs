@@ -105,6 +105,7 @@ fn shortened(reason: &str) -> String {
 mod tests {
     use super::*;
     use crate::trace::parse_dump_head;
+    use std::{fs, path::Path};
 
     fn dumps(folder: &Path, boot: u64) -> Dumps {
         Dumps::new(folder.join("dumps"), Header::new(NodeId(2), 5, boot))

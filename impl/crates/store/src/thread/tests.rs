@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{Local, rounds::Committed, witness::Mark};
-use std::{sync::mpsc::channel, time::Duration};
+use std::{sync::mpsc::channel, thread, time::Duration};
 
 const NEVER: Duration = Duration::from_secs(3600);
 

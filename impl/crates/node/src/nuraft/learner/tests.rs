@@ -8,6 +8,7 @@ use crate::{
 };
 use roadstead_applier::database::DatabaseError;
 use roadstead_config::HeaderPolicy;
+use roadstead_rt::time::Instant;
 use roadstead_spec::{
     Index, NodeId,
     wire::{
@@ -18,7 +19,6 @@ use roadstead_spec::{
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream},
-    time::Instant,
 };
 
 /// Fails on the object `bad`.
