@@ -2,8 +2,8 @@
 //! kind, and runs the thread that detects stalled flushes of the databases.
 
 use super::{
-    event_loop::EventLoop,
     handle::{Command, Handle},
+    status::StatusView,
 };
 use roadstead_base::{
     api_types::NamedAlarm,
@@ -32,19 +32,19 @@ impl Handle {
     }
 }
 
-impl EventLoop {
+impl StatusView<'_> {
     pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
-        let flushes = self.parts.flushes.as_ref().and_then(FlushWatch::alarm);
-        let set_aside = self.parts.set_aside.list(self.parts.options.node);
-        let not_applying = self.not_applying.alarm(self.parts.options.node);
-        let routes = self.parts.surveyed.routes.alarm(self.parts.options.node);
+        let flushes = self.data_dir.flushes.as_ref().and_then(FlushWatch::alarm);
+        let set_aside = self.data_dir.set_aside.list(self.options.node);
+        let not_applying = self.not_applying.alarm(self.options.node);
+        let routes = self.surveyed.routes.alarm(self.options.node);
         flushes
             .into_iter()
             .chain(set_aside)
             .chain(routes)
             .chain(not_applying)
-            .chain(self.parts.shard.corruptions())
-            .chain(self.parts.shard.falling_behind())
+            .chain(self.shard.corruptions())
+            .chain(self.shard.falling_behind())
             .collect()
     }
 }
@@ -152,7 +152,7 @@ mod tests {
             assert_eq!(Arc::strong_count(&stalled[0]), 1);
 
             let mut node = stepped(&[]).await;
-            node.parts.flushes = FlushWatch::spawn(NodeId(1), stalled).ok();
+            node.data_dir.flushes = FlushWatch::spawn(NodeId(1), stalled).ok();
             let node = scripted(move |command| node.command(command));
             until(async || !node.named_alarms().await.is_empty()).await;
             let alarm = node.named_alarms().await.remove(0);

@@ -1,9 +1,10 @@
 //! Takes the [census](roadstead_spec::census) after a loss of data, and responds to that of a peer.
 
 use super::{
-    event_loop::EventLoop,
+    fence::FenceHandler,
     handle::{Command, Handle},
     open,
+    status::StatusView,
     survey::{PAGES_MAX, Question},
 };
 use roadstead_rt::time::timeout;
@@ -83,9 +84,9 @@ async fn fetch(handle: &Handle, founder: NodeId, peer: NodeId) -> Option<Report>
     None
 }
 
-impl EventLoop {
+impl FenceHandler<'_> {
     pub(super) fn take_census(&mut self, command: CensusCommand) {
-        let (options, registry) = (&self.parts.options, &self.parts.registry);
+        let (options, registry) = (self.options, &self.registry);
         let peers = options.peers.keys().copied().collect();
         match command {
             CensusCommand::Begin(reply) => {
@@ -104,27 +105,28 @@ impl EventLoop {
                         "all groups from before the loss of data are accounted for; groups that \
                          are added to the configuration from now on start normally"
                     );
-                    let changes = self.parts.registry.plan_census(left);
-                    self.submit_changes(changes);
+                    let changes = self.registry.plan_census(left);
+                    self.workers.submit_changes(changes);
                 }
             }
         }
     }
+}
 
+impl StatusView<'_> {
     /// One page of this node's report, and the id with which the next one begins.
     pub(super) fn census_page(&self, founder: NodeId, from: i32) -> (Report, Option<i32>) {
-        let parts = &self.parts;
         let row = |record: &GroupRecord| {
             // A group that is not open here says nothing about its members.
-            let is_member = parts.shard.summary(record.group).is_none_or(|it| {
+            let is_member = self.shard.summary(record.group).is_none_or(|it| {
                 it.voters.contains(&founder.0) || it.learners.contains(&founder.0)
             });
-            ((record.group, open::first_incarnation(&parts.options, record)), is_member)
+            ((record.group, open::first_incarnation(self.options, record)), is_member)
         };
-        let records = parts.registry.groups().skip_while(|it| it.group.get() < from);
+        let records = self.registry.groups().skip_while(|it| it.group.get() < from);
         let mut records = records.filter(|it| it.members.contains(&founder));
         let mut report = Report::default();
-        report.peers.extend(parts.options.peers.keys());
+        report.peers.extend(self.options.peers.keys());
         report.groups.extend(records.by_ref().take(PAGE_GROUPS).map(row));
         (report, records.next().map(|it| it.group.get()))
     }
@@ -133,7 +135,10 @@ impl EventLoop {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::{id, raft, run, stepped};
+    use crate::{
+        event_loop::EventLoop,
+        tests::{id, raft, run, stepped},
+    };
     use roadstead_spec::{
         Incarnation,
         raft::HardState,
@@ -153,13 +158,13 @@ mod tests {
                     floor: HardState::UNKNOWN,
                     stores: Vec::new(),
                 };
-                node.invited(id(group), Incarnation(7), invitation);
-                node.parts.registry.group(id(group)).is_some()
+                node.group_handler().invited(id(group), Incarnation(7), invitation);
+                node.registry.group(id(group)).is_some()
             };
-            node.outdated(NodeId(2), Loss::OlderCopy { met: 9 }, 1, true);
+            node.fence_handler().outdated(NodeId(2), Loss::OlderCopy { met: 9 }, 1, true);
             assert!(joins(&mut node, 8));
-            let reports = [(NodeId(2), node.census_page(NodeId(2), 1).0)].into();
-            node.take_census(CensusCommand::End { round: 1, reports });
+            let reports = [(NodeId(2), node.status_view().census_page(NodeId(2), 1).0)].into();
+            node.fence_handler().take_census(CensusCommand::End { round: 1, reports });
             assert!(!joins(&mut node, 9));
         });
     }
@@ -168,19 +173,19 @@ mod tests {
     fn a_further_loss_voids_the_census() {
         run(async {
             let mut node = stepped(&[raft(1, "text", &[1, 2]), raft(2, "text", &[1])]).await;
-            let (mut report, next) = node.census_page(NodeId(2), 1);
+            let (mut report, next) = node.status_view().census_page(NodeId(2), 1);
             assert_eq!((report.groups.len(), report.groups[0].1, next), (1, true, None));
             report.groups.push(((id(9), Incarnation(9)), false));
             for (round, peer) in [(1, 2), (2, 3)] {
-                let boot = node.parts.registry.boots().boot;
-                node.outdated(NodeId(peer), Loss::OlderCopy { met: 9 }, boot, true);
+                let boot = node.registry.boots().boot;
+                node.fence_handler().outdated(NodeId(peer), Loss::OlderCopy { met: 9 }, boot, true);
                 for round in [round - 1, round] {
-                    assert!(!node.parts.registry.has_census());
+                    assert!(!node.registry.has_census());
                     let reports = [(NodeId(2), report.clone())].into();
-                    node.take_census(CensusCommand::End { round, reports });
+                    node.fence_handler().take_census(CensusCommand::End { round, reports });
                 }
-                assert!(node.parts.registry.has_census());
-                assert!(node.parts.registry.has_left(id(9), Incarnation(9)));
+                assert!(node.registry.has_census());
+                assert!(node.registry.has_left(id(9), Incarnation(9)));
             }
         });
     }

@@ -1,11 +1,15 @@
 //! Publishes the [`Condition`] of each member, so that handlers read it without asking the event
 //! loop, and raises the alarm `not_applying`.
 
-use super::{event_loop::EventLoop, events::Kind, handle::Handle, open};
+use super::{
+    callers::Callers, events::Kind, handle::Handle, open, options::NodeOptions, router::Server,
+    survey::Surveyed,
+};
 use roadstead_base::api_types::NamedAlarm;
 use roadstead_rt::time::Instant;
-use roadstead_shard::{Condition, Millis, Trouble};
+use roadstead_shard::{Condition, Millis, Shard, Trouble};
 use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::Registry;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -166,22 +170,34 @@ impl NotApplying {
     }
 }
 
-impl EventLoop {
+/// Passes changed conditions from the shard to everything that follows them.
+pub(crate) struct ConditionHandler<'a> {
+    pub(crate) shard: &'a mut Shard,
+    pub(crate) registry: &'a Registry,
+    pub(crate) options: &'a NodeOptions,
+    pub(crate) conditions: &'a Published,
+    pub(crate) router: &'a Server,
+    pub(crate) surveyed: &'a mut Surveyed,
+    pub(crate) callers: &'a mut Callers,
+    pub(crate) not_applying: &'a mut NotApplying,
+}
+
+impl ConditionHandler<'_> {
     /// After each turn, and before its answers leave.
     pub(super) fn publish_conditions(&mut self, now: Millis) {
-        let changed = self.parts.shard.take_conditions();
+        let changed = self.shard.take_conditions();
         if changed.is_empty() {
             return;
         }
-        let mut published = self.parts.conditions.lock();
+        let mut published = self.conditions.lock();
         for (group, condition) in changed {
-            self.parts.router.condition_changed(group, condition);
-            self.listeners.changed(&self.parts.shard, self.parts.options.node, group);
+            self.router.condition_changed(group, condition);
+            self.callers.listeners.changed(self.shard, self.options.node, group);
             let condition = condition
                 .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });
-            if published.set(group, condition) == Some(self.parts.options.node) {
+            if published.set(group, condition) == Some(self.options.node) {
                 let text = || format!("was elected in group {group}");
-                self.parts.surveyed.events.note_group(now, Kind::Leader, group, text);
+                self.surveyed.events.note_group(now, Kind::Leader, group, text);
             }
             match condition.and_then(|it| it.trouble).filter(|trouble| trouble.is_lag()) {
                 Some(trouble) => self.not_applying.groups.insert(group, trouble),
@@ -189,14 +205,14 @@ impl EventLoop {
             };
         }
         drop(published);
-        self.not_applying.log(self.parts.options.node);
+        self.not_applying.log(self.options.node);
     }
 
     /// 0 for the first generation of a group as it was founded. A later generation, and a group that
     /// was recovered from one member, may have lower terms and revisions than clients have seen.
     fn refounding(&self, group: GroupId) -> u64 {
-        let Some(record) = self.parts.registry.group(group) else { return 0 };
-        let first = open::first_incarnation(&self.parts.options, record);
+        let Some(record) = self.registry.group(group) else { return 0 };
+        let first = open::first_incarnation(self.options, record);
         if record.generation == 1 && record.incarnation == first { 0 } else { record.incarnation.0 }
     }
 }
@@ -296,8 +312,11 @@ mod tests {
         run(async {
             let second = crate::GroupOptions { generation: 2, ..raft(2, "text", &[1]) };
             let incarnation = second.incarnation(0).0;
-            let node = stepped(&[raft(1, "text", &[1]), second]).await;
-            assert_eq!([1, 2].map(|it| node.refounding(id(it))), [0, incarnation]);
+            let mut node = stepped(&[raft(1, "text", &[1]), second]).await;
+            assert_eq!(
+                [1, 2].map(|it| node.condition_handler().refounding(id(it))),
+                [0, incarnation]
+            );
         });
     }
 }

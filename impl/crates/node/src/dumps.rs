@@ -15,9 +15,9 @@ impl EventLoop {
     pub(super) fn guarded(&mut self, part: impl FnOnce(&mut Self)) {
         let Err(panic) = catch_unwind(AssertUnwindSafe(|| part(self))) else { return };
         let reason = format!("the node's thread panicked: {}", panic_text(&*panic));
-        let (records, dump) = self.parts.shard.last_records(reason);
+        let (records, dump) = self.shard.last_records(reason);
         self.write_trace(&records);
-        if let (Some(dumps), Some(dump)) = (&self.parts.dumps, dump) {
+        if let (Some(dumps), Some(dump)) = (&self.dumps, dump) {
             write(dumps, &dump); // here and now: the process may end with this thread
         }
         resume_unwind(panic)
@@ -25,9 +25,9 @@ impl EventLoop {
 
     /// A group has failed; the loop goes on, and does not wait for the disk.
     pub(super) fn keep(&self, dump: Dump) {
-        let Some(dumps) = self.parts.dumps.clone() else { return };
+        let Some(dumps) = self.dumps.clone() else { return };
         let reason = dump.reason.clone();
-        if !self.parts.background.run_before_the_end(move || write(&dumps, &dump)) {
+        if !self.readers.background.run_before_the_end(move || write(&dumps, &dump)) {
             tracing::error!(
                 %reason,
                 "the last records are not written: too much else waits for the disk"

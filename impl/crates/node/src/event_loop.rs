@@ -1,28 +1,30 @@
 //! A node's event loop: gathers [inputs](super::inputs), runs one turn of the shard, and carries
 //! out the [outputs](super::outputs).
 
+mod handlers;
+
 use super::{
+    callers::Callers,
     calls::Calls,
     census::Census,
     conditions::{NotApplying, Published},
-    control::Waiting,
+    data_dir::DataDir,
     fence::Told,
     handle::Command,
-    introductions::Introductions,
-    open::{self, millis},
+    nuraft::Link,
+    open::millis,
     options::{NodeOptions, StartError},
+    peers::Peers,
     probe::{Inspector, Probe, View},
+    readers::Readers,
+    router::Server,
     survey::Surveyed,
-    threads::{Background, LogReads, Signatures},
-    watch::Listeners,
-    workers::{Applying, Durability},
+    waiting::Waiting,
+    workers::Workers,
 };
 use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
-use roadstead_base::{
-    env::clock, flow::AtomicQuota, memory::CLIENT_ANSWERS_BYTES_MAX, outcome::Outcome,
-    state_machine::StateMachine,
-};
+use roadstead_base::{env::clock, flow::AtomicQuota};
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_shard::{
@@ -30,20 +32,10 @@ use roadstead_shard::{
     pbft::check::Checked,
     trace::{Dumps, TraceFile},
 };
-use roadstead_spec::{GroupId, Index, NodeId, clock::Reading};
-use roadstead_store::{
-    Backlog, Completion, Entry, LogReader, OpenedGroup, Reclaimer, Registry,
-    format::FolderLock,
-    space::{Room, SpaceWatch},
-};
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-    sync::Arc,
-    time::Duration,
-};
-use tokio::sync::{mpsc, oneshot, watch};
+use roadstead_spec::{GroupId, clock::Reading};
+use roadstead_store::{Backlog, Completion, Entry, OpenedGroup, Reclaimer, Registry, space::Room};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use tokio::sync::{mpsc, oneshot};
 
 /// What the node's own threads say. The channel is unbounded, but what is in it is not: each
 /// message answers something that was counted when it was asked (submissions, jobs, log reads,
@@ -66,47 +58,8 @@ const BATCH_MAX: usize = 256;
 /// requests of the other groups wait for no longer than that.
 const TURN_BULK_BYTES_MAX: usize = 1 << 20;
 
-/// Everything that a loop is made of.
-pub(crate) struct Parts {
-    pub(crate) started: Instant,
-    pub(crate) shard: Shard,
-    pub(crate) registry: Registry,
-    pub(crate) durability: Durability,
-    pub(crate) watermarks: super::watermarks::Saver,
-    pub(crate) set_aside: super::set_aside::Alarms,
-    pub(crate) applying: Applying,
-    pub(crate) log_reads: LogReads,
-    pub(crate) signatures: Signatures,
-    pub(crate) background: Background,
-    /// Each reads a whole state, so other background jobs do not wait for them.
-    pub(crate) digests: Background,
-    /// For what they answer to the loop itself.
-    pub(crate) internal: mpsc::UnboundedSender<Internal>,
-    pub(crate) state: Arc<dyn roadstead_base::engine::Engine>,
-    /// For background jobs.
-    pub(crate) reader: LogReader,
-    pub(crate) port: Port,
-    pub(crate) options: NodeOptions,
-    pub(crate) lock: Option<FolderLock>,
-    /// `None` in memory.
-    pub(crate) space: Option<SpaceWatch>,
-    /// `None` in memory.
-    pub(crate) reclaimer: Option<Reclaimer>,
-    /// `None` in memory.
-    pub(crate) flushes: Option<super::alarms::FlushWatch>,
-    pub(crate) conditions: Published,
-    pub(crate) calls: Calls,
-    pub(crate) router: crate::router::Server,
-    pub(crate) surveyed: Surveyed,
-    /// Where the run is recorded.
-    pub(crate) trace: Option<TraceFile>,
-    /// Where the last records go when something is wrong; `None`: nowhere.
-    pub(crate) dumps: Option<Dumps>,
-    pub(crate) probe: Option<Arc<dyn Probe>>,
-}
-
 /// Where the loop gets its inputs, once it is started.
-struct Inboxes {
+pub(crate) struct Inboxes {
     internal: mpsc::UnboundedReceiver<Internal>,
     port: PortInboxes,
     commands: mpsc::Receiver<Command>,
@@ -122,40 +75,43 @@ pub(crate) struct PortInboxes {
 /// A node.
 #[doc(hidden)]
 pub struct EventLoop {
-    pub(super) parts: Parts,
-    inboxes: Option<Inboxes>,
+    // Fields are dropped in this order: workers end before callers see that the node is gone.
+    pub(super) started: Instant,
+    pub(super) shard: Shard,
+    pub(super) registry: Registry,
+    pub(super) workers: Workers,
+    pub(super) readers: Readers,
+    pub(super) port: Port,
+    pub(super) options: NodeOptions,
+    pub(super) data_dir: DataDir,
+    pub(super) conditions: Published,
+    pub(super) calls: Calls,
+    pub(super) router: Server,
+    pub(super) surveyed: Surveyed,
+    /// Where the run is recorded.
+    pub(super) trace: Option<TraceFile>,
+    /// Where the last records go when something is wrong; `None`: nowhere.
+    pub(super) dumps: Option<Dumps>,
+    pub(super) probe: Option<Arc<dyn Probe>>,
+    pub(super) inboxes: Option<Inboxes>,
     pub(super) inbox: Vec<Input>,
-    /// What was done at once, without another thread; it belongs to the same turn.
-    pub(super) at_once: Vec<Internal>,
     /// Jobs for the applier. What it has no room for stays, and goes before any other.
     pub(super) jobs: Vec<Job>,
     pub(super) waiting: Waiting,
-    pub(super) introductions: Introductions,
-    /// Peers that came with another folder last. What they have sent may still be in the inboxes.
-    pub(super) refused: BTreeSet<NodeId>,
+    pub(super) peers: Peers,
     /// Groups of the data folder whose service this node does not know: `add_group` brings their
     /// state machine.
     pub(super) unclaimed: BTreeMap<GroupId, OpenedGroup>,
-    /// Requests of callers in this process.
-    pub(super) local: BTreeMap<u64, (oneshot::Sender<Outcome>, super::allowance::Charge)>,
+    pub(super) callers: Callers,
     /// Bytes of answers that native clients have not taken yet.
     pub(super) client_answers: AtomicQuota,
-    /// Who wants to know what groups have applied.
-    pub(super) followed: BTreeMap<GroupId, watch::Sender<Index>>,
-    pub(super) listeners: Listeners,
-    pub(super) next_number: u64,
     pub(super) ending: Option<Ending>,
-    pub(super) fatal: Option<String>,
-    /// Whether `fatal` is what a failed thread has said itself.
-    pub(super) has_cause: bool,
-    /// Since when the disk runs full.
-    pub(super) short_since: Option<Instant>,
     pub(super) not_applying: NotApplying,
     /// What other nodes have said of this node's folder.
     pub(super) told: Told,
     pub(super) census: Census,
     /// Of a node that follows a NuRaft cluster.
-    pub(super) nuraft: Option<super::nuraft::Link>,
+    pub(super) nuraft: Option<Link>,
 }
 
 /// The node ends.
@@ -165,75 +121,8 @@ pub(super) struct Ending {
 }
 
 impl EventLoop {
-    pub(crate) fn new(parts: Parts) -> Self {
-        Self {
-            parts,
-            inboxes: None,
-            inbox: Vec::new(),
-            at_once: Vec::new(),
-            jobs: Vec::new(),
-            waiting: Waiting::default(),
-            introductions: Introductions::default(),
-            refused: BTreeSet::new(),
-            unclaimed: BTreeMap::new(),
-            local: BTreeMap::new(),
-            client_answers: AtomicQuota::new(CLIENT_ANSWERS_BYTES_MAX),
-            followed: BTreeMap::new(),
-            listeners: Listeners::default(),
-            next_number: 0,
-            ending: None,
-            fatal: None,
-            has_cause: false,
-            short_since: None,
-            not_applying: NotApplying::default(),
-            told: Told::default(),
-            census: Census::default(),
-            nuraft: None,
-        }
-    }
-
     pub(super) fn now(&self) -> Millis {
-        millis(self.parts.started)
-    }
-
-    /// Opens a group that the data folder holds.
-    pub(crate) fn open_recovered(&mut self, group: OpenedGroup) {
-        if self.parts.options.services.has(&group.record.service) {
-            self.open_group(group, None);
-        } else {
-            let (id, service) = (group.record.group, &group.record.service);
-            tracing::info!(
-                group = %id,
-                %service,
-                "the group waits for its state machine; add_group brings it"
-            );
-            self.unclaimed.insert(id, group);
-        }
-    }
-
-    pub(super) fn open_group(
-        &mut self,
-        group: OpenedGroup,
-        machine: Option<Box<dyn StateMachine>>,
-    ) {
-        let id = group.record.group;
-        let first = open::first_incarnation(&self.parts.options, &group.record);
-        if first != group.record.incarnation {
-            self.parts.shard.supersede(id, first);
-        }
-        let mut opening = open::opening(&self.parts.options, group, machine);
-        self.parts.router.index(&mut opening);
-        self.waiting.opening.insert(id);
-        let now = self.now();
-        if let Err(error) = self.parts.shard.open(now, opening) {
-            // The registry of the store and that of the shard hold the same groups.
-            tracing::error!(
-                group = %id,
-                %error,
-                "the group could not be registered; this is a defect of Roadstead, please report it"
-            );
-            self.waiting.opening.remove(&id);
-        }
+        millis(self.started)
     }
 
     /// Runs until every group is recorded, and is open or has failed. The port does not accept yet.
@@ -243,7 +132,7 @@ impl EventLoop {
     ) -> Result<(), StartError> {
         self.guarded(Self::turn);
         while !(self.waiting.changes.is_empty() && self.waiting.opening.is_empty())
-            && self.fatal.is_none()
+            && self.workers.fatal.is_none()
         {
             let Some(message) = internal.recv().await else { break };
             self.guarded(|node| {
@@ -251,7 +140,7 @@ impl EventLoop {
                 node.turn();
             });
         }
-        match self.fatal.take() {
+        match self.workers.fatal.take() {
             Some(reason) => Err(StartError::Stopped(reason)),
             None => Ok(()),
         }
@@ -265,13 +154,13 @@ impl EventLoop {
         commands: mpsc::Receiver<Command>,
     ) {
         self.inboxes = Some(Inboxes { internal, port, commands });
-        self.parts.port.start();
+        self.port.start();
     }
 
     /// Where the port listens.
     #[doc(hidden)]
     pub fn local_addr(&self) -> std::net::SocketAddr {
-        self.parts.port.local_addr()
+        self.port.local_addr()
     }
 
     /// Runs until it is told to end, or must.
@@ -283,11 +172,11 @@ impl EventLoop {
         let Some(mut inboxes) = self.inboxes.take() else { return Ok(()) };
         let (mut internal, mut port) =
             (Vec::with_capacity(BATCH_MAX), Vec::with_capacity(BATCH_MAX));
-        let (probe, shared) = (self.parts.probe.clone(), Rc::new(RefCell::new(self)));
+        let (probe, shared) = (self.probe.clone(), Rc::new(RefCell::new(self)));
         probe.inspect(|it| it.running(Inspector(Rc::downgrade(&shared))));
         while !shared.borrow().is_over() {
             let (wake, backlog) =
-                (shared.borrow().next_wake(), shared.borrow().parts.durability.backlog());
+                (shared.borrow().next_wake(), shared.borrow().workers.durability.backlog());
             let mut command = None;
             tokio::select! {
                 biased;
@@ -305,7 +194,7 @@ impl EventLoop {
                 .guarded(|node| node.react(&mut inboxes, command, &mut internal, &mut port));
         }
         let mut node = Rc::into_inner(shared).expect("inspectors are weak").into_inner();
-        if node.fatal.is_some() && !node.has_cause {
+        if node.workers.fatal.is_some() && !node.workers.has_cause {
             node.hear_cause(&mut inboxes.internal).await;
         }
         node.end().await
@@ -339,7 +228,7 @@ impl EventLoop {
         internal.drain(..).for_each(|message| self.take_internal(message));
         port.drain(..).for_each(|event| self.take_port(event));
         for (key, group) in std::mem::take(&mut self.waiting.set_aside) {
-            self.set_aside(key, group);
+            self.set_aside_handler().set_aside(key, group);
         }
         self.turn();
     }
@@ -349,7 +238,7 @@ impl EventLoop {
     fn gather_port(&self, inboxes: &mut PortInboxes, port: &mut Vec<PortEvent>) {
         let mut bulk: usize = port.iter().map(PortEvent::body_bytes).sum();
         gather(port, || inboxes.control.try_recv().ok());
-        let backlog = self.parts.durability.backlog();
+        let backlog = self.workers.durability.backlog();
         if backlog < Backlog::Full {
             gather(port, || inboxes.clients.try_recv().ok());
         }
@@ -363,28 +252,27 @@ impl EventLoop {
     }
 
     fn next_wake(&self) -> Instant {
-        let wake =
-            self.parts.started + Duration::from_millis(self.next_deadline().0.min(FAR_AHEAD_MS));
-        self.parts.applying.due().map_or(wake, |due| due.min(wake))
+        let wake = self.started + Duration::from_millis(self.next_deadline().0.min(FAR_AHEAD_MS));
+        self.workers.applying.due().map_or(wake, |due| due.min(wake))
     }
 
     fn next_deadline(&self) -> Millis {
         let ending = self.ending.as_ref().map_or(Millis::NEVER, |ending| ending.deadline);
-        self.parts.shard.next_deadline().min(ending).min(self.parts.watermarks.due)
+        self.shard.next_deadline().min(ending).min(self.workers.watermarks.due)
     }
 
     fn is_over(&self) -> bool {
-        let drained = || self.parts.shard.has_ended();
-        self.fatal.is_some()
+        let drained = || self.shard.has_ended();
+        self.workers.fatal.is_some()
             || self.ending.as_ref().is_some_and(|ending| ending.deadline <= self.now() || drained())
     }
 
     pub(super) fn turn(&mut self) {
         loop {
             self.update_links();
-            let (now, mut backlog) = (self.now(), self.parts.durability.backlog());
-            let Parts { port, shard, calls, space, registry, probe, .. } = &mut self.parts;
-            if let Some(space) = space {
+            let (now, mut backlog) = (self.now(), self.workers.durability.backlog());
+            let Self { port, shard, calls, registry, probe, .. } = self;
+            if let Some(space) = &self.data_dir.space {
                 shard.set_spare_space(space.disk().free.saturating_sub(space.reserve().bytes()));
             }
             if self.ending.is_some() {
@@ -398,18 +286,18 @@ impl EventLoop {
             let mut outputs = shard.turn(now, backlog, &mut self.inbox);
             probe.iter().for_each(|it| it.after_turn(View { shard, registry }, &mut outputs));
             port.set_busy(shard.busy_groups());
-            self.publish_conditions(now);
+            self.condition_handler().publish_conditions(now);
             outputs
                 .applied
                 .iter()
-                .for_each(|(group, index)| self.listeners.applied(*group, *index));
+                .for_each(|(group, index)| self.callers.listeners.applied(*group, *index));
             self.carry_out(outputs);
-            self.save_watermarks_if_idle(now);
+            self.workers.save_watermarks_if_idle(now);
             let has_answered = self.serve_surveys(now);
-            if (self.at_once.is_empty() && !has_answered) || self.fatal.is_some() {
+            if (self.workers.at_once.is_empty() && !has_answered) || self.workers.fatal.is_some() {
                 return;
             }
-            std::mem::take(&mut self.at_once)
+            std::mem::take(&mut self.workers.at_once)
                 .into_iter()
                 .for_each(|message| self.take_internal(message));
         }
@@ -420,15 +308,16 @@ impl EventLoop {
     async fn end(mut self) -> Result<(), Fatal> {
         if let Some(ending) = &self.ending {
             let left = Duration::from_millis(ending.deadline.since(self.now()));
-            self.parts.port.shutdown(left.max(MIN_CLOSING)).await;
+            self.port.shutdown(left.max(MIN_CLOSING)).await;
         }
-        if self.fatal.is_none() {
-            self.save_watermarks();
-            let last = self.parts.shard.end_trace();
+        if self.workers.fatal.is_none() {
+            self.workers.save_watermarks();
+            let last = self.shard.end_trace();
             self.write_trace(&last);
         }
-        let ended = self.fatal.take().map_or(Ok(()), |reason| Err(Fatal::new(reason)));
-        let Parts { durability, applying, reclaimer, lock, .. } = self.parts;
+        let ended = self.workers.fatal.take().map_or(Ok(()), |reason| Err(Fatal::new(reason)));
+        let Workers { durability, applying, .. } = self.workers;
+        let DataDir { reclaimer, lock, .. } = self.data_dir;
         if ended.is_ok() {
             applying.stop();
             durability.stop();

@@ -20,7 +20,7 @@ impl Handle {
 
 impl EventLoop {
     pub(super) fn export(&mut self, group: GroupId, reply: Exported) {
-        let Some(key) = self.parts.shard.with_database(group) else {
+        let Some(key) = self.shard.with_database(group) else {
             return drop(reply.send(Ok(None)));
         };
         let failed = move |why: Failure| GroupError::Failed { group, reason: why.to_string() };

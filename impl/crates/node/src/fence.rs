@@ -1,33 +1,50 @@
 //! Handles a peer's report that this node has lost data: fences its groups as
-//! [`roadstead_spec::fence`] decides, and learns the addresses of peers that it has forgotten.
+//! [`roadstead_spec::fence`] decides.
 
-use super::{control::Change, event_loop::EventLoop, open};
-use roadstead_base::{env::random, settings::HostPort};
-use roadstead_net::port::LinkState;
+use super::{
+    census::Census,
+    open::millis,
+    options::NodeOptions,
+    waiting::{Change, Waiting},
+    workers::Workers,
+};
+use roadstead_base::env::random;
+use roadstead_net::port::Port;
+use roadstead_rt::time::Instant;
+use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, NodeId,
     fence::{Fence, Witnesses},
-    wire::{Starts, body::Address, negotiation::Loss},
+    wire::{Starts, negotiation::Loss},
 };
-use roadstead_store::Protocol;
-use std::collections::BTreeSet;
-
-/// Most peers that are taken because they have found this node.
-const FOUND_MAX: usize = 256;
+use roadstead_store::{OpenedGroup, Protocol, Registry};
+use std::collections::BTreeMap;
 
 /// What this run of the node has been told.
 #[derive(Debug, Default)]
 pub(super) struct Told {
     witnesses: Witnesses,
     has_advised: bool,
-    /// Peers whose address only they have given. They give it again after a restart.
-    found: BTreeSet<NodeId>,
 }
 
-impl EventLoop {
+/// Fences groups after a loss of data, and concludes the census that follows.
+pub(crate) struct FenceHandler<'a> {
+    pub(crate) started: Instant,
+    pub(crate) shard: &'a mut Shard,
+    pub(crate) registry: &'a mut Registry,
+    pub(crate) workers: &'a mut Workers,
+    pub(crate) port: &'a Port,
+    pub(crate) options: &'a NodeOptions,
+    pub(crate) waiting: &'a mut Waiting,
+    pub(crate) unclaimed: &'a mut BTreeMap<GroupId, OpenedGroup>,
+    pub(crate) told: &'a mut Told,
+    pub(crate) census: &'a mut Census,
+}
+
+impl FenceHandler<'_> {
     /// A node says that this data folder is not the one that it knows; it was shown start `told`.
     pub(super) fn outdated(&mut self, peer: NodeId, loss: Loss, told: u64, is_refusal: bool) {
-        let boot = self.parts.registry.boots().boot;
+        let boot = self.registry.boots().boot;
         if let Loss::OtherFolder { remembered: Some(id) } = loss
             && !std::mem::replace(&mut self.told.has_advised, true)
         {
@@ -38,7 +55,7 @@ impl EventLoop {
             );
         }
         let fence = if is_refusal {
-            let pbft = self.parts.registry.pbft_groups(peer);
+            let pbft = self.registry.pbft_groups(peer);
             self.told.witnesses.refused(peer, loss, (told, boot), pbft)
         } else {
             self.told.witnesses.accused()
@@ -76,19 +93,19 @@ impl EventLoop {
 
     /// A PBFT group has other members, whose word counts from now on.
     pub(super) fn signers_changed(&mut self, group: GroupId, members: Vec<NodeId>) {
-        let registry = &mut self.parts.registry;
+        let registry = &mut self.registry;
         registry.set_signers(group, members);
         if let Some(fence) = self.told.witnesses.recount(|peer| registry.pbft_groups(peer)) {
-            self.fence(self.parts.options.node, fence);
+            self.fence(self.options.node, fence);
         }
     }
 
     /// Groups stop at once. Peers are shown a later start when that is durable.
     fn fence(&mut self, peer: NodeId, fence: Fence) {
-        let seats = self.parts.registry.plan_forgotten_seats();
-        self.submit_changes(seats);
+        let seats = self.registry.plan_forgotten_seats();
+        self.workers.submit_changes(seats);
         self.census.restart();
-        let registry = &mut self.parts.registry;
+        let registry = &mut self.registry;
         let (change, then) = match fence {
             Fence::All { met } => (registry.plan_forgot(met, random::seed()), Some(Change::Forgot)),
             Fence::Raft { show } => {
@@ -96,10 +113,10 @@ impl EventLoop {
             }
             Fence::Twin => (registry.plan_fence(), None),
         };
-        let ticket = self.submit_change(change);
+        let ticket = self.workers.submit_change(change);
         self.waiting.changes.extend(then.map(|then| (ticket, then)));
         let is_fenced = |protocol| protocol == Protocol::Raft || matches!(fence, Fence::All { .. });
-        self.parts.shard.fence(self.now(), is_fenced);
+        self.shard.fence(millis(self.started), is_fenced);
         let mut unopened = Vec::from_iter(self.unclaimed.values_mut());
         for change in self.waiting.changes.values_mut() {
             match change {
@@ -116,63 +133,7 @@ impl EventLoop {
     /// The fence of Raft groups is durable: `peer` is shown start `boot`, which has this run's
     /// number.
     pub(super) fn show(&self, peer: NodeId, boot: u64) {
-        let starts = Starts::default().begin(self.parts.registry.boots().starts.back(0));
-        self.parts.port.begin_again_with(peer, boot, starts);
-    }
-
-    /// A node that remembers this one has dialled it. A folder that has lost data may have lost that
-    /// node's address with it.
-    pub(super) fn found(&mut self, peer: NodeId, address: Address, is_proven: bool) {
-        let registry = &self.parts.registry;
-        let Some(host_port) = address.host_port.clone() else { return };
-        if !registry.boots().may_have_held(Protocol::Raft)
-            || host_port.parse::<HostPort>().is_err()
-            || self.parts.options.peers.get(&peer) == Some(&host_port)
-        {
-            return;
-        }
-        let is_unknown = !self.parts.options.peers.contains_key(&peer)
-            && !registry.addresses().contains_key(&peer);
-        if !is_proven && !self.believes_plain_text() {
-            if is_unknown && self.told.found.len() < FOUND_MAX && self.told.found.insert(peer) {
-                tracing::warn!(
-                    %peer,
-                    "a node that is no peer remembers this one; if it is one of yours, run \
-                     `roadstead node address {peer} {host_port}` here"
-                );
-            }
-        } else if address.version > 0 {
-            self.learn_addresses(vec![(peer, address)]);
-        } else if !registry.addresses().contains_key(&peer)
-            && (self.told.found.contains(&peer)
-                || (is_unknown && self.told.found.len() < FOUND_MAX))
-        {
-            tracing::info!(%peer, address = %host_port, "a peer has found this node");
-            self.told.found.insert(peer);
-            let parts = &mut self.parts;
-            parts.shard.set_address(peer, Some(host_port.clone()));
-            parts.port.add_peer(open::peer_options(&parts.registry, peer, &host_port));
-            parts.options.peers.insert(peer, host_port);
-        }
-    }
-
-    /// Without a certificate anybody can pose as a peer. That opens nothing new to a node that has
-    /// peers already, or no data. Members of a PBFT group do not trust each other so far.
-    fn believes_plain_text(&self) -> bool {
-        let (registry, options) = (&self.parts.registry, &self.parts.options);
-        let has_peers = !options.peers.is_empty() || registry.stores().next().is_some();
-        registry.groups().all(|it| it.protocol == Protocol::Raft)
-            && (has_peers
-                || (self.unclaimed.is_empty()
-                    && self.parts.shard.statuses().iter().all(|group| group.last == 0)))
-    }
-
-    /// Whether whoever says that a Raft group is new can know it. A folder that has lost data may
-    /// have had the group, which may have moved to any node; so all of them must be there to be
-    /// asked, and a node without peers may have forgotten them.
-    pub(super) fn can_know_that_a_group_is_new(&self) -> bool {
-        let peers = self.port_status().peers;
-        let is_there = |state| matches!(state, LinkState::Connected { .. });
-        !peers.is_empty() && peers.iter().all(|peer| is_there(peer.state))
+        let starts = Starts::default().begin(self.registry.boots().starts.back(0));
+        self.port.begin_again_with(peer, boot, starts);
     }
 }

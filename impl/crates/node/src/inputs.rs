@@ -3,9 +3,11 @@
 use super::{
     event_loop::{EventLoop, Internal},
     events::Kind,
-    outputs::REGISTRY_TICKETS,
+    open,
+    waiting::Change,
+    workers::REGISTRY_TICKETS,
 };
-use roadstead_applier::Done;
+use roadstead_applier::{Done, Job, Work};
 use roadstead_base::close::CloseReason;
 use roadstead_net::port::{PortEvent, Via};
 use roadstead_shard::Input;
@@ -13,7 +15,7 @@ use roadstead_spec::{
     trace::Linked,
     wire::{Lane, Version},
 };
-use roadstead_store::Met;
+use roadstead_store::{Met, space::Room};
 
 impl EventLoop {
     pub(super) fn take_internal(&mut self, message: Internal) {
@@ -28,39 +30,75 @@ impl EventLoop {
             Internal::Done(done) => {
                 // Taken with this very turn: their frames are made, and go or wait within the bound
                 // of their connection.
-                self.parts.applying.taken(done.iter().map(Done::answer_bytes).sum());
+                self.workers.applying.taken(done.iter().map(Done::answer_bytes).sum());
                 self.inbox.push(Input::Done(done));
             }
             Internal::Checked(checked) => self.inbox.push(Input::Checked(checked)),
             Internal::Room(room) => self.room_changed(room),
-            Internal::StateShrank { bytes } => self.parts.shard.state_shrank(self.now(), bytes),
+            Internal::StateShrank { bytes } => self.shard.state_shrank(self.now(), bytes),
             Internal::SetAside { key, group, written } => {
-                self.begin_without_data(key, group, written.map(Some))
+                self.set_aside_handler().begin_without_data(key, group, written.map(Some))
             }
             Internal::LogRead { read, entries } => {
                 self.inbox.push(Input::LogRead { read, entries })
             }
-            Internal::Durable(Err(reason)) | Internal::Fatal(reason) => {
-                if !std::mem::replace(&mut self.has_cause, true) {
-                    self.fatal = Some(reason);
-                }
-            }
+            Internal::Durable(Err(reason)) | Internal::Fatal(reason) => self.workers.failed(reason),
         }
+    }
+
+    fn change_durable(&mut self, ticket: u64) {
+        match self.waiting.changes.remove(&ticket) {
+            Some(Change::Peer(peer)) => {
+                let is_up = self.peers.introductions.stored(peer, ticket);
+                self.router.links_changed();
+                self.inbox.extend(is_up.then_some(Input::PeerUp(peer)));
+                self.surveyed.routes.linked.notify_one();
+                self.census.due.notify_one();
+            }
+            Some(Change::Forgot) => {
+                let boots = self.registry.boots();
+                self.port.begin_again(boots.boot, boots.starts);
+            }
+            Some(Change::Fenced { peer, boot }) => self.fence_handler().show(peer, boot),
+            Some(Change::Reset { old, group }) => {
+                // Closed first, a group's own database stays: it is the data that is set aside.
+                self.jobs.push(Job::Group(old, Work::Close));
+                self.shard.destroy(old);
+                self.waiting.opening.remove(&group.record.group);
+                self.group_handler().open_recovered(*group);
+            }
+            Some(Change::Add { record, machine, is_new }) => {
+                let forgot = self.registry.boots().may_have_held(record.protocol) && !is_new;
+                self.group_handler().open_group(open::fresh(record, forgot), machine);
+            }
+            Some(Change::Open(group)) => self.group_handler().open_group(*group, None),
+            Some(Change::Address(reply)) => drop(reply.send(true)),
+            Some(Change::Remove { key, reply }) => {
+                self.shard.destroy(key);
+                let _ = reply.send(Ok(key.incarnation));
+            }
+            None => {}
+        }
+    }
+
+    pub(super) fn room_changed(&mut self, room: Room) {
+        self.shard.set_room(self.now(), room);
+        self.data_dir.set_room(room);
     }
 
     fn note_peer(&mut self, text: String) {
         let now = self.now();
-        self.parts.surveyed.events.note(now, Kind::Peer, text);
+        self.surveyed.events.note(now, Kind::Peer, text);
     }
 
     pub(super) fn take_port(&mut self, event: PortEvent) {
-        self.parts.probe.iter().for_each(|it| it.port_event(self.inspect(), &event));
+        self.probe.iter().for_each(|it| it.port_event(self.inspect(), &event));
         let event = match &mut self.nuraft {
-            Some(link) => link.take(&self.parts.port, event),
+            Some(link) => link.take(&self.port, event),
             None => Some(event),
         };
         let Some(mut event) = event else { return };
-        self.parts.router.observe(&mut event, &self.introductions);
+        self.router.observe(&mut event, &self.peers.introductions);
         match event {
             PortEvent::PeerUp { peer, lane, via, conn, identity, version } => {
                 let dialled = via == Via::Dialled;
@@ -74,17 +112,17 @@ impl EventLoop {
                     return; // the port sends on it from now on
                 }
                 if let Some(identity) = identity {
-                    if !self.remember(peer, Met { store: identity.store.0, start: identity.start })
-                    {
-                        return self.parts.port.close(conn, CloseReason::Replaced);
+                    let met = Met { store: identity.store.0, start: identity.start };
+                    if !self.peer_handler().remember(peer, met) {
+                        return self.port.close(conn, CloseReason::Replaced);
                     }
                     self.inbox.push(Input::Introduced { peer, features: identity.features });
                 }
                 if via == Via::Dialled && version == Version::Extended {
-                    self.save_watermarks();
+                    self.workers.save_watermarks();
                     self.note_peer(format!("connected to node {peer}"));
-                    self.parts.surveyed.routes.linked.notify_one();
-                    if self.introductions.linked(peer) {
+                    self.surveyed.routes.linked.notify_one();
+                    if self.peers.introductions.linked(peer) {
                         self.inbox.push(Input::PeerUp(peer));
                     }
                 } else if via == Via::Dialled {
@@ -102,7 +140,7 @@ impl EventLoop {
             }
             PortEvent::PeerDown { peer, via: Via::Dialled, conn, version, reason, .. } => {
                 tracing::info!(%peer, %reason, "connection to the peer lost");
-                self.introductions.unlinked(peer);
+                self.peers.introductions.unlinked(peer);
                 self.note_peer(format!("lost its connection to node {peer}"));
                 self.inbox.push(match version {
                     Version::Extended => Input::PeerDown(peer),
@@ -113,15 +151,17 @@ impl EventLoop {
             PortEvent::PeerDown {
                 peer, via: Via::Accepted(_), version: Version::Extended, ..
             } => {
-                self.save_watermarks();
+                self.workers.save_watermarks();
                 self.inbox.push(Input::AnswersLost(peer))
             }
             PortEvent::PeerDown { via: Via::Accepted(conn), .. }
             | PortEvent::ClientGone { conn } => self.inbox.push(Input::Gone(conn)),
             PortEvent::Outdated { peer, loss, boot, is_refusal } => {
-                self.outdated(peer, loss, boot, is_refusal)
+                self.fence_handler().outdated(peer, loss, boot, is_refusal)
             }
-            PortEvent::Found { peer, address, is_proven } => self.found(peer, address, is_proven),
+            PortEvent::Found { peer, address, is_proven } => {
+                self.peer_handler().found(peer, address, is_proven)
+            }
             // Version 0 knows no store ids, and what it asks must be answered.
             PortEvent::PeerFrames { peer, via, conn, version: Version::Legacy, frames, .. } => {
                 self.inbox.push(match via {
@@ -131,14 +171,15 @@ impl EventLoop {
             }
             // As if the network had lost them; they are repeated.
             PortEvent::PeerFrames { peer, .. }
-                if self.introductions.is_pending(peer) || self.refused.contains(&peer) => {}
+                if self.peers.introductions.is_pending(peer)
+                    || self.peers.refused.contains(&peer) => {}
             PortEvent::PeerFrames { peer, frames, .. } => {
                 self.inbox.push(Input::PeerFrames { peer, frames })
             }
             PortEvent::ClientFrames { conn, frames } => {
-                if let Some(user) = self.parts.port.client_name(conn) {
+                if let Some(user) = self.port.client_name(conn) {
                     let asker = || roadstead_kv::Asker::Certificate(user.to_string());
-                    self.parts.shard.certify(conn, || roadstead_kv::Request::prefix_for(&asker()));
+                    self.shard.certify(conn, || roadstead_kv::Request::prefix_for(&asker()));
                 }
                 self.inbox.push(Input::ClientFrames { conn, frames })
             }

@@ -1,12 +1,11 @@
 //! Lets an operator inspect a group of any service and protocol: its log entries, and the digest of
 //! its state.
 
-use super::{event_loop::EventLoop, options::GroupError};
+use super::{options::GroupError, readers::ReadHandler};
 use roadstead_applier as applier;
-use roadstead_applier::{StateEpoch, database::Export};
+use roadstead_applier::database::Export;
 use roadstead_base::{
     api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
-    engine::Read,
     hex,
     state_machine::{Describes, Predicate},
 };
@@ -25,7 +24,7 @@ use tokio::sync::oneshot;
 /// Payload bytes that one page of the log is read from.
 const LOG_PAGE_BYTES_MAX: usize = 16 << 20;
 
-impl EventLoop {
+impl ReadHandler<'_> {
     pub(super) fn log(
         &self,
         group: GroupId,
@@ -33,22 +32,22 @@ impl EventLoop {
         to: Index,
         reply: oneshot::Sender<Result<LogPage, GroupError>>,
     ) {
-        let Some((key, extent)) = self.parts.shard.log_extent(group) else {
+        let Some((key, extent)) = self.shard.log_extent(group) else {
             return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
         };
         let Extent { first, last, commit } = extent;
         let from = from.max(first);
         let count = (to.min(last).0 + 1).saturating_sub(from.0).min(LOG_ENTRIES_MAX);
-        let record = self.parts.registry.group(group);
-        let machine = record.and_then(|record| self.parts.options.services.make(&record.service));
+        let record = self.registry.group(group);
+        let machine = record.and_then(|record| self.options.services.make(&record.service));
         let describes = machine.map(|machine| machine.describes());
         let is_secret: Predicate = match record {
             Some(record) if record.service == service::DEFAULT => kv::holds_secrets,
             _ => |_| false,
         };
-        let reader = self.parts.reader.clone();
+        let reader = self.readers.reader.clone();
         // If it is refused its caller hears it from the reply, which is dropped with it.
-        let _ = self.parts.background.run(move || {
+        let _ = self.readers.background.run(move || {
             let entries = if count == 0 {
                 Ok(Vec::new())
             } else {
@@ -77,10 +76,10 @@ impl EventLoop {
         export: Option<Box<Export>>,
         reply: oneshot::Sender<Result<StateDigest, GroupError>>,
     ) {
-        let Some(record) = self.parts.registry.group(group) else {
+        let Some(record) = self.registry.group(group) else {
             return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
         };
-        let (local, state) = (record.local, self.state_of(record));
+        let (local, state) = (record.local, self.readers.state_of(record));
         let digest = move || {
             let digest = match export {
                 Some(export) if !export.is_canonical => {
@@ -100,27 +99,9 @@ impl EventLoop {
             let (applied, hash) = digest.map_err(|reason| GroupError::Failed { group, reason })?;
             Ok(StateDigest { applied: applied.0, sha256: hex::encode(&hash) })
         };
-        let _ = self.parts.digests.run(move || drop(reply.send(digest())));
-    }
-
-    /// What takes a view of the state database on another thread, and says where the group is in it.
-    pub(super) fn state_of(
-        &self,
-        record: &store::GroupRecord,
-    ) -> impl FnOnce() -> Result<State, GroupError> + use<> {
-        let (record, reader, state) =
-            (record.clone(), self.parts.reader.clone(), self.parts.state.clone());
-        move || {
-            let failed = |reason| GroupError::Failed { group: record.group, reason };
-            let epoch = || reader.state_epoch(&record).map_err(|error| failed(error.to_string()));
-            // The data of an epoch is whole for as long as the log database names it.
-            let (before, view) = (epoch()?, state.snapshot());
-            if epoch()? == before { Ok((view, StateEpoch(before))) } else { Err(GroupError::Busy) }
-        }
+        let _ = self.readers.digests.run(move || drop(reply.send(digest())));
     }
 }
-
-type State = (Box<dyn Read + Send + Sync>, StateEpoch);
 
 fn log_entry(
     entry: &store::Entry,

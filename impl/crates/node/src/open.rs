@@ -4,7 +4,8 @@
 use super::{
     alarms::FlushWatch,
     census,
-    event_loop::{EventLoop, Internal, Parts, PortInboxes},
+    data_dir::DataDir,
+    event_loop::{EventLoop, Internal, PortInboxes},
     events::Kind,
     files,
     handle::{COMMANDS_MAX, Handle},
@@ -12,15 +13,18 @@ use super::{
     options::{Data, GroupError, NodeOptions, StartError, founding},
     plan,
     probe::Probe,
+    readers::Readers,
     set_aside,
     survey::Surveyed,
     threads::{Background, LogReads, Signatures},
     watermarks::Saver,
-    workers::{Applying, Durability},
+    workers::{Applying, Durability, Workers},
 };
 use roadstead_applier::{Applier, StateEpoch};
 use roadstead_base::{
     env::random,
+    flow::AtomicQuota,
+    memory::CLIENT_ANSWERS_BYTES_MAX,
     state_machine::{Genesis, StateMachine},
 };
 use roadstead_config::HeaderPolicy;
@@ -198,27 +202,16 @@ pub async fn open_probed(
     store.registry.superseded().for_each(|(group, old)| shard.supersede(group, old));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
-    let mut node = EventLoop::new(Parts {
+    let Store { registry, state, reader, lock, .. } = store;
+    let mut node = EventLoop {
         started: Instant::now(),
         shard,
-        registry: store.registry,
-        durability,
-        watermarks: Saver::new(watermarks),
-        set_aside,
-        applying,
-        log_reads,
-        signatures,
-        background,
-        digests,
-        internal: internal_sender,
-        state: store.state,
-        reader: store.reader,
+        registry,
+        workers: Workers::new(durability, Saver::new(watermarks), applying, log_reads, signatures),
+        readers: Readers { background, digests, internal: internal_sender, state, reader },
         port,
         options,
-        lock: store.lock,
-        space,
-        reclaimer,
-        flushes,
+        data_dir: DataDir { lock, space, reclaimer, flushes, set_aside, short_since: None },
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
         router: crate::router::Server::new(handle.clone()),
@@ -226,23 +219,36 @@ pub async fn open_probed(
         trace,
         dumps,
         probe,
-    });
-    node.use_addresses();
-    let follow = |it| Link::start(it, &node.parts.options, &node.parts.port, &handle);
+        inboxes: None,
+        inbox: Vec::new(),
+        jobs: Vec::new(),
+        waiting: Default::default(),
+        peers: Default::default(),
+        unclaimed: Default::default(),
+        callers: Default::default(),
+        client_answers: AtomicQuota::new(CLIENT_ANSWERS_BYTES_MAX),
+        ending: None,
+        not_applying: Default::default(),
+        told: Default::default(),
+        census: Default::default(),
+        nuraft: None,
+    };
+    node.peer_handler().use_addresses();
+    let follow = |it| Link::start(it, &node.options, &node.port, &handle);
     node.nuraft = nuraft.map(follow).transpose()?;
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
-        node.open_recovered(group);
+        node.group_handler().open_recovered(group);
     }
     for (record, change) in planned {
-        let is_new = node.parts.registry.has_census();
+        let is_new = node.registry.has_census();
         let change = if is_new { change.of_new_group() } else { change };
-        node.create(record, change, None, is_new);
+        node.group_handler().create(record, change, None, is_new);
     }
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
-    roadstead_rt::spawn_local(census::run(handle.clone(), node.parts.options.node, due));
+    roadstead_rt::spawn_local(census::run(handle.clone(), node.options.node, due));
     Ok((node, handle))
 }
 
@@ -251,12 +257,12 @@ pub async fn open_probed(
 fn forget_nuraft(node: &mut EventLoop, OpenedGroup { record, log, .. }: &mut OpenedGroup) {
     if let Ok(log) = log
         && log.has_met_nuraft(record.protocol)
-        && node.parts.options.header == HeaderPolicy::Extended
+        && node.options.header == HeaderPolicy::Extended
     {
         tracing::warn!(group = %record.group, "the group goes on without its NuRaft members");
         log.kept.record = None;
         let write = store::Write::Keep { record: bytes::Bytes::new(), since: Index(0) };
-        node.submit(record.local, record.incarnation, write);
+        node.workers.submit(record.local, record.incarnation, write);
     }
 }
 

@@ -46,6 +46,6 @@ impl Inspector {
 
 impl EventLoop {
     pub(crate) const fn inspect(&self) -> View<'_> {
-        View { shard: &self.parts.shard, registry: &self.parts.registry }
+        View { shard: &self.shard, registry: &self.registry }
     }
 }

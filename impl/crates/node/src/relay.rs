@@ -115,40 +115,40 @@ impl Handle {
 impl EventLoop {
     /// Before each turn: tells the router about connections that have changed.
     pub(super) fn update_links(&mut self) {
-        if self.parts.router.has_stale_links() {
-            let (node, peers) = (self.parts.options.node, self.port_status().peers);
-            let is_up = |peer| self.introductions.is_up(peer) && !self.refused.contains(&peer);
-            self.parts.router.set_links(node, &peers, is_up, &mut self.inbox);
+        if self.router.has_stale_links() {
+            let (node, peers) = (self.options.node, self.status_view().port_status().peers);
+            let is_up =
+                |peer| self.peers.introductions.is_up(peer) && !self.peers.refused.contains(&peer);
+            self.router.set_links(node, &peers, is_up, &mut self.inbox);
         }
     }
 
     pub(super) fn relay(&mut self, command: RelayCommand) {
         match command {
             RelayCommand::Request { via, group, operation, timeout, charge, reply } => {
-                self.next_number += 1;
-                self.local.insert(self.next_number, (reply, charge));
-                let (now, reply) = (self.now(), ReplyTo::Local(self.next_number));
+                let token = self.callers.register((reply, charge));
+                let (now, reply) = (self.now(), ReplyTo::Local(token));
                 let deadline = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
                 let request = Request { operation, deadline, reply };
-                self.parts.shard.request_as_node(now, via, group, request);
+                self.shard.request_as_node(now, via, group, request);
             }
-            RelayCommand::Respond(call, response) => self.parts.shard.respond(call, response),
-            RelayCommand::PeersMet(reply) => drop(reply.send(self.parts.shard.peers_met())),
-            RelayCommand::CanRelay(reply) => _ = reply.send(self.parts.shard.can_relay()),
+            RelayCommand::Respond(call, response) => self.shard.respond(call, response),
+            RelayCommand::PeersMet(reply) => drop(reply.send(self.shard.peers_met())),
+            RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.can_relay()),
             RelayCommand::Tls(reply) => {
-                let first = self.parts.surveyed.certificates.first();
-                let _ = reply.send(first.filter(|_| self.parts.options.tls.is_some()).cloned());
+                let first = self.surveyed.certificates.first();
+                let _ = reply.send(first.filter(|_| self.options.tls.is_some()).cloned());
             }
             RelayCommand::Route(groups) => {
-                self.parts.router.set_routed(&groups);
-                let shard = &mut self.parts.shard;
+                self.router.set_routed(&groups);
+                let shard = &mut self.shard;
                 groups.first().into_iter().for_each(|first| shard.set_users_group(*first));
                 if groups.len() > 1 {
                     groups.into_iter().for_each(|group| shard.set_gate(group, None));
                 }
             }
             RelayCommand::OpenGate(group, generation, reply) => {
-                self.parts.shard.set_gate(group, Some(generation));
+                self.shard.set_gate(group, Some(generation));
                 let _ = reply.send(());
             }
         }

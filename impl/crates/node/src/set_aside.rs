@@ -9,10 +9,13 @@ mod alarms;
 pub(crate) use alarms::Alarms;
 
 use super::{
-    control::Change,
-    event_loop::{EventLoop, Internal},
-    open,
-    options::Data,
+    data_dir::DataDir,
+    event_loop::Internal,
+    open::{self, millis},
+    options::{Data, NodeOptions},
+    readers::Readers,
+    waiting::{Change, Waiting},
+    workers::Workers,
 };
 use roadstead_applier as applier;
 use roadstead_applier::{GroupKey, StateEpoch};
@@ -22,10 +25,12 @@ use roadstead_base::{
 };
 use roadstead_kv as kv;
 use roadstead_kv::{Answer, Asker, BackupWriter, ExportRequest, Kv, Request, Response};
+use roadstead_rt::time::Instant;
+use roadstead_shard::Shard;
 use roadstead_spec::GroupId;
 use roadstead_store as store;
 use roadstead_store::{
-    GroupRecord,
+    GroupRecord, Registry,
     space::{Disk, SpaceWatch},
 };
 use std::{
@@ -37,15 +42,28 @@ use std::{
 
 type Written = Result<(), Box<dyn Error>>;
 
-impl EventLoop {
+/// Resets diverged members.
+pub(crate) struct SetAsideHandler<'a> {
+    pub(crate) started: Instant,
+    pub(crate) shard: &'a mut Shard,
+    pub(crate) registry: &'a mut Registry,
+    pub(crate) workers: &'a mut Workers,
+    pub(crate) readers: &'a Readers,
+    pub(crate) options: &'a NodeOptions,
+    pub(crate) data_dir: &'a DataDir,
+    pub(crate) waiting: &'a mut Waiting,
+}
+
+impl SetAsideHandler<'_> {
     /// The group has stopped, and stays so until its data is in the file.
     pub(super) fn set_aside(&mut self, key: GroupKey, group: GroupId) {
-        let Some(record) = self.parts.registry.group(group).cloned() else { return };
-        let Data::Folder(folder) = self.parts.options.data.clone() else {
+        let Some(record) = self.registry.group(group).cloned() else { return };
+        let Data::Folder(folder) = self.options.data.clone() else {
             return self.begin_without_data(key, group, Ok(None));
         };
-        let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
-        let reserve = self.parts.space.as_ref().map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
+        let (reader, state) = (self.readers.reader.clone(), self.readers.state.clone());
+        let reserve =
+            self.data_dir.space.as_ref().map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
         let path = folder.join(DIRECTORY).join(file_name(&record));
         let write = move || -> Result<PathBuf, Box<dyn Error>> {
             let (epoch, view) = (StateEpoch(reader.state_epoch(&record)?), state.snapshot());
@@ -57,8 +75,8 @@ impl EventLoop {
             })?;
             Ok(path)
         };
-        let done = self.parts.internal.clone();
-        let is_taken = self.parts.digests.run(move || {
+        let done = self.readers.internal.clone();
+        let is_taken = self.readers.digests.run(move || {
             let written = write().map_err(|error| error.to_string());
             drop(done.send(Internal::SetAside { key, group, written }));
         });
@@ -75,11 +93,11 @@ impl EventLoop {
         written: Result<Option<PathBuf>, String>,
     ) {
         let is_same = |it: &GroupRecord| it.local == key.local;
-        if !self.parts.registry.group(group).is_some_and(is_same) {
+        if !self.registry.group(group).is_some_and(is_same) {
             return; // removed meanwhile
         }
         let planned = written.and_then(|file| {
-            Ok((file, self.parts.registry.plan_reset(group).map_err(|error| error.to_string())?))
+            Ok((file, self.registry.plan_reset(group).map_err(|error| error.to_string())?))
         });
         let (file, change) = match planned {
             Ok(planned) => planned,
@@ -91,11 +109,11 @@ impl EventLoop {
                 );
             }
         };
-        self.parts.set_aside.raise(group, file);
-        let Some(record) = self.parts.registry.group(group).cloned() else { return };
-        self.parts.shard.close(self.now(), group);
+        self.data_dir.set_aside.raise(group, file);
+        let Some(record) = self.registry.group(group).cloned() else { return };
+        self.shard.close(millis(self.started), group);
         self.waiting.opening.insert(group);
-        let ticket = self.submit_change(change);
+        let ticket = self.workers.submit_change(change);
         let group = Box::new(open::fresh(record, true));
         self.waiting.changes.insert(ticket, Change::Reset { old: key, group });
     }

@@ -2,8 +2,8 @@
 //! repair the group even while the group has stopped or does not serve.
 
 use super::{
-    event_loop::EventLoop,
     handle::{Command, Handle},
+    readers::ReadHandler,
 };
 use bytes::Bytes;
 use roadstead_base::{
@@ -29,17 +29,17 @@ impl Handle {
 
 type Answer = Result<Bytes, Rejection>;
 
-impl EventLoop {
+impl ReadHandler<'_> {
     pub(super) fn stored_users(
         &self,
         group: GroupId,
         query: Bytes,
         reply: oneshot::Sender<Answer>,
     ) {
-        let Some(record) = self.parts.registry.group(group).cloned() else {
+        let Some(record) = self.registry.group(group).cloned() else {
             return drop(reply.send(Err(Rejection::NoSuchGroup)));
         };
-        let (reader, state) = (self.parts.reader.clone(), self.parts.state.clone());
+        let (reader, state) = (self.readers.reader.clone(), self.readers.state.clone());
         let answer = move || {
             let failed = |why: &dyn ToString| Rejection::GroupFailed(why.to_string());
             let epoch = || reader.state_epoch(&record).map_err(|why| failed(&why));
@@ -54,7 +54,7 @@ impl EventLoop {
             answer.map_err(|why| failed(&why))
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
-        let _ = self.parts.background.run(move || drop(reply.send(answer())));
+        let _ = self.readers.background.run(move || drop(reply.send(answer())));
     }
 }
 

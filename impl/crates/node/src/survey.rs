@@ -5,6 +5,8 @@ use super::{
     event_loop::EventLoop,
     events::Events,
     handle::{Command, Handle},
+    open::millis,
+    status::StatusView,
 };
 use bytes::Bytes;
 use roadstead_base::{
@@ -199,37 +201,41 @@ impl Surveyed {
 impl EventLoop {
     /// After each turn. Returns whether it has answered a peer, which takes another turn.
     pub(super) fn serve_surveys(&mut self, now: Millis) -> bool {
-        for (group, members) in self.parts.shard.take_changed_members() {
+        for (group, members) in self.shard.take_changed_members() {
             let text = || format!("changed the members of group {group} to {members}");
-            self.parts.surveyed.events.note_group(now, super::events::Kind::Members, group, text);
+            self.surveyed.events.note_group(now, super::events::Kind::Members, group, text);
         }
-        if now.0 >= self.parts.surveyed.looked + LOOK_MS {
+        if now.0 >= self.surveyed.looked + LOOK_MS {
             self.look(now);
         }
-        let surveys = self.parts.shard.take_surveys();
+        let surveys = self.shard.take_surveys();
         for (reply, question) in &surveys {
-            let answer = postcard::from_bytes(question).ok().and_then(|it| self.answer(it));
-            self.parts.shard.answer_survey(*reply, answer);
+            let answer =
+                postcard::from_bytes(question).ok().and_then(|it| self.status_view().answer(it));
+            self.shard.answer_survey(*reply, answer);
         }
         !surveys.is_empty()
     }
 
     fn look(&mut self, now: Millis) {
-        let raised = self.alarm_reports().into_iter().map(|alarm| alarm.kind).collect();
-        let surveyed = &mut self.parts.surveyed;
+        let raised =
+            self.status_view().alarm_reports().into_iter().map(|alarm| alarm.kind).collect();
+        let surveyed = &mut self.surveyed;
         surveyed.events.set_alarms(now, raised);
         if now.0 / SYNC_WINDOW_MS > surveyed.looked / SYNC_WINDOW_MS {
-            let syncs = self.parts.durability.stats().syncs.counts();
+            let syncs = self.workers.durability.stats().syncs.counts();
             surveyed.sync_marks = [surveyed.sync_marks[1], syncs];
         }
         surveyed.looked = now.0;
     }
+}
 
+impl StatusView<'_> {
     pub(super) fn answer(&self, question: Question) -> Option<Bytes> {
-        let shard = &self.parts.shard;
+        let shard = self.shard;
         match question {
             Question::Ping => encode(&()),
-            Question::Routes => Some(self.parts.surveyed.routes.report()),
+            Question::Routes => Some(self.surveyed.routes.report()),
             Question::Node => encode(&self.report()),
             Question::Transfers => encode(&shard.transfers()),
             Question::Census { founder, from } => encode(&self.census_page(founder, from)),
@@ -250,11 +256,12 @@ impl EventLoop {
     }
 
     fn report(&self) -> NodeReport {
-        let (parts, surveyed) = (&self.parts, &self.parts.surveyed);
+        let surveyed = self.surveyed;
         let peers = self.port_status().peers.into_iter();
         let connected = peers.filter(|peer| matches!(peer.state, LinkState::Connected { .. }));
-        let disk = parts.space.as_ref().map(|watch| (watch.disk(), watch.reserve().bytes()));
-        let mut syncs = parts.durability.stats().syncs.counts();
+        let disk =
+            self.data_dir.space.as_ref().map(|watch| (watch.disk(), watch.reserve().bytes()));
+        let mut syncs = self.workers.durability.stats().syncs.counts();
         syncs.iter_mut().zip(surveyed.sync_marks[0]).for_each(|(count, before)| *count -= before);
         let first_end = |of: fn(Expiry) -> Option<Duration>| {
             let ends = surveyed.certificates.iter().filter_map(|tls| of(tls.expiry()));
@@ -263,7 +270,7 @@ impl EventLoop {
         NodeReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             zone: surveyed.zone.clone(),
-            uptime_seconds: parts.started.elapsed().as_secs_f64(),
+            uptime_seconds: self.started.elapsed().as_secs_f64(),
             connected: connected.map(|peer| peer.node.0).collect(),
             disk_bytes: disk.map_or(0, |(disk, _)| disk.total),
             disk_free_bytes: disk.map_or(0, |(disk, _)| disk.free),
@@ -271,13 +278,13 @@ impl EventLoop {
             sync_seconds: [0.5, 0.99].map(|share| quantile(&syncs, share)),
             certificates_end: [first_end(|it| Some(it.own)), first_end(|it| it.authority)],
             alarms: self.alarm_reports(),
-            events: surveyed.events.rows(parts.options.node, self.now()),
+            events: surveyed.events.rows(self.options.node, millis(self.started)),
         }
     }
 
     fn alarm_reports(&self) -> Vec<AlarmReport> {
-        let node = self.parts.options.node.0;
-        let own = self.alarms().into_iter().map(|alarm| AlarmReport {
+        let node = self.options.node.0;
+        let own = self.data_dir.alarms().into_iter().map(|alarm| AlarmReport {
             kind: alarm.kind.name().to_owned(),
             node,
             group: None,
@@ -314,7 +321,7 @@ mod tests {
                 [(1_499, "node 1 started"), (1_500, "node 1 raised the alarm no_space")]
             {
                 assert!(!node.serve_surveys(Millis(now)));
-                assert_eq!(node.report().events[0].text, newest);
+                assert_eq!(node.status_view().report().events[0].text, newest);
             }
         });
     }
@@ -323,10 +330,14 @@ mod tests {
     fn a_sync_is_reported_for_two_windows() {
         run(async {
             let mut node = stepped(&[]).await;
-            node.parts.durability.stats().synced(Duration::from_millis(50));
+            node.workers.durability.stats().synced(Duration::from_millis(50));
             for now in [1, 29_999, 30_000, 30_001, 59_999, 60_000] {
                 node.look(Millis(now));
-                assert_eq!(node.report().sync_seconds[0] > 0.0, now < 60_000, "at {now}");
+                assert_eq!(
+                    node.status_view().report().sync_seconds[0] > 0.0,
+                    now < 60_000,
+                    "at {now}"
+                );
             }
         });
     }

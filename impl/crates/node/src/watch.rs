@@ -4,7 +4,6 @@
 //! group, and holds up nothing.
 
 use super::{
-    event_loop::EventLoop,
     handle::{Command, Handle},
     options::GroupError,
 };
@@ -169,6 +168,32 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
+    pub(super) fn watch(
+        &mut self,
+        shard: &mut Shard,
+        node: NodeId,
+        group: GroupId,
+    ) -> Result<Watch, GroupError> {
+        if let Some(watch) = self.watches.get(&group) {
+            return Ok(Watch(watch.subscribe()));
+        }
+        shard.summary(group).ok_or(GroupError::NoSuchGroup(group))?;
+        shard.tell_applied();
+        let (sender, watch) = watch::channel(MemberState::of(shard, node, group));
+        if watch.borrow().role != Role::Stopped {
+            self.watches.insert(group, sender);
+        }
+        Ok(Watch(watch))
+    }
+
+    pub(super) fn events(&mut self, shard: &Shard, node: NodeId) -> Events {
+        let states = shard.groups().map(|group| (group, MemberState::of(shard, node, group)));
+        let unread = Arc::new(Mutex::new(Unread { states: states.collect(), ..Unread::default() }));
+        self.events.retain(|it| it.strong_count() > 0);
+        self.events.push(Arc::downgrade(&unread));
+        Events { unread, news: self.news.subscribe() }
+    }
+
     /// A member's condition has changed.
     pub(crate) fn changed(&mut self, shard: &Shard, node: NodeId, group: GroupId) {
         if self.events.is_empty() && !self.watches.contains_key(&group) {
@@ -201,32 +226,6 @@ impl Drop for Listeners {
         for watch in self.watches.values() {
             watch.send_modify(|it| (it.role, it.leader) = (Role::Stopped, None));
         }
-    }
-}
-
-impl EventLoop {
-    pub(super) fn watch(&mut self, group: GroupId) -> Result<Watch, GroupError> {
-        if let Some(watch) = self.listeners.watches.get(&group) {
-            return Ok(Watch(watch.subscribe()));
-        }
-        let shard = &mut self.parts.shard;
-        shard.summary(group).ok_or(GroupError::NoSuchGroup(group))?;
-        shard.tell_applied();
-        let (sender, watch) =
-            watch::channel(MemberState::of(shard, self.parts.options.node, group));
-        if watch.borrow().role != Role::Stopped {
-            self.listeners.watches.insert(group, sender);
-        }
-        Ok(Watch(watch))
-    }
-
-    pub(super) fn events(&mut self) -> Events {
-        let (shard, node) = (&self.parts.shard, self.parts.options.node);
-        let states = shard.groups().map(|group| (group, MemberState::of(shard, node, group)));
-        let unread = Arc::new(Mutex::new(Unread { states: states.collect(), ..Unread::default() }));
-        self.listeners.events.retain(|it| it.strong_count() > 0);
-        self.listeners.events.push(Arc::downgrade(&unread));
-        Events { unread, news: self.listeners.news.subscribe() }
     }
 }
 
@@ -277,8 +276,9 @@ mod tests {
     fn dropped_listeners_are_forgotten() {
         crate::tests::run(async {
             let mut node = crate::tests::stepped(&[]).await;
-            (0..3).for_each(|_| drop(node.events()));
-            assert_eq!(node.listeners.events.len(), 1);
+            (0..3)
+                .for_each(|_| drop(node.callers.listeners.events(&node.shard, node.options.node)));
+            assert_eq!(node.callers.listeners.events.len(), 1);
         });
     }
 }

@@ -1,6 +1,6 @@
 //! Stores [watermarks](roadstead_spec::watermark) that no write takes to the disk.
 
-use super::event_loop::EventLoop;
+use super::workers::Workers;
 use roadstead_base::watermarks::SharedWatermarks;
 use roadstead_shard::Millis;
 use roadstead_store::Submission;
@@ -26,10 +26,10 @@ impl Saver {
     }
 }
 
-impl EventLoop {
+impl Workers {
     /// After each turn.
     pub(super) fn save_watermarks_if_idle(&mut self, now: Millis) {
-        let (saver, durability) = (&mut self.parts.watermarks, &self.parts.durability);
+        let (saver, durability) = (&mut self.watermarks, &self.durability);
         let rounds = durability.stats().rounds.load(Ordering::Relaxed);
         let has_synced = std::mem::replace(&mut saver.rounds, rounds) != rounds;
         if has_synced || saver.due == Millis::NEVER {
@@ -44,7 +44,7 @@ impl EventLoop {
 
     /// Without delay: a peer has connected or gone, or the node stops.
     pub(super) fn save_watermarks(&mut self) {
-        if self.parts.watermarks.has_unsaved() {
+        if self.watermarks.has_unsaved() {
             self.make_durable(&mut vec![Submission::of_nobody()]);
         }
     }
@@ -63,19 +63,21 @@ mod tests {
     fn watermarks_get_a_sync_of_their_own_only_on_an_idle_disk() {
         run(async {
             let (mut node, peer) = (stepped(&[]).await, NodeId(2));
-            let (watermarks, stats) =
-                (node.parts.watermarks.watermarks.clone(), node.parts.durability.stats().clone());
+            let (watermarks, stats) = (
+                node.workers.watermarks.watermarks.clone(),
+                node.workers.durability.stats().clone(),
+            );
             watermarks.lock().connect(peer, FEATURE_WATERMARKS);
             for round in 1..=5 {
-                node.submit_change(roadstead_store::Change::Addresses(Default::default()));
+                node.workers.submit_change(roadstead_store::Change::Addresses(Default::default()));
                 watermarks.lock().receive(peer, Watermark::start_of(round));
-                node.save_watermarks_if_idle(Millis(round * IDLE_MS));
+                node.workers.save_watermarks_if_idle(Millis(round * IDLE_MS));
                 assert_eq!(stats.rounds.load(Ordering::Relaxed), round);
             }
             let reported = watermarks.lock().report(peer);
-            (6..10).for_each(|step| node.save_watermarks_if_idle(Millis(step * IDLE_MS)));
+            (6..10).for_each(|step| node.workers.save_watermarks_if_idle(Millis(step * IDLE_MS)));
             assert_eq!(stats.rounds.load(Ordering::Relaxed), 6);
-            assert!(!node.parts.watermarks.has_unsaved());
+            assert!(!node.workers.watermarks.has_unsaved());
             assert_eq!(watermarks.lock().report(peer), reported, "the peer would sync in turn");
         });
     }

@@ -1,20 +1,126 @@
-//! Runs storage and the applier: on their own threads for a node on disk, inline in the event loop
-//! for a node in memory.
+//! Passes work to the node's workers. Storage and the applier run on their own threads for a node on
+//! disk, and inline in the event loop for a node in memory.
 //!
 //! Waking a thread costs more than anything that the two do in memory, and memory never makes the
 //! loop wait.
 
-use super::event_loop::Internal;
+use super::{
+    event_loop::Internal,
+    threads::{LogReads, Signatures},
+    watermarks::Saver,
+};
 use roadstead_applier::{
     ANSWER_BYTES_MAX, Applier, ApplierSender, ApplierThread, Done, Job, NotSent, Work,
 };
 use roadstead_base::engine::EngineError;
 use roadstead_rt::time::Instant;
+use roadstead_shard::{LogRead, pbft::check::Check};
+use roadstead_spec::Incarnation;
 use roadstead_store::{
-    Backlog, Completion, Storage, StorageHandle, StorageThread, Submission, stats::StorageStats,
+    Backlog, Change, Completion, Local, Storage, StorageHandle, StorageThread, Submission, Write,
+    stats::StorageStats,
 };
 use std::{io, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
+
+/// Registry changes are numbered apart from the tickets of groups' outboxes.
+pub(super) const REGISTRY_TICKETS: u64 = 1 << 63;
+
+/// The workers that groups wait for. If one of them fails, the node must stop.
+pub(crate) struct Workers {
+    pub(crate) durability: Durability,
+    pub(crate) watermarks: Saver,
+    pub(crate) applying: Applying,
+    log_reads: LogReads,
+    signatures: Signatures,
+    /// What was done at once, without another thread; it belongs to the same turn.
+    pub(crate) at_once: Vec<Internal>,
+    last_ticket: u64,
+    /// Why the node must stop.
+    pub(crate) fatal: Option<String>,
+    /// Whether `fatal` is what a failed thread has said itself.
+    pub(crate) has_cause: bool,
+}
+
+impl Workers {
+    pub(crate) fn new(
+        durability: Durability,
+        watermarks: Saver,
+        applying: Applying,
+        log_reads: LogReads,
+        signatures: Signatures,
+    ) -> Self {
+        Self {
+            durability,
+            watermarks,
+            applying,
+            log_reads,
+            signatures,
+            at_once: Vec::new(),
+            last_ticket: 0,
+            fatal: None,
+            has_cause: false,
+        }
+    }
+
+    /// Gives changes of the registry to the storage thread.
+    pub(super) fn submit_changes(&mut self, changes: Vec<Change>) {
+        for change in changes {
+            self.submit_change(change);
+        }
+    }
+
+    /// Gives one change to the storage thread; the number comes back when it is durable.
+    pub(super) fn submit_change(&mut self, change: Change) -> u64 {
+        self.submit(change.local(), Incarnation::default(), Write::Registry(change))
+    }
+
+    /// The same for any write that no outbox waits for.
+    pub(super) fn submit(&mut self, local: Local, incarnation: Incarnation, write: Write) -> u64 {
+        self.last_ticket += 1;
+        let ticket = REGISTRY_TICKETS | self.last_ticket;
+        let mut submissions = vec![Submission { local, incarnation, ticket, write }];
+        self.make_durable(&mut submissions);
+        ticket
+    }
+
+    pub(super) fn make_durable(&mut self, submissions: &mut Vec<Submission>) {
+        match self.durability.submit(submissions) {
+            Ok(completions) if completions.is_empty() => {}
+            Ok(completions) => self.at_once.push(Internal::Durable(Ok(completions))),
+            Err(Ended(reason)) => drop(self.fatal.get_or_insert(reason)),
+        }
+    }
+
+    /// See [`Applying::take`].
+    pub(super) fn apply(&mut self, jobs: &mut Vec<Job>) {
+        match self.applying.take(jobs) {
+            Ok(done) if done.is_empty() => {}
+            Ok(done) => self.at_once.push(Internal::Done(done)),
+            Err(Ended(reason)) => drop(self.fatal.get_or_insert(reason)),
+        }
+    }
+
+    pub(super) fn read_logs(&mut self, reads: Vec<LogRead>) {
+        if let Err(Ended(reason)) = self.log_reads.take(reads) {
+            self.fatal.get_or_insert(reason);
+        }
+    }
+
+    pub(super) fn check_signatures(&mut self, checks: Vec<Check>) {
+        let checked = self.signatures.take(checks);
+        if !checked.is_empty() {
+            self.at_once.push(Internal::Checked(checked));
+        }
+    }
+
+    /// A thread reports why it has failed. The first such report is kept.
+    pub(super) fn failed(&mut self, reason: String) {
+        if !std::mem::replace(&mut self.has_cause, true) {
+            self.fatal = Some(reason);
+        }
+    }
+}
 
 /// The worker has ended, for a reason that was reported or is this one.
 pub(crate) struct Ended(pub(crate) String);

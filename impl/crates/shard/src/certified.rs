@@ -28,6 +28,6 @@ impl Shard {
     /// commands that name its user.
     #[doc(hidden)]
     pub fn certify(&mut self, conn: ConnId, prefix: impl FnOnce() -> Bytes) {
-        self.ctx.certified.0.entry(conn).or_insert_with(prefix);
+        self.ctx.requests.certified.0.entry(conn).or_insert_with(prefix);
     }
 }

@@ -30,7 +30,7 @@ impl Shard {
     /// Passes in the machine's clocks, before a turn. Groups that keep a time, as contract groups
     /// do, need it to accept writes.
     pub fn set_wall_clock(&mut self, now: Millis, reading: Reading) {
-        let clocks = &mut self.ctx.clocks;
+        let clocks = &mut self.ctx.peers.clocks;
         let had_jumped = clocks.filter.has_jumped();
         let time = clocks.filter.time(reading);
         if !had_jumped && time < reading.wall {
@@ -48,13 +48,13 @@ impl Shard {
 impl Context {
     /// A node's clock, in milliseconds since 1970.
     pub(crate) fn clock_of(&self, node: NodeId) -> Option<u64> {
-        let (time, arrived) = self.clocks.reported.get(&node)?;
+        let (time, arrived) = self.peers.clocks.reported.get(&node)?;
         Some(time.saturating_add(self.now.since(*arrived)))
     }
 
     /// What this node's heartbeat reports to a peer.
     pub(crate) fn clock_for(&self, peer: NodeId) -> Option<u64> {
-        self.clock_of(self.options.node).filter(|_| self.features.has(peer, FEATURE_CLOCKS))
+        self.clock_of(self.options.node).filter(|_| self.peers.features.has(peer, FEATURE_CLOCKS))
     }
 
     /// A group's time, in seconds since 1970. `None` until a quorum has been heard.
@@ -66,8 +66,9 @@ impl Context {
     ) -> Option<u64> {
         let clocks = voters.filter_map(|node| Some((node, self.clock_of(node)?))).collect();
         let cannot_report = |node| {
-            self.legacy.carries(group, node)
-                || (self.links.contains(&node) && !self.features.has(node, FEATURE_CLOCKS))
+            self.peers.legacy.carries(group, node)
+                || (self.peers.links.contains(&node)
+                    && !self.peers.features.has(node, FEATURE_CLOCKS))
         };
         Some(clock::quorum_time(&clocks, cannot_report, is_quorum)? / 1_000)
     }

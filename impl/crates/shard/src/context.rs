@@ -1,30 +1,28 @@
 //! The state that all groups of a shard share during a turn (one iteration of the event loop).
 
+mod leadership;
+mod peers;
+mod quotas;
+mod reports;
+mod requests;
+
+pub(crate) use leadership::Leadership;
+pub(crate) use peers::PeerNodes;
+pub(crate) use quotas::Quotas;
+pub(crate) use reports::Reports;
+pub(crate) use requests::Requests;
+
 use super::{
     answers,
-    answers::AnswerLanes,
-    certified::Certified,
-    clocks::Clocks,
-    condition::Condition,
-    features::Features,
-    forwards::{Forwarded, Forwards},
+    forwards::Forwarded,
     io::{Outputs, ReplyTo},
-    large::LargeWrites,
-    legacy::Links,
-    liveness::Nodes,
-    pace::Pace,
     pbft::check::Lent,
-    queries::Queries,
     quiet::Sleepers,
-    raft::{
-        copies::Bandwidth, election::Campaigns, leadership::TransferTargets,
-        priorities::NodePriorities,
-    },
     space::Space,
     timers::{Millis, Timers},
-    transfers::{Transfers, retention::Budget},
+    transfers::Transfers,
 };
-use crate::{relayed::RelayedWrites, trace::Keeper};
+use crate::trace::Keeper;
 use rand::{RngExt, rngs::StdRng};
 use roadstead_applier::TransferId;
 use roadstead_base::settings;
@@ -38,17 +36,12 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        Lane, StoreId, WireError,
+        Lane, WireError,
         body::{FEATURE_ROUTING, ForwardResponse, Route},
     },
 };
-use roadstead_store::{Backlog, stats::Histogram};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
-    sync::Arc,
-    time::Duration,
-};
+use roadstead_store::stats::Histogram;
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 /// A shard's options at its start.
 #[derive(Clone, Debug)]
@@ -124,62 +117,15 @@ pub(crate) struct Context {
     pub(crate) now: Millis,
     pub(crate) out: Outputs,
     pub(crate) timers: Timers,
-    pub(crate) campaigns: Campaigns,
-    pub(crate) pace: Pace,
-    pub(crate) nodes: Nodes,
-    pub(crate) clocks: Clocks,
+    pub(crate) peers: PeerNodes,
+    pub(crate) quotas: Quotas,
+    pub(crate) requests: Requests,
+    pub(crate) leadership: Leadership,
+    pub(crate) reports: Reports,
     pub(crate) sleepers: Sleepers,
-    pub(crate) features: Features,
-    pub(crate) targets: TransferTargets,
-    pub(crate) priorities: NodePriorities,
-    /// This node is shutting down, and takes over no group.
-    pub(crate) is_stopping: bool,
-    pub(crate) large: LargeWrites,
-    /// Whether somebody wants to know what groups have applied.
-    pub(crate) tells_applied: bool,
-    /// Those that have changed, and were not taken yet.
-    pub(crate) conditions: BTreeMap<GroupId, Option<Condition>>,
-    /// The same for changes of members.
-    pub(crate) changed_members: BTreeMap<GroupId, String>,
-    pub(crate) counters: Counters,
-    pub(crate) latencies: Arc<Latencies>,
-    /// Peers with a connection that speaks version 1.
-    pub(crate) links: BTreeSet<NodeId>,
-    /// The start that each peer introduced itself with last.
-    pub(crate) boots: BTreeMap<NodeId, u64>,
-    /// Members of groups here that tolerate liars.
-    pub(crate) may_lie: BTreeSet<NodeId>,
     /// For the keys of PBFT members that have lost data. It differs with each start and each loss.
     pub(crate) salt: u128,
-    /// The data folders of other nodes, for invitations.
-    pub(crate) stores: BTreeMap<NodeId, StoreId>,
-    /// Peers that have answered an append of this node.
-    pub(crate) counted: BTreeSet<NodeId>,
-    /// Connections that speak version 0.
-    pub(crate) legacy: Links,
-    /// Native clients with a certificate.
-    pub(crate) certified: Certified,
-    /// Requests that wait for another member's answer.
-    pub(crate) forwarded: Forwards,
-    pub(crate) relayed: RelayedWrites,
-    /// Answers to what other members have forwarded.
-    answers: AnswerLanes,
-    /// Queries that the applier runs.
-    pub(crate) queries: Queries,
-    /// The tokens of this node's own requests that wait. Their queries are no load of clients.
-    pub(crate) own_requests: BTreeSet<u64>,
-    /// Bytes of entries that the applier has not finished.
-    pub(crate) applying_bytes: usize,
-    /// Bytes of recent entries that groups hold.
-    pub(crate) tail_bytes: usize,
-    /// How much waits for the storage thread.
-    pub(crate) backlog: Backlog,
-    /// Bytes of bulk data that go to a peer with this turn.
-    pub(crate) bulk_room: BTreeMap<NodeId, usize>,
-    /// Of copies to learners.
-    pub(crate) bandwidth: Bandwidth,
     pub(crate) transfers: Transfers,
-    pub(crate) retention: Budget,
     pub(crate) checks: Lent,
     /// Room on the disks.
     pub(crate) space: Space,
@@ -197,45 +143,18 @@ impl Context {
     pub(crate) fn new(options: ShardOptions, rng: StdRng) -> Self {
         Self {
             records: Keeper::new(options.traced),
-            nodes: Nodes::new(options.node, options.boot),
+            peers: PeerNodes::new(options.node, options.boot),
             sleepers: Sleepers::default(),
             options,
             now: Millis(0),
             out: Outputs::default(),
             timers: Timers::default(),
-            campaigns: Campaigns::default(),
-            pace: Pace::default(),
-            clocks: Clocks::default(),
-            features: Features::default(),
-            targets: TransferTargets::default(),
-            priorities: NodePriorities::default(),
-            is_stopping: false,
-            large: LargeWrites::default(),
-            tells_applied: false,
-            conditions: BTreeMap::new(),
-            changed_members: BTreeMap::new(),
-            counters: Counters::default(),
-            latencies: Arc::default(),
-            links: BTreeSet::new(),
-            boots: BTreeMap::new(),
-            may_lie: BTreeSet::new(),
+            quotas: Quotas::default(),
+            requests: Requests::default(),
+            leadership: Leadership::default(),
+            reports: Reports::default(),
             salt: 0,
-            stores: BTreeMap::new(),
-            counted: BTreeSet::new(),
-            legacy: Links::default(),
-            certified: Certified::default(),
-            forwarded: Forwards::default(),
-            relayed: RelayedWrites::default(),
-            answers: AnswerLanes::default(),
-            queries: Queries::default(),
-            own_requests: BTreeSet::new(),
-            applying_bytes: 0,
-            tail_bytes: 0,
-            backlog: Backlog::default(),
-            bulk_room: BTreeMap::new(),
-            bandwidth: Bandwidth::default(),
             transfers: Transfers::default(),
-            retention: Budget::default(),
             checks: Lent::default(),
             space: Space::default(),
             disk: Default::default(),
@@ -253,7 +172,7 @@ impl Context {
 
     /// The shortest silence after which a leader may be gone.
     pub(crate) fn shortest_wait(&self) -> u64 {
-        self.election_ms() + self.pace.extra_wait()
+        self.election_ms() + self.leadership.pace.extra_wait()
     }
 
     /// The configured heartbeat interval.
@@ -286,12 +205,6 @@ impl Context {
         }
     }
 
-    /// Whether a message of this group gets to `peer`: group 0 by either header, another one by
-    /// version 1 alone.
-    pub(crate) fn reaches(&self, group: GroupId, peer: NodeId) -> bool {
-        self.links.contains(&peer) || self.legacy.carries(group, peer)
-    }
-
     /// Whether bulk data may go to `peer` now, or would only wait in memory.
     pub(crate) fn has_bulk_room(&self, peer: NodeId) -> bool {
         self.bulk_room_left(peer) > 0
@@ -299,7 +212,7 @@ impl Context {
 
     /// Bytes of bulk data that may still go to `peer` with this turn.
     pub(crate) fn bulk_room_left(&self, peer: NodeId) -> usize {
-        let room = self.bulk_room.get(&peer);
+        let room = self.quotas.bulk_room.get(&peer);
         room.map_or(usize::MAX, |room| room.saturating_sub(self.out.bulk_bytes(peer)))
     }
 
@@ -317,8 +230,8 @@ impl Context {
     /// unknown, so it is abandoned only at its deadline or with its connection. A query has had no
     /// effect, so its client may ask again.
     pub(crate) fn abandon_forwarded(&mut self, is_such: impl Fn(&Forwarded) -> bool) {
-        for number in self.forwarded.find(is_such) {
-            let Some(asked) = self.forwarded.remove(number) else { continue };
+        for number in self.requests.forwarded.find(is_such) {
+            let Some(asked) = self.requests.forwarded.remove(number) else { continue };
             let unknown = |why: &str| Response::Unknown { why: why.into() };
             let response = match (asked.is_query, asked.deadline <= self.now) {
                 (false, true) => unknown("the leader did not answer before the deadline"),
@@ -338,12 +251,14 @@ impl Context {
     /// Answers a request.
     pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, outcome: impl Into<Outcome>) {
         let outcome = outcome.into();
-        self.counters.unknown +=
+        self.reports.counters.unknown +=
             u64::from(matches!(outcome, Outcome::Plain(Response::Unknown { .. })));
         let ReplyTo::Local(token) = reply else { return self.send_reply(group, reply, outcome) };
-        self.own_requests.remove(&token);
-        self.queries.limits.remove(&token);
-        self.out.local.push((token, outcome));
+        self.requests.finish_local(token);
+        if let Some(reason) = outcome.reason() {
+            self.requests.for_router.reasons.insert(token, reason);
+        }
+        self.out.local.push((token, outcome.into()));
     }
 
     fn send_reply(&mut self, group: GroupId, reply: ReplyTo, outcome: Outcome) {
@@ -351,7 +266,7 @@ impl Context {
         let response = Response::from(outcome).that_travels();
         match reply {
             ReplyTo::Local(_) | ReplyTo::Nobody => {}
-            ReplyTo::Legacy { conn, number } => self.legacy.reply(conn, number, &response),
+            ReplyTo::Legacy { conn, number } => self.peers.legacy.reply(conn, number, &response),
             ReplyTo::Client { conn, request } => {
                 let response = response.as_wire(&self.options.addresses);
                 encoded(response.encode(from, group, request, self.out.client(conn)));
@@ -359,16 +274,17 @@ impl Context {
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
                 // Without this turn's frames: many answers at once are no sign of a slow link.
-                let room = self.bulk_room.get(&node).copied().unwrap_or(usize::MAX);
+                let room = self.quotas.bulk_room.get(&node).copied().unwrap_or(usize::MAX);
                 let (limits, bytes) = (&self.options.limits, response.answer_bytes());
+                let lanes = &mut self.requests.answers;
                 let (response, lane) =
-                    match self.answers.lane_for(self.now, limits, (node, group), bytes, room) {
+                    match lanes.lane_for(self.now, limits, (node, group), bytes, room) {
                         Some(lane) => (response, lane),
                         None => (answers::left_out(bytes), Lane::Control),
                     };
                 let term = match (&response, reason) {
                     (Response::Answered { term, .. }, _) => *term,
-                    (_, Some(reason)) if self.features.has(node, FEATURE_ROUTING) => {
+                    (_, Some(reason)) if self.peers.features.has(node, FEATURE_ROUTING) => {
                         Term(reason.code().into())
                     }
                     _ => Term(0),

@@ -70,11 +70,11 @@ impl Intake {
         // A member that was not met may run release 0.2. No client depends on these features, so
         // that is reason enough to do without them.
         let optional = required & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE | FEATURE_CONTRACTS);
-        let is_doubtful = |member| optional != 0 && !ctx.features.has(member, optional);
-        let old = members
-            .filter(|member| *member != ctx.options.node)
-            .find(|member| ctx.features.may_lack(*member, required) || is_doubtful(*member))?;
-        if required & FEATURE_RESTORE != 0 && !ctx.features.may_lack(old, required) {
+        let is_doubtful = |member| optional != 0 && !ctx.peers.features.has(member, optional);
+        let old = members.filter(|member| *member != ctx.options.node).find(|member| {
+            ctx.peers.features.may_lack(*member, required) || is_doubtful(*member)
+        })?;
+        if required & FEATURE_RESTORE != 0 && !ctx.peers.features.may_lack(old, required) {
             return Some(Rejection::Malformed(format!(
                 "node {old} has not been met, so its release is not known; a restore needs all \
                  members to run"

@@ -30,11 +30,11 @@ impl Shard {
     pub(super) fn peer_frame(&mut self, peer: NodeId, frame: Frame) {
         let wire::Header::Extended(header) = frame.header else {
             // Version 0 frames come as inputs of their own.
-            self.ctx.counters.malformed += 1;
+            self.ctx.reports.counters.malformed += 1;
             return;
         };
         let Some(incarnation) = body::incarnation_of(header.message_type, &frame.body) else {
-            self.ctx.counters.malformed += 1;
+            self.ctx.reports.counters.malformed += 1;
             return;
         };
         if header.message_type == MessageType::Quiet {
@@ -58,7 +58,7 @@ impl Shard {
             Ok(&local) => local,
             Err(why) => return self.unroutable(peer, &header, incarnation, why),
         };
-        self.ctx.counters.frames_received += 1;
+        self.ctx.reports.counters.frames_received += 1;
         let decoded = match header.message_type {
             MessageType::Forward => self.forward(peer, &header, &frame, local),
             MessageType::ForwardResponse => self.forward_response(peer, &header, &frame, local),
@@ -66,7 +66,7 @@ impl Shard {
             _ => self.group_frame(peer, &header, &frame, local),
         };
         if let Err(error) = decoded {
-            self.ctx.counters.malformed += 1;
+            self.ctx.reports.counters.malformed += 1;
             tracing::warn!(
                 %peer,
                 group = %header.group,
@@ -112,7 +112,7 @@ impl Shard {
     fn say_if_failed(&mut self, peer: NodeId, header: &ExtendedHeader, local: Local) {
         if let Some(Some(slot)) = self.slots.get(local.0 as usize)
             && matches!(slot.phase, Phase::Failed(_))
-            && self.ctx.links.contains(&peer)
+            && self.ctx.peers.links.contains(&peer)
         {
             let (from, incarnation) = (self.ctx.options.node, slot.key.incarnation);
             let route = Route { from, to: peer, group: header.group, incarnation };
@@ -133,11 +133,11 @@ impl Shard {
         let group = header.group;
         self.ctx.records.dispatched(|| Dispatched::Refuse { from: peer, group, incarnation, why });
         match why {
-            Unroutable::NoSuchGroup(_) => self.ctx.counters.no_such_group += 1,
-            Unroutable::WrongIncarnation { .. } => self.ctx.counters.wrong_incarnation += 1,
+            Unroutable::NoSuchGroup(_) => self.ctx.reports.counters.no_such_group += 1,
+            Unroutable::WrongIncarnation { .. } => self.ctx.reports.counters.wrong_incarnation += 1,
         }
         self.tell_if_superseded(peer, group, incarnation);
-        if self.ctx.links.contains(&peer) {
+        if self.ctx.peers.links.contains(&peer) {
             let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
             let answer = NotTaken { refused: header.message_type, index: header.index };
             encoded(answer.encode_no_such_group(&route, self.ctx.out.peer(peer, Lane::Control)));
@@ -146,7 +146,7 @@ impl Shard {
 
     fn not_taken(&mut self, peer: NodeId, header: &ExtendedHeader, body: &[u8]) {
         let Ok((_, NotTaken { refused, .. })) = NotTaken::decode(header, body) else {
-            self.ctx.counters.malformed += 1;
+            self.ctx.reports.counters.malformed += 1;
             return;
         };
         let Ok(&local) = self.registry.route_any(header.group, self.ctx.now.0) else { return };
@@ -191,7 +191,7 @@ impl Shard {
         let (_, response) = ForwardResponse::decode(header, &frame.body)?;
         if response.origin_boot == self.ctx.options.boot {
             let outcome = Response::from_wire(response.outcome, &frame.body);
-            let outcome = self.ctx.outcome_from(peer, header, outcome);
+            let outcome = self.ctx.peers.outcome_from(peer, header, outcome);
             self.leader_answered(local, response.request, outcome);
         }
         Ok(())
@@ -205,7 +205,7 @@ impl Shard {
         response: impl Into<Outcome>,
     ) {
         let response = response.into();
-        let Some(write) = self.ctx.forwarded.remove(number) else { return };
+        let Some(write) = self.ctx.requests.forwarded.remove(number) else { return };
         if let Outcome::Plain(Response::Committed { index, .. }) = response {
             self.with_raft(local, |replica, _| replica.raise_floor(index));
         }
@@ -227,7 +227,7 @@ impl Shard {
         let request = match ClientRequest::decode(&header, &frame.body) {
             Ok(request) => request,
             Err(error) => {
-                self.ctx.counters.malformed += 1;
+                self.ctx.reports.counters.malformed += 1;
                 return self.ctx.reject(group, reply, Rejection::Malformed(error.to_string()));
             }
         };

@@ -8,7 +8,7 @@
 
 use crate::{
     classifier::Classifier,
-    context::Context,
+    context::{Context, Requests},
     io::{Operation, ReplyTo, Request},
     large::{LargeWrites, admit_due},
     meter::Meter,
@@ -100,7 +100,7 @@ impl Intake {
         let is_client = matches!(request.reply, ReplyTo::Client { .. } | ReplyTo::Legacy { .. });
         if is_client
             && self.classifier.is_for_nodes(bytes)
-            && !ctx.certified.covers(request.reply, bytes)
+            && !ctx.requests.certified.covers(request.reply, bytes)
         {
             return Some(Rejection::Malformed("only nodes may ask this".to_owned()));
         }
@@ -129,7 +129,7 @@ impl Intake {
         let has_room = fits(Usage::default()) || (fits(RENEWALS_ROOM) && self.is_renewal(request));
         let why = if !has_room {
             "too many writes of this group wait"
-        } else if !ctx.backlog.takes_write(bytes, self.write_bytes) || is_congested {
+        } else if !ctx.quotas.backlog.takes_write(bytes, self.write_bytes) || is_congested {
             "the disk is behind"
         } else if apply.is_behind(ctx) {
             "the state machine is behind"
@@ -175,7 +175,7 @@ impl Intake {
         rejection: Option<Rejection>,
     ) {
         if let Operation::Query { consistency, .. } = &mut request.operation
-            && ctx.relayed.index(self.group).is_some()
+            && ctx.requests.relayed.index(self.group).is_some()
         {
             *consistency = Consistency::Linearizable;
         }
@@ -190,12 +190,13 @@ impl Intake {
         rejection: Option<Rejection>,
     ) {
         if let Some(rejection) = rejection {
-            ctx.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
-            ctx.counters.no_space += u64::from(matches!(rejection, Rejection::NoSpace { .. }));
+            ctx.reports.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
+            ctx.reports.counters.no_space +=
+                u64::from(matches!(rejection, Rejection::NoSpace { .. }));
             self.note_refusal(ctx, &request, &rejection);
             return self.reject(ctx, request.reply, rejection);
         }
-        ctx.large.note_busy(ctx.now, self.key.local);
+        ctx.quotas.large.note_busy(ctx.now, self.key.local);
         if let Request { operation: Operation::Query { bytes, consistency }, deadline, reply } =
             request
         {
@@ -209,7 +210,7 @@ impl Intake {
         self.write_bytes += request.bytes();
         if LargeWrites::is_large(request.bytes()) {
             self.large.push_back(request);
-            ctx.large.wait(self.key.local);
+            ctx.quotas.large.wait(self.key.local);
         } else {
             self.arrived.push(request);
         }
@@ -232,8 +233,8 @@ impl Intake {
 
     /// At least the last entry that this member has acknowledged. The applier has entries through
     /// `given`.
-    pub(crate) fn floor(&self, ctx: &Context, given: Index) -> Index {
-        self.floor.max(ctx.relayed.index(self.group)).map_or(given, |floor| floor.max(given))
+    pub(crate) fn floor(&self, requests: &Requests, given: Index) -> Index {
+        self.floor.max(requests.relayed.index(self.group)).map_or(given, |floor| floor.max(given))
     }
 
     pub(crate) fn is_renewal(&self, request: &Request) -> bool {
@@ -263,7 +264,11 @@ impl Intake {
     pub(crate) fn run_reads(&mut self, ctx: &mut Context, given: Index) {
         self.floor.take_if(|floor| *floor <= given);
         let ready = self.reads.take_ready(given);
-        ctx.relayed.forget_applied(self.group, given, ready.iter().map(|query| query.since));
+        ctx.requests.relayed.forget_applied(
+            self.group,
+            given,
+            ready.iter().map(|query| query.since),
+        );
         for query in ready {
             ctx.run_query(self.key, query);
         }
@@ -278,8 +283,8 @@ impl Intake {
         since: Millis,
         response: Response,
     ) {
-        ctx.counters.writes += 1;
-        ctx.latencies.writes.record(ctx.lasted(since));
+        ctx.reports.counters.writes += 1;
+        ctx.reports.latencies.writes.record(ctx.lasted(since));
         self.written.record(ctx.now, ctx.lasted(since));
         self.finish(ctx, reply, bytes, Outcome::from_applier(response));
     }
@@ -297,7 +302,7 @@ impl Intake {
 
     fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, outcome: Outcome) {
         self.write_bytes = self.write_bytes.saturating_sub(bytes);
-        ctx.large.end(ctx.now, bytes);
+        ctx.quotas.large.end(ctx.now, bytes);
         ctx.reply(self.group, reply, outcome);
     }
 

@@ -5,7 +5,7 @@ use crate::trace::Dump;
 use bytes::Bytes;
 use roadstead_applier as applier;
 use roadstead_applier::GroupKey;
-use roadstead_base::{close::CloseReason, frame::ConnId, outcome::Outcome};
+use roadstead_base::{close::CloseReason, frame::ConnId, outcome::Reason, response::Response};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     raft::HardState,
@@ -17,6 +17,7 @@ use roadstead_spec::{
 };
 use roadstead_store as store;
 use roadstead_store::{EntryKind, entry::Entry, submission::Submission};
+use std::collections::BTreeMap;
 
 /// Where an answer goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -231,6 +232,16 @@ pub enum Input {
     },
 }
 
+/// A turn's outputs for the request router. [`Outputs`] is exhaustive, so it cannot carry them.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct RouterOutputs {
+    /// The reasons behind rejections in [`Outputs::local`], by token.
+    pub reasons: BTreeMap<u64, Reason>,
+    /// Requests of peers that the node serves itself.
+    pub calls: Vec<crate::PeerCall>,
+}
+
 /// What a turn wants done, in this order: `trace` before anything that it tells of, then
 /// `submissions` (the disk works while frames travel), then frames, then jobs.
 #[derive(Debug, Default)]
@@ -256,9 +267,7 @@ pub struct Outputs {
     /// For other threads, once [`super::Shard::lend_checks`] was called. Each must come back.
     pub checks: Vec<crate::pbft::check::Check>,
     /// Answers for callers in this process.
-    pub local: Vec<(u64, Outcome)>,
-    /// Requests of peers that the node serves itself.
-    pub calls: Vec<crate::PeerCall>,
+    pub local: Vec<(u64, Response)>,
     /// What groups have applied, once [`super::Shard::tell_applied`] was called.
     pub applied: Vec<(GroupId, Index)>,
     /// Lifecycle changes for the launcher.

@@ -147,14 +147,14 @@ pub(crate) fn admit_due(
     arrived: &mut Vec<Request>,
 ) {
     while let Some(request) = large.pop_front() {
-        ctx.large.begin(ctx.now, request.bytes());
+        ctx.quotas.large.begin(ctx.now, request.bytes());
         arrived.push(request);
-        if !ctx.large.goes_on(ctx.now, local) {
+        if !ctx.quotas.large.goes_on(ctx.now, local) {
             break;
         }
     }
     if !large.is_empty() {
-        ctx.large.wait(local);
+        ctx.quotas.large.wait(local);
     }
 }
 

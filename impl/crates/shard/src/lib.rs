@@ -32,6 +32,7 @@ mod features;
 mod forwards;
 mod frames;
 mod inflights;
+mod inputs;
 mod intake;
 mod io;
 mod large;
@@ -69,7 +70,7 @@ pub use condition::{Condition, Trouble};
 pub use context::{Counters, Latencies, ShardOptions};
 pub use io::{
     ClientAnswers, ClientAnswers as Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation,
-    Outputs, ReadFor, ReplyTo, Request,
+    Outputs, ReadFor, ReplyTo, Request, RouterOutputs,
 };
 pub use member::Extent;
 pub use meter::Load;
@@ -84,14 +85,14 @@ pub use timers::Millis;
 use crate::trace::Dump;
 use checkpoints::Checkpoint;
 use context::Context;
-use member::{Member, Origin};
+use member::Member;
 use rand::{SeedableRng, rngs::StdRng};
 use roadstead_applier::{GroupKey, Work};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     dispatch::{NotRegistered, Registry},
     trace::Dispatched,
-    wire::{Lane, body::Address},
+    wire::body::Address,
 };
 use roadstead_store::{Backlog, Protocol, prefix::Local, space::Room};
 use shutdown::{Clients, Shutdown};
@@ -176,9 +177,9 @@ impl Shard {
         let refused = registered.err();
         self.ctx.records.dispatched(|| Dispatched::Register { group, incarnation, refused });
         registered?;
-        self.ctx.legacy.opened(group, open.record.generation);
+        self.ctx.peers.legacy.opened(group, open.record.generation);
         if open.record.protocol.liars(open.record.members.len()) > 0 {
-            self.ctx.may_lie.extend(&open.record.members);
+            self.ctx.peers.may_lie.extend(&open.record.members);
         }
         let place = local.0 as usize;
         if self.slots.len() <= place {
@@ -199,7 +200,7 @@ impl Shard {
         let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
         self.registry.bury(group, incarnation);
         self.ctx.records.dispatched(|| Dispatched::Remove { group, incarnation });
-        self.ctx.legacy.follow(group, None);
+        self.ctx.peers.legacy.follow(group, None);
         if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
             slot.remove(&mut self.ctx);
         }
@@ -227,13 +228,13 @@ impl Shard {
     /// So many bytes of bulk data go to this peer with the next turn; the rest waits in the log.
     /// Without this call it is not bounded.
     pub fn set_bulk_room(&mut self, peer: NodeId, bytes: usize) {
-        self.ctx.bulk_room.insert(peer, bytes);
+        self.ctx.quotas.bulk_room.insert(peer, bytes);
     }
 
     /// Steps everything in `inbox`, then what the clock made due.
     pub fn turn(&mut self, now: Millis, backlog: Backlog, inbox: &mut Vec<Input>) -> Outputs {
         self.ctx.now = now;
-        self.ctx.backlog = backlog;
+        self.ctx.quotas.backlog = backlog;
         if now.since(self.next_tick) >= self.ctx.election_ms() {
             // The process was paused, and renewals may still wait in its sockets.
             self.for_each(|member, ctx| {
@@ -246,7 +247,7 @@ impl Shard {
             self.input(input);
         }
         self.flush_dirty();
-        while let Some(local) = self.ctx.large.next(now) {
+        while let Some(local) = self.ctx.quotas.large.next(now) {
             self.with(local, |replica, ctx| replica.admit_large(ctx));
         }
         while let Some(local) = self.ctx.timers.pop_due(now) {
@@ -254,14 +255,14 @@ impl Shard {
                 self.with(Local(local), |replica, ctx| replica.on_timer(ctx));
             }
         }
-        while let Some(local) = self.ctx.campaigns.next(now) {
+        while let Some(local) = self.ctx.leadership.campaigns.next(now) {
             self.with(Local(local), |replica, ctx| replica.campaign(ctx));
         }
         if now >= self.next_tick {
             self.tick();
         }
         self.run_transfers();
-        if now >= self.announcement_due || self.ctx.counted.len() > self.announced {
+        if now >= self.announcement_due || self.ctx.peers.counted.len() > self.announced {
             self.announce_to_all();
         }
         self.poll_shutdown();
@@ -269,18 +270,24 @@ impl Shard {
         self.legacy_flush();
         self.ctx.time_a_write();
         self.ctx.out.trace = self.ctx.records.take();
+        self.ctx.requests.last_for_router = std::mem::take(&mut self.ctx.requests.for_router);
         std::mem::take(&mut self.ctx.out)
+    }
+
+    /// The rest of the last turn's outputs.
+    pub fn take_router_outputs(&mut self) -> RouterOutputs {
+        std::mem::take(&mut self.ctx.requests.last_for_router)
     }
 
     /// The conditions that have changed since the last call; `None` for a group that has gone.
     pub fn take_conditions(&mut self) -> BTreeMap<GroupId, Option<Condition>> {
-        std::mem::take(&mut self.ctx.conditions)
+        std::mem::take(&mut self.ctx.reports.conditions)
     }
 
     /// The groups whose change of members this node has committed since the last call, each with
     /// its members in words.
     pub fn take_changed_members(&mut self) -> BTreeMap<GroupId, String> {
-        std::mem::take(&mut self.ctx.changed_members)
+        std::mem::take(&mut self.ctx.reports.changed_members)
     }
 
     /// The last records of the process, which ends in order.
@@ -298,18 +305,18 @@ impl Shard {
     /// When [`Shard::turn`] must be called at the latest, even if nothing arrives.
     pub fn next_deadline(&self) -> Millis {
         let due = self.ctx.timers.next().min(self.next_tick).min(self.shutdown_due());
-        due.min(self.ctx.large.due(self.ctx.now))
+        due.min(self.ctx.quotas.large.due(self.ctx.now))
     }
 
     /// The last two groups that had something to do, if that is not long ago.
     pub fn busy_groups(&self) -> [Option<GroupId>; 2] {
         let group = |local| Some(self.slot_at(local)?.record.group);
-        self.ctx.large.busy(self.ctx.now).map(|busy| group(busy?.0))
+        self.ctx.quotas.large.busy(self.ctx.now).map(|busy| group(busy?.0))
     }
 
     /// From now on outputs report what groups have applied.
     pub fn tell_applied(&mut self) {
-        self.ctx.tells_applied = true;
+        self.ctx.reports.tells_applied = true;
     }
 
     /// From now on outputs hand the signatures of PBFT's messages to the caller, to be checked.
@@ -320,7 +327,7 @@ impl Shard {
     /// Copies to learners take at most so many bytes per second, over all groups. Without this call
     /// they are not bounded.
     pub fn set_copy_bandwidth(&mut self, bytes_per_second: NonZero<u64>) {
-        self.ctx.bandwidth.bytes_per_second = Some(bytes_per_second);
+        self.ctx.quotas.bandwidth.bytes_per_second = Some(bytes_per_second);
     }
 
     /// The disk has so much room from now on.
@@ -332,80 +339,17 @@ impl Shard {
     /// Whether nobody waits for anything.
     fn is_quiet(&self) -> bool {
         let busy = |slot: &Slot| matches!(&slot.phase, Phase::Running(it) if it.member().is_busy());
-        self.ctx.queries.is_empty()
-            && self.ctx.forwarded.is_idle()
-            && !self.slots.iter().flatten().any(|slot| busy(slot))
+        self.ctx.requests.is_idle() && !self.slots.iter().flatten().any(|slot| busy(slot))
     }
 
     /// Counters since the start.
     pub fn counters(&self) -> Counters {
-        self.ctx.counters
+        self.ctx.reports.counters
     }
 
     /// How long requests took since the start.
     pub fn latencies(&self) -> &Arc<Latencies> {
-        &self.ctx.latencies
-    }
-
-    fn input(&mut self, input: Input) {
-        match input {
-            Input::PeerFrames { peer, frames } => {
-                frames.into_iter().for_each(|frame| self.peer_frame(peer, frame))
-            }
-            Input::ClientFrames { conn, frames } => {
-                frames.into_iter().for_each(|frame| self.client_frame(conn, frame))
-            }
-            Input::Local { group, request } => self.request(Origin::Client, group, request),
-            Input::Linked(linked) => {
-                // What the peer sent on the connection before this one may be lost.
-                self.ctx.nodes.liveness.doubt(linked.peer);
-                self.ctx.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
-                self.ctx.records.linked(linked);
-            }
-            Input::Introduced { peer, features } => {
-                self.ctx.features.announced.insert(peer, features);
-            }
-            Input::PeerUp(peer) => {
-                self.ctx.links.insert(peer);
-                self.ctx.nodes.liveness.doubt(peer);
-                self.announce(peer);
-                let leads = self.counts().leading > 0;
-                self.ctx.targets.up(self.ctx.now, peer, leads);
-                self.for_each_awake(|replica, ctx| replica.reachable(ctx, peer));
-            }
-            Input::PeerDown(peer) => {
-                self.ctx.links.remove(&peer);
-                self.ctx.targets.down(peer);
-                self.ctx.clocks.forget(peer);
-                self.peer_down(peer);
-            }
-            Input::AnswersLost(peer) => self.ctx.abandon_forwarded(|asked| asked.to == peer),
-            Input::BulkDown(peer) => {
-                self.for_each_awake(|replica, ctx| replica.bulk_lost(ctx, peer));
-                self.ctx.abandon_forwarded(|asked| asked.to == peer && asked.lane == Lane::Bulk);
-            }
-            Input::LegacyUp { peer, conn } => {
-                self.ctx.nodes.liveness.doubt(peer);
-                self.ctx.legacy.up(self.ctx.now, self.ctx.options.node, peer, conn)
-            }
-            Input::LegacyDown { peer, conn } => {
-                if self.ctx.legacy.down(peer, conn) {
-                    self.peer_down(peer);
-                }
-            }
-            Input::LegacyRequests { peer, conn, frames } => {
-                frames.iter().for_each(|frame| self.legacy_request(conn, Some(peer), frame));
-            }
-            Input::LegacyAnswers { peer, conn, frames } => self.legacy_answers(peer, conn, &frames),
-            Input::Gone(conn) => {
-                self.ctx.certified.gone(conn);
-                self.ctx.legacy.gone(conn)
-            }
-            Input::Durable(all) => all.into_iter().for_each(|one| self.durable(one)),
-            Input::Done(done) => done.into_iter().for_each(|done| self.done(done)),
-            Input::Checked(all) => all.into_iter().for_each(|one| self.checked(one)),
-            Input::LogRead { read, entries } => self.log_read(&read, entries),
-        }
+        &self.ctx.reports.latencies
     }
 
     fn slot_at(&self, local: Local) -> Option<&Slot> {
@@ -448,13 +392,15 @@ impl Shard {
     fn with_running(&mut self, local: Local, act: impl FnOnce(&mut Running, &mut Context)) {
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         let group = slot.record.group;
-        let Some(running) = slot.running() else { return self.ctx.legacy.follow(group, None) };
+        let Some(running) = slot.running() else {
+            return self.ctx.peers.legacy.follow(group, None);
+        };
         act(running, &mut self.ctx);
         slot.wake_if_moved(&mut self.ctx);
         let Some(running) = slot.running() else { return };
         let broken = running.member_mut().broken();
         let replica = running.raft().filter(|_| broken.is_none());
-        self.ctx.legacy.follow(group, replica.map(|replica| &replica.core));
+        self.ctx.peers.legacy.follow(group, replica.map(|replica| &replica.core));
         if let Some(reason) = broken {
             slot.fail(&mut self.ctx, reason);
         }
@@ -486,19 +432,13 @@ impl Shard {
         }
     }
 
-    /// What was sent to `peer` may be lost.
-    fn peer_down(&mut self, peer: NodeId) {
-        self.for_each(|replica, ctx| replica.unreachable(ctx, peer));
-        self.ctx.abandon_forwarded(|asked| asked.to == peer);
-    }
-
     fn tick(&mut self) {
         let heartbeat = self.ctx.heartbeat_ms();
         let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
-        self.ctx.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
+        self.ctx.leadership.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
         self.ctx.tick_transfers();
         if self.ctx.transfers.are_many() {
-            self.ctx.pace.beat_seldom(&self.ctx.options.timers);
+            self.ctx.leadership.pace.beat_seldom(&self.ctx.options.timers);
         }
         let (mut long_log, mut leading) = (false, 0);
         self.ctx.beat();
@@ -521,7 +461,7 @@ impl Shard {
         self.locate_members();
         self.close_removed(&awake);
         self.checkpoint.wanted |= long_log;
-        self.ctx.campaigns.leaderless = leaderless;
+        self.ctx.leadership.campaigns.leaderless = leaderless;
         self.leading = leading;
         let now = self.ctx.now;
         self.ctx.abandon_forwarded(|asked| asked.deadline <= now);

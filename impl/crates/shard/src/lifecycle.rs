@@ -82,12 +82,12 @@ impl Shard {
 
     /// Which data folder a node has. Those who are invited to a group of it are told.
     pub fn set_store(&mut self, node: NodeId, store: StoreId) {
-        self.ctx.stores.insert(node, store);
+        self.ctx.peers.stores.insert(node, store);
     }
 
     /// A peer ran release 0.1 when it was met last. That holds until its next hello.
     pub fn set_met_as_0_1(&mut self, node: NodeId) {
-        self.ctx.features.met_as_0_1.insert(node);
+        self.ctx.peers.features.met_as_0_1.insert(node);
     }
 
     /// These addresses go to all peers that are connected, and to each one that connects.
@@ -100,8 +100,8 @@ impl Shard {
     pub(super) fn announce_to_all(&mut self) {
         let timeout = self.ctx.options.timers.election_timeout.as_millis() as u64;
         self.announcement_due = self.ctx.now.plus(ANNOUNCE_EVERY_ELECTION_TIMEOUTS * timeout);
-        self.announced = self.ctx.counted.len();
-        self.ctx.links.clone().into_iter().for_each(|peer| self.announce(peer));
+        self.announced = self.ctx.peers.counted.len();
+        self.ctx.peers.links.clone().into_iter().for_each(|peer| self.announce(peer));
     }
 
     /// Tells a peer the addresses that were set at run time, and which incarnations are superseded:
@@ -116,9 +116,9 @@ impl Shard {
         if !self.addresses.is_empty() {
             self.ctx.send_members(&route, &Members::Addresses(self.addresses.clone()));
         }
-        let counts = |(node, _): &(NodeId, _)| *node != to && self.ctx.counted.contains(node);
-        let stores = Vec::from_iter(self.ctx.stores.clone().into_iter().filter(counts));
-        if !stores.is_empty() && self.ctx.features.has(to, FEATURE_HISTORY) {
+        let counts = |(node, _): &(NodeId, _)| *node != to && self.ctx.peers.counted.contains(node);
+        let stores = Vec::from_iter(self.ctx.peers.stores.clone().into_iter().filter(counts));
+        if !stores.is_empty() && self.ctx.peers.features.has(to, FEATURE_HISTORY) {
             self.ctx.send_members(&route, &Members::Stores(stores));
         }
     }
@@ -142,21 +142,26 @@ impl Shard {
     pub(super) fn members_frame(&mut self, from: NodeId, header: &ExtendedHeader, body: &[u8]) {
         let group = header.group;
         match Members::decode(header, body) {
-            Err(_) => self.ctx.counters.malformed += 1,
+            Err(_) => self.ctx.reports.counters.malformed += 1,
             // An honest peer may have them from a liar.
-            Ok((_, Members::Addresses(_))) if !self.ctx.may_lie.is_empty() => {}
+            Ok((_, Members::Addresses(_))) if !self.ctx.peers.may_lie.is_empty() => {}
             Ok((_, Members::Addresses(mut all))) => {
                 all.retain(|(node, _)| !self.may_join_with(*node));
                 self.ctx.out.lifecycle.push(Lifecycle::Addresses(all))
             }
             Ok((_, Members::Stores(mut stores))) => {
                 stores.retain(|(node, _)| !self.may_join_with(*node));
-                let has_news = stores.iter().any(|(node, _)| !self.ctx.stores.contains_key(node));
-                if has_news && (!self.ctx.may_lie.contains(&from) || self.is_raft_member(from)) {
+                let has_news =
+                    stores.iter().any(|(node, _)| !self.ctx.peers.stores.contains_key(node));
+                if has_news
+                    && (!self.ctx.peers.may_lie.contains(&from) || self.is_raft_member(from))
+                {
                     self.ctx.out.lifecycle.push(Lifecycle::Stores(stores));
                 }
             }
-            Ok((_, Members::Reach(report))) => self.ctx.nodes.topology.reach.receive(from, &report),
+            Ok((_, Members::Reach(report))) => {
+                self.ctx.peers.nodes.topology.reach.receive(from, &report)
+            }
             Ok((incarnation, Members::Invite(invitation))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));
             }

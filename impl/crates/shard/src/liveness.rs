@@ -45,28 +45,30 @@ impl Context {
     /// Once per tick: sends this node's heartbeat, and gives up on silent peers.
     pub(crate) fn beat(&mut self) {
         let ticks_max = self.shortest_wait() / self.heartbeat_ms();
-        for (peer, ticks) in &mut self.nodes.silence {
+        for (peer, ticks) in &mut self.peers.nodes.silence {
             *ticks += 1;
             if *ticks > ticks_max {
-                self.nodes.liveness.lose(*peer);
+                self.peers.nodes.liveness.lose(*peer);
             }
         }
         let (from, group, incarnation) = (self.options.node, GroupId::DEFAULT, Incarnation(0));
-        for to in self.links.clone() {
+        for to in self.peers.links.clone() {
             self.send_quiet(&Route { from, to, group, incarnation }, None);
         }
     }
 
     /// When a peer's node was heard last, to a tick.
     pub(crate) fn node_heard(&self, peer: NodeId) -> Option<Millis> {
-        let silent_ms = self.nodes.silence.get(&peer)?.saturating_sub(1) * self.heartbeat_ms();
+        let silent_ms =
+            self.peers.nodes.silence.get(&peer)?.saturating_sub(1) * self.heartbeat_ms();
         Some(Millis(self.now.0.saturating_sub(silent_ms)))
     }
 
     pub(crate) fn send_quiet(&mut self, route: &Route, message: Option<Message>) {
-        if self.links.contains(&route.to) && self.features.has(route.to, FEATURE_QUIET) {
+        if self.peers.links.contains(&route.to) && self.peers.features.has(route.to, FEATURE_QUIET)
+        {
             let clock = self.clock_for(route.to).filter(|_| message.is_none());
-            let body = QuietBody { epoch: self.nodes.liveness.epoch(), message, clock };
+            let body = QuietBody { epoch: self.peers.nodes.liveness.epoch(), message, clock };
             encoded(body.encode(route, self.out.peer(route.to, Lane::Control)));
         }
     }

@@ -124,14 +124,14 @@ impl Shard {
             Some(Running::Raft(replica)) => {
                 let mut nodes = replica.membership.needed(&replica.core);
                 nodes.retain(|it| {
-                    self.address_version(*it).is_none() && !self.ctx.may_lie.contains(it)
+                    self.address_version(*it).is_none() && !self.ctx.peers.may_lie.contains(it)
                 });
                 nodes
             }
             Some(pbft) => pbft.member().others(),
             None => Vec::new(),
         };
-        nodes.retain(|node| *node != self.ctx.options.node && !self.ctx.links.contains(node));
+        nodes.retain(|node| *node != self.ctx.options.node && !self.ctx.peers.links.contains(node));
         nodes
     }
 
@@ -149,14 +149,14 @@ impl Shard {
     /// Returns whether any member gets the request.
     fn ask_members(&mut self, group: Local, request: Locate) -> bool {
         let mut others = self.running_at(group).map(|it| it.member().others()).unwrap_or_default();
-        others.retain(|to| *to != request.caller && self.ctx.links.contains(to));
+        others.retain(|to| *to != request.caller && self.ctx.peers.links.contains(to));
         others.iter().for_each(|to| self.send_in(group, *to, &Members::Locate(request)));
         !others.is_empty()
     }
 
     fn send_in(&mut self, group: Local, to: NodeId, message: &Members) {
         if let Some(slot) = self.slot_at(group)
-            && self.ctx.features.has(to, FEATURE_REJOIN)
+            && self.ctx.peers.features.has(to, FEATURE_REJOIN)
         {
             let (group, incarnation) = (slot.record.group, slot.key.incarnation);
             let route = Route { from: self.ctx.options.node, to, group, incarnation };

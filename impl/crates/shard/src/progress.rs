@@ -1,6 +1,9 @@
 //! Tracks a group's apply progress, and limits the committed entries in flight to the applier.
 
-use super::{context::Context, timers::Millis};
+use super::{
+    context::{Context, Quotas},
+    timers::Millis,
+};
 use roadstead_applier::{GroupKey, Work};
 use roadstead_spec::{EntryId, Index, wire::body::DigestRequest};
 use roadstead_store::entry::Entry;
@@ -36,7 +39,7 @@ impl Progress {
     /// Whether further entries must wait until the applier reports. A group takes no more of the
     /// node's limit than it leaves, and may always have one job: so a slow group stops no other.
     pub(crate) fn is_full(&self, ctx: &Context) -> bool {
-        self.bytes > ctx.options.limits.apply_queue_bytes.saturating_sub(ctx.applying_bytes)
+        self.bytes > ctx.options.limits.apply_queue_bytes.saturating_sub(ctx.quotas.applying_bytes)
     }
 
     /// Whether too much is committed and not applied for the group to take writes. Bytes do not
@@ -94,7 +97,7 @@ impl Progress {
     ) {
         let first = self.given.next();
         let bytes = entries.iter().map(weight).sum::<usize>();
-        ctx.applying_bytes += bytes;
+        ctx.quotas.applying_bytes += bytes;
         self.bytes += bytes;
         self.given = self.given.plus(entries.len() as u64);
         self.under_way.push_back((self.given, bytes, ctx.now));
@@ -108,16 +111,17 @@ impl Progress {
         while let Some((_, bytes, since)) =
             self.under_way.pop_front_if(|(last, ..)| *last <= through.index)
         {
-            ctx.applying_bytes = ctx.applying_bytes.saturating_sub(bytes);
+            ctx.quotas.applying_bytes = ctx.quotas.applying_bytes.saturating_sub(bytes);
             self.bytes -= bytes;
-            ctx.latencies.applies.record(ctx.lasted(since));
+            ctx.reports.latencies.applies.record(ctx.lasted(since));
         }
     }
 
     /// The group stops: what it had under way counts no more.
-    pub(crate) fn release(&mut self, ctx: &mut Context) {
+    pub(crate) fn release(&mut self, quotas: &mut Quotas) {
         self.under_way.clear();
-        ctx.applying_bytes = ctx.applying_bytes.saturating_sub(std::mem::take(&mut self.bytes));
+        quotas.applying_bytes =
+            quotas.applying_bytes.saturating_sub(std::mem::take(&mut self.bytes));
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Queries {
 impl Shard {
     /// Limits the answer to the local query with this token. Call it before submitting the query.
     pub fn limit_answer(&mut self, token: u64, bytes_max: u64) {
-        self.ctx.queries.limits.insert(token, bytes_max);
+        self.ctx.requests.queries.limits.insert(token, bytes_max);
     }
 }
 
@@ -68,7 +68,7 @@ impl Context {
         let limits = &self.options.limits;
         let max = Usage { items: limits.group_reads, bytes: limits.group_write_bytes };
         let waiting = Usage { items: pending.len(), bytes: pending.bytes() };
-        let load = waiting + self.queries.quota.usage(local);
+        let load = waiting + self.requests.queries.quota.usage(local);
         (load.items > 0 && !load.admits(bytes, max))
             .then_some(Rejection::Busy("too many reads wait"))
     }
@@ -77,10 +77,10 @@ impl Context {
     pub(crate) fn run_query(&mut self, key: GroupKey, query: PendingQuery) {
         let PendingQuery { bytes, reply, since, .. } = query;
         let (id, local) = (QueryId(self.number()), key.local);
-        self.queries.quota.charge(local, bytes.len());
-        self.queries.by_id.insert(id, Asked { local, bytes: bytes.len(), reply, since });
+        self.requests.queries.quota.charge(local, bytes.len());
+        self.requests.queries.by_id.insert(id, Asked { local, bytes: bytes.len(), reply, since });
         let bytes_max = match reply {
-            ReplyTo::Local(token) => self.queries.limits.get(&token).copied(),
+            ReplyTo::Local(token) => self.requests.queries.limits.get(&token).copied(),
             _ => Some(u64::from(ENTRY_BYTES_MAX)),
         };
         let query = answer_limit::attach(bytes_max, bytes);

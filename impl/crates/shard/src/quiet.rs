@@ -113,23 +113,27 @@ impl Slot {
         let member = running.member_mut();
         let situation = Situation {
             rest: member.rest(ctx),
-            others: member.others().into_iter().map(|it| (it, ctx.reaches(group, it))).collect(),
-            has_quorum: member.is_quorum(&|node| ctx.nodes.liveness.is_up(node)),
+            others: member
+                .others()
+                .into_iter()
+                .map(|it| (it, ctx.peers.reaches(group, it)))
+                .collect(),
+            has_quorum: member.is_quorum(&|node| ctx.peers.nodes.liveness.is_up(node)),
         };
         let slept = self.sleep.is_asleep();
-        for (to, message) in self.sleep.quiet.step(&ctx.nodes.liveness, &situation, event) {
+        for (to, message) in self.sleep.quiet.step(&ctx.peers.nodes.liveness, &situation, event) {
             let route = Route { from: ctx.options.node, to, group, incarnation: key.incarnation };
-            ctx.counters.messages_sent += 1;
+            ctx.reports.counters.messages_sent += 1;
             ctx.send_quiet(&route, Some(message));
         }
         match (slept, self.sleep.is_asleep()) {
             (false, true) => {
-                ctx.counters.sleeps += 1;
+                ctx.reports.counters.sleeps += 1;
                 ctx.sleepers.awake.remove(&key.local);
             }
             (true, false) => {
                 self.sleep.idle = None;
-                ctx.counters.wakes += 1;
+                ctx.reports.counters.wakes += 1;
                 ctx.sleepers.awake.insert(key.local);
                 member.wake(ctx);
             }
@@ -162,14 +166,14 @@ impl Shard {
         let Ok((incarnation, QuietBody { epoch, message, clock })) =
             QuietBody::decode(header, body)
         else {
-            self.ctx.counters.malformed += 1;
+            self.ctx.reports.counters.malformed += 1;
             return;
         };
-        self.ctx.nodes.hear(from, epoch);
-        self.ctx.clocks.report(from, clock, self.ctx.now);
+        self.ctx.peers.nodes.hear(from, epoch);
+        self.ctx.peers.clocks.report(from, clock, self.ctx.now);
         let Some(message) = message else { return };
         if let Ok(&local) = self.registry.route(header.group, incarnation, self.ctx.now.0) {
-            self.ctx.counters.frames_received += 1;
+            self.ctx.reports.counters.frames_received += 1;
             self.step_quiet(local, Event::Receive(from, message), |member, ctx| {
                 if message != Message::Wake {
                     member.hear_sleeper(ctx, from);
@@ -186,7 +190,7 @@ impl Shard {
     /// Once per tick: wakes the groups that news of the nodes concerns. A sweep goes on where it is
     /// when more news comes, so that a peer that flaps keeps no group waiting.
     pub(super) fn sweep_sleepers(&mut self) {
-        let version = self.ctx.nodes.liveness.version();
+        let version = self.ctx.peers.nodes.liveness.version();
         if std::mem::replace(&mut self.ctx.sleepers.version, version) != version {
             self.check_all_sleepers();
         }

@@ -12,7 +12,6 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     frame::Frame,
-    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
@@ -101,14 +100,14 @@ impl Shard {
 
     /// The peers that were met since the start, and whether each has [`FEATURE_USERS`].
     pub fn peers_met(&self) -> BTreeMap<NodeId, bool> {
-        let met =
-            self.ctx.features.met().filter(|peer| self.ctx.options.addresses.contains_key(peer));
-        met.map(|peer| (peer, !self.ctx.features.may_lack(peer, FEATURE_USERS))).collect()
+        let Context { peers, options, .. } = &self.ctx;
+        let met = peers.features.met().filter(|peer| options.addresses.contains_key(peer));
+        met.map(|peer| (peer, !self.ctx.peers.features.may_lack(peer, FEATURE_USERS))).collect()
     }
 
     /// Whether a request can be relayed to some peer. That comes later than its connection.
     pub fn can_relay(&self) -> bool {
-        !self.ctx.links.is_empty()
+        !self.ctx.peers.links.is_empty()
     }
 
     /// Hands a request to this node's member of a group, past its gate, or to a peer.
@@ -129,7 +128,7 @@ impl Shard {
             return;
         }
         if let ReplyTo::Local(token) = request.reply {
-            self.ctx.own_requests.insert(token);
+            self.ctx.requests.own_requests.insert(token);
         }
         self.request(Origin::Node, group, request);
     }
@@ -157,7 +156,7 @@ impl Shard {
             Some(kind) => self.relayed(kind, peer, header, frame),
             None => self.relay_answered(peer, header, frame),
         };
-        self.ctx.counters.malformed += u64::from(is_sound.is_err());
+        self.ctx.reports.counters.malformed += u64::from(is_sound.is_err());
     }
 
     fn relayed(
@@ -197,7 +196,13 @@ impl Shard {
         if let Some(purpose) = purpose.filter(|_| !may_forward) {
             // A copy, since a credit would keep the connection's read buffer while it waits.
             let (group, bytes) = (header.group, Bytes::copy_from_slice(operation.payload()));
-            self.ctx.out.calls.push(PeerCall { peer: node, group, purpose, bytes, reply });
+            self.ctx.requests.for_router.calls.push(PeerCall {
+                peer: node,
+                group,
+                purpose,
+                bytes,
+                reply,
+            });
             return Ok(());
         }
         let origin = Origin::Peer { is_gated: kind == RelayKind::Proxy, may_forward };
@@ -230,7 +235,7 @@ impl Shard {
         if answer.origin_boot != self.ctx.options.boot {
             return Ok(());
         }
-        let Some(asked) = self.ctx.forwarded.remove(answer.request) else { return Ok(()) };
+        let Some(asked) = self.ctx.requests.forwarded.remove(answer.request) else { return Ok(()) };
         let response = match answer.outcome {
             // A node that was not asked must not choose the users of a group.
             _ if asked.to != peer => Response::Unknown { why: "another node has answered".into() },
@@ -245,36 +250,15 @@ impl Shard {
             outcome => Response::from_wire(outcome, &frame.body),
         };
         if let Response::Committed { index, .. } = response {
-            self.ctx.relayed.note(asked.group, index, self.ctx.now);
+            self.ctx.requests.relayed.note(asked.group, index, self.ctx.now);
         }
-        let outcome = self.ctx.outcome_from(peer, header, response);
+        let outcome = self.ctx.peers.outcome_from(peer, header, response);
         self.ctx.reply(asked.group, asked.reply, outcome);
         Ok(())
     }
 }
 
 impl Context {
-    /// Adds the reason code of a peer's `forward_response` to its response.
-    pub(crate) fn outcome_from(
-        &self,
-        peer: NodeId,
-        header: &ExtendedHeader,
-        response: Response,
-    ) -> Outcome {
-        // There the field holds a term.
-        if header.accepted {
-            return response.into();
-        }
-        Outcome::from_peer(
-            response,
-            self.features.has(peer, FEATURE_ROUTING).then_some(header.term),
-        )
-    }
-
-    pub(crate) fn can_relay_to(&self, to: NodeId, kind: RelayKind) -> bool {
-        self.links.contains(&to) && !self.features.may_lack(to, kind.feature())
-    }
-
     /// Hands a request to a peer. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
@@ -283,8 +267,8 @@ impl Context {
         request: &Request,
         floor: Index,
     ) -> Result<(), Rejection> {
-        if !self.can_relay_to(to, kind)
-            || (purpose.is_some() && !self.features.has(to, FEATURE_ROUTING))
+        if !self.peers.can_relay_to(to, kind)
+            || (purpose.is_some() && !self.peers.features.has(to, FEATURE_ROUTING))
         {
             return Err(Rejection::NoSuchGroup);
         }
@@ -297,7 +281,7 @@ impl Context {
             }
         };
         let (number, bytes, room) = (self.number(), request.bytes(), self.bulk_room_left(to));
-        let lane = self.forwarded.lane_for(&self.options.limits, group, bytes, room);
+        let lane = self.requests.forwarded.lane_for(&self.options.limits, group, bytes, room);
         // Credits must arrive in order, and their stream's window bounds them.
         let is_credit = matches!(purpose, Some(Purpose::Changes { .. }));
         let lane = if is_credit { Lane::Control } else { lane.map_err(Rejection::Busy)? };
@@ -312,7 +296,7 @@ impl Context {
             None => relay.encode_as(kind, &route, out),
         });
         let is_query = matches!(request.operation, Operation::Query { .. });
-        self.forwarded.insert(
+        self.requests.forwarded.insert(
             number,
             Forwarded { to, lane, bytes, reply, group, deadline, is_query, is_credit, floor },
         );

@@ -71,16 +71,15 @@ impl Shard {
     }
 
     pub(super) fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
-        let Some(Asked { reply, since, .. }) = self.ctx.queries.remove(id) else { return };
+        let Some(Asked { reply, since, .. }) = self.ctx.requests.queries.remove(id) else { return };
         let slot = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut);
         let group = slot.as_ref().map_or(GroupId::DEFAULT, |slot| slot.record.group);
-        let is_own =
-            matches!(reply, ReplyTo::Local(token) if self.ctx.own_requests.contains(&token));
+        let is_own = matches!(reply, ReplyTo::Local(token) if self.ctx.requests.own_requests.contains(&token));
         if let Some(running) = slot.and_then(|slot| slot.running()).filter(|_| !is_own) {
             running.member_mut().intake().read.record(self.ctx.now, self.ctx.lasted(since));
         }
-        self.ctx.counters.queries += 1;
-        self.ctx.latencies.reads.record(self.ctx.lasted(since));
+        self.ctx.reports.counters.queries += 1;
+        self.ctx.reports.latencies.reads.record(self.ctx.lasted(since));
         self.ctx.reply(group, reply, Outcome::from_applier(response));
     }
 }

@@ -70,11 +70,11 @@ impl Shard {
     /// then refuses requests. What has begun goes on.
     pub fn end(&mut self, now: Millis, timeout: Duration) {
         self.ctx.now = now;
-        self.ctx.is_stopping = true;
+        self.ctx.leadership.is_stopping = true;
         if let Shutdown::No = self.shutdown {
             // Without other nodes nobody can be told to ask them.
             let is_unused =
-                self.ctx.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
+                self.ctx.peers.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
             self.clients.polls = if is_unused { SILENT_POLLS } else { 0 };
             let until = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
             let passed = BTreeSet::new();

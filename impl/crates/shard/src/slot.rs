@@ -211,7 +211,7 @@ impl Slot {
             Phase::Removing => None,
         };
         if std::mem::replace(&mut self.reported, condition) != condition {
-            ctx.conditions.insert(self.record.group, condition);
+            ctx.reports.conditions.insert(self.record.group, condition);
             let is_leaderless = condition.is_some_and(|it| it.leader.is_none());
             ctx.sleepers.set_leaderless(self.key.local, is_leaderless);
         }
@@ -289,10 +289,10 @@ impl Slot {
         running.member_mut().dismiss(ctx, rejection);
         running.member_mut().release(ctx);
         ctx.transfers.end_group(self.key.local);
-        ctx.counters.wakes += u64::from(std::mem::take(&mut self.sleep).is_asleep());
+        ctx.reports.counters.wakes += u64::from(std::mem::take(&mut self.sleep).is_asleep());
         ctx.sleepers.awake.remove(&self.key.local);
         // Other members may sleep, and would not miss this one (I-Q1).
-        ctx.nodes.liveness.withdraw();
+        ctx.peers.nodes.liveness.withdraw();
     }
 
     /// Whether this node only keeps the data of a group that it was taken out of.

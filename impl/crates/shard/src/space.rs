@@ -83,8 +83,8 @@ impl Context {
     /// Once per tick, and for no group: PBFT backups do not report it, and may sleep.
     pub(crate) fn report_if_full(&mut self) {
         let (from, group, incarnation) = (self.options.node, GroupId::DEFAULT, Incarnation(0));
-        for &to in &self.links {
-            if self.space.room == Room::Full && self.features.has(to, FEATURE_REJOIN) {
+        for &to in &self.peers.links {
+            if self.space.room == Room::Full && self.peers.features.has(to, FEATURE_REJOIN) {
                 let route = Route { from, to, group, incarnation };
                 encoded(
                     NoSpace { appends: false }.encode(&route, self.out.peer(to, Lane::Control)),
@@ -96,7 +96,7 @@ impl Context {
     /// Whether a peer's disk is full, or this one is and the peer would not report it.
     pub(crate) fn may_be_full(&self, peer: NodeId) -> bool {
         self.space.is_full_at(peer, self.now)
-            || (self.space.room == Room::Full && !self.features.has(peer, FEATURE_REJOIN))
+            || (self.space.room == Room::Full && !self.peers.features.has(peer, FEATURE_REJOIN))
     }
 
     /// A peer reports that its disk runs full.

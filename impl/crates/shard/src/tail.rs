@@ -4,7 +4,7 @@
 //! the database. Entries that are not yet applied are never evicted: their number is bounded where
 //! writes are accepted (`Limits::unapplied_entries_max`).
 
-use crate::context::Context;
+use crate::context::{Context, Quotas};
 use roadstead_spec::Index;
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
@@ -27,15 +27,18 @@ impl Tail {
     }
 
     /// Makes a change, and updates the node's total of cached bytes.
-    pub(crate) fn change(&mut self, ctx: &mut Context, change: impl FnOnce(&mut Self)) {
-        let others = ctx.tail_bytes.saturating_sub(self.bytes);
+    pub(crate) fn change(&mut self, quotas: &mut Quotas, change: impl FnOnce(&mut Self)) {
+        let others = quotas.tail_bytes.saturating_sub(self.bytes);
         change(self);
-        ctx.tail_bytes = others + self.bytes;
+        quotas.tail_bytes = others + self.bytes;
     }
 
     /// Bytes that this tail may hold: what other groups leave of the node's limit.
     pub(crate) fn room(&self, ctx: &Context) -> usize {
-        ctx.options.limits.log_cache_bytes.saturating_sub(ctx.tail_bytes.saturating_sub(self.bytes))
+        ctx.options
+            .limits
+            .log_cache_bytes
+            .saturating_sub(ctx.quotas.tail_bytes.saturating_sub(self.bytes))
     }
 
     /// Adds entries from `first` on.

@@ -280,7 +280,7 @@ fn campaigns_under_way_are_bounded() {
         let busiest = cluster
             .members
             .values()
-            .map(|member| member.shard.ctx.campaigns.under_way())
+            .map(|member| member.shard.ctx.leadership.campaigns.under_way())
             .max()
             .unwrap_or_default();
         most = most.max(busiest);

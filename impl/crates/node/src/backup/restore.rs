@@ -1,8 +1,8 @@
 //! Begins a restore, which only a node may propose.
 
 use crate::{
-    event_loop::EventLoop,
     handle::{Command, Handle},
+    readers::ReadHandler,
 };
 use bytes::Bytes;
 use roadstead_backup::{Fault, Target};
@@ -77,7 +77,7 @@ impl Target for Restoring {
     }
 }
 
-impl EventLoop {
+impl ReadHandler<'_> {
     /// A state machine that refused the data or its genesis would stop the group on all members.
     pub(crate) fn fits(
         &self,
@@ -86,7 +86,7 @@ impl EventLoop {
         origin: Option<&Origin>,
     ) -> Result<(), Fault> {
         let refuse = |why: String| Err(Fault::Final(format!("group {group}: {why}")));
-        let Some(record) = self.parts.registry.group(group) else {
+        let Some(record) = self.registry.group(group) else {
             return Err(Fault::Transient(format!("group {group} is not on this node")));
         };
         if record.service != service {
@@ -96,7 +96,7 @@ impl EventLoop {
             ));
         }
         let Some(origin) = origin.filter(|it| it.genesis != record.genesis) else { return Ok(()) };
-        let Some(mut machine) = self.parts.options.services.make(service) else {
+        let Some(mut machine) = self.options.services.make(service) else {
             return refuse(
                 "it has another genesis than the backup; add it with that one".to_owned(),
             );

@@ -2,9 +2,9 @@
 
 use super::retention::Position;
 use crate::{
-    event_loop::EventLoop,
     handle::{Command, Handle},
     open,
+    readers::ReadHandler,
 };
 use roadstead_applier::database::Export;
 use roadstead_backup::{
@@ -117,7 +117,7 @@ impl Handle {
     }
 }
 
-impl EventLoop {
+impl ReadHandler<'_> {
     pub(crate) fn view(
         &self,
         group: GroupId,
@@ -125,8 +125,7 @@ impl EventLoop {
         reply: oneshot::Sender<Result<View, Fault>>,
     ) {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
-        let (Some(record), Some(status)) =
-            (self.parts.registry.group(group), self.parts.shard.status(group))
+        let (Some(record), Some(status)) = (self.registry.group(group), self.shard.status(group))
         else {
             return drop(reply.send(Err(failed("it is not on this node".to_owned()))));
         };
@@ -135,7 +134,7 @@ impl EventLoop {
             GroupState::Failed { reason } => return drop(reply.send(Err(failed(reason)))),
             _ => return drop(reply.send(Err(failed("this member is not whole".to_owned())))),
         }
-        let incarnation = open::first_incarnation(&self.parts.options, record).0;
+        let incarnation = open::first_incarnation(self.options, record).0;
         let mut header = Header {
             group: group.get(),
             generation: record.generation,
@@ -143,7 +142,7 @@ impl EventLoop {
             protocol: status.consensus_protocol,
             members: status.members,
             origin: Origin { incarnation, genesis: record.genesis.clone() },
-            node: self.parts.options.node.0,
+            node: self.options.node.0,
             applied: 0,
             saved_at: unix_time().as_secs(),
         };
@@ -153,8 +152,8 @@ impl EventLoop {
             header.origin = export.origin.take().unwrap_or(header.origin);
             return drop(reply.send(Ok(View { header, items: Items::Exported(export), replica })));
         }
-        let has_database = self.parts.shard.with_database(group).is_some();
-        let (local, state) = (record.local, self.state_of(record));
+        let has_database = self.shard.with_database(group).is_some();
+        let (local, state) = (record.local, self.readers.state_of(record));
         let view = move || {
             let (database, epoch) = state().map_err(|error| Fault::Transient(error.to_string()))?;
             let standing = roadstead_applier::standing(&*database, local, epoch)
@@ -170,7 +169,7 @@ impl EventLoop {
             Ok(View { header, items: Items::Stored(items, prefix), replica })
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
-        let _ = self.parts.background.run(move || drop(reply.send(view())));
+        let _ = self.readers.background.run(move || drop(reply.send(view())));
     }
 }
 

@@ -41,9 +41,9 @@ fn a_turn_takes_a_bounded_share_of_each_inbox() {
 fn a_failed_node_reports_the_first_cause_that_a_thread_names() {
     run(async {
         let mut node = stepped(&[]).await;
-        node.fatal = Some("a thread is gone".to_owned());
+        node.workers.fatal = Some("a thread is gone".to_owned());
         for cause in ["first", "second"] {
-            node.parts.internal.send(Internal::Fatal(cause.to_owned())).unwrap();
+            node.readers.internal.send(Internal::Fatal(cause.to_owned())).unwrap();
         }
         assert_says(node.run().await.unwrap_err(), "first");
 
@@ -63,7 +63,7 @@ fn a_shutdown_ends_at_its_deadline() {
         let mut node = stepped(&[]).await;
         node.turn();
         assert!(node.next_deadline() > Millis(0));
-        node.parts.started = node.parts.started - Duration::from_secs(1);
+        node.started = node.started - Duration::from_secs(1);
         for (deadline, is_over) in [(Millis::NEVER, false), (Millis(1_000), true)] {
             node.ending = Some(Ending { deadline, replies: Vec::new() });
             assert_eq!(node.is_over(), is_over);

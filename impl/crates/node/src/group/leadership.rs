@@ -125,7 +125,8 @@ mod tests {
     fn leadership_needs_a_quorum_and_lasts_for_one_term() {
         run(async {
             let mut node = stepped(&[raft(1, "text", &[1])]).await;
-            let watch = node.watch(id(1)).unwrap();
+            let watch =
+                node.callers.listeners.watch(&mut node.shard, node.options.node, id(1)).unwrap();
             until(async || {
                 node.turn();
                 watch.get().role == Role::Leader

@@ -6,7 +6,7 @@ use super::{
     copy::Copier,
     learner::{Job, Learner, Report},
 };
-use crate::{Handle, NodeOptions, StartError, event_loop::EventLoop};
+use crate::{Handle, NodeOptions, StartError};
 use bytes::Bytes;
 use roadstead_base::{close::CloseReason, flow::AtomicQuota, frame::ConnId};
 use roadstead_config::HeaderPolicy;
@@ -115,13 +115,11 @@ impl Link {
     }
 }
 
-impl EventLoop {
-    /// The port without NuRaft's servers, which are no nodes of this cluster.
-    pub(crate) fn port_status(&self) -> PortStatus {
-        let mut status = self.parts.port.status();
-        if let Some(link) = &self.nuraft {
-            status.peers.retain(|peer| !link.servers.contains(&peer.node));
-        }
-        status
+/// The port without NuRaft's servers, which are no nodes of this cluster.
+pub(crate) fn port_status(port: &Port, link: Option<&Link>) -> PortStatus {
+    let mut status = port.status();
+    if let Some(link) = link {
+        status.peers.retain(|peer| !link.servers.contains(&peer.node));
     }
+    status
 }

@@ -6,7 +6,7 @@ mod copy;
 mod learner;
 mod link;
 
-pub(crate) use link::{Link, LinkCommand};
+pub(crate) use link::{Link, LinkCommand, port_status};
 pub use roadstead_base::api_types::NuRaftStatus;
 
 use crate::handle::{Command, Handle};

@@ -10,7 +10,7 @@ fn the_port_gets_the_configured_limits_and_all_features() {
     (limits.max_connections, limits.connection_requests) = (1_003, 1_004);
     let PortOptions { local, limits, seed, .. } =
         port_options(&options, &Registry::default(), 1, 7);
-    assert_eq!(local.features, 1 << 28 | 1 << 20 | 0b1111_1111_1111_1001);
+    assert_eq!(local.features, 1 << 28 | 1 << 27 | 1 << 25 | 1 << 20 | 0b1111_1111_1111_1001);
     assert_eq!(
         (limits.client_frames.frame_bytes_max, limits.client_frames.entry_bytes_max),
         (1_001, 1_001)
@@ -43,10 +43,10 @@ fn a_start_deletes_the_state_of_removed_groups() {
 fn nuraft_is_forgotten_only_under_the_extended_header() {
     run(async {
         let mut node = stepped(&[raft(0, "text", &[1])]).await;
-        let mut group = fresh(node.parts.registry.group(id(0)).unwrap().clone(), false);
+        let mut group = fresh(node.registry.group(id(0)).unwrap().clone(), false);
         group.log.as_mut().unwrap().kept.record = Some("met".into());
         for (header, is_kept) in [(HeaderPolicy::Auto, true), (HeaderPolicy::Extended, false)] {
-            node.parts.options.header = header;
+            node.options.header = header;
             forget_nuraft(&mut node, &mut group);
             assert_eq!(group.log.as_ref().unwrap().kept.record.is_some(), is_kept);
         }

@@ -1,9 +1,8 @@
 //! The alarm `set_aside`. Each file in `set-aside/` is one, so the alarm is durable before the
 //! member's data is deleted. Clearing it moves the file to `set-aside/cleared/`.
 
-use super::DIRECTORY;
+use super::{DIRECTORY, SetAsideHandler};
 use crate::{
-    event_loop::EventLoop,
     handle::{Command, Handle},
     options::Data,
 };
@@ -105,11 +104,11 @@ fn archive(file: &Path) -> io::Result<()> {
     cleared.ancestors().take(2).try_for_each(sync_folder).map_err(io::Error::other)
 }
 
-impl EventLoop {
+impl SetAsideHandler<'_> {
     pub(crate) fn clear_alarms(&self, reply: oneshot::Sender<io::Result<Vec<GroupId>>>) {
-        let alarms = self.parts.set_aside.clone();
+        let alarms = self.data_dir.set_aside.clone();
         // A refused job drops the reply, which tells the caller.
-        let _ = self.parts.background.run(move || drop(reply.send(alarms.clear())));
+        let _ = self.readers.background.run(move || drop(reply.send(alarms.clear())));
     }
 }
 

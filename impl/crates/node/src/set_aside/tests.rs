@@ -20,9 +20,10 @@ fn the_file_holds_the_data_of_the_group() {
 
         let (mut node, _) = try_open(options(), None).await.unwrap();
         let (sender, mut done) = mpsc::unbounded_channel();
-        node.parts.internal = sender;
+        node.readers.internal = sender;
         for group in [id(5), id(6)] {
-            node.set_aside(node.parts.shard.log_extent(group).unwrap().0, group);
+            let key = node.shard.log_extent(group).unwrap().0;
+            node.set_aside_handler().set_aside(key, group);
             assert!(node.waiting.set_aside.is_empty());
             assert!(matches!(done.recv().await, Some(Internal::SetAside { written: Ok(_), .. })));
         }
@@ -31,8 +32,11 @@ fn the_file_holds_the_data_of_the_group() {
         assert_says(read("group-6.2.backup").escape_ascii(), "precious");
 
         let raised = || Alarms::load(&options().data).unwrap();
-        node.parts.set_aside = raised();
-        assert_eq!(Vec::from_iter(node.named_alarms().iter().filter_map(|it| it.group)), [5, 6]);
+        node.data_dir.set_aside = raised();
+        assert_eq!(
+            Vec::from_iter(node.status_view().named_alarms().iter().filter_map(|it| it.group)),
+            [5, 6]
+        );
         fs::remove_file(dir.path().join("set-aside/group-5.1.state")).unwrap();
         let node = scripted(move |command| node.command(command));
         assert_eq!(node.clear_alarms().await.unwrap(), [id(5), id(6)]);

@@ -26,7 +26,7 @@ async fn cluster(size: u32, group: GroupOptions, header: HeaderPolicy) -> Vec<Ha
     let mut handles = Vec::new();
     for (mut node, handle) in nodes {
         for (peer, address) in (1..).zip(&addresses) {
-            node.set_address(
+            node.peer_handler().set_address(
                 NodeId(peer),
                 Some(address.clone()),
                 tokio::sync::oneshot::channel().0,

@@ -1,7 +1,7 @@
 //! Which groups a node accepts: from its configuration, from an operator, and by invitation.
 
 use super::*;
-use crate::{GroupError, control::Change, plan};
+use crate::{GroupError, plan, waiting::Change};
 use roadstead_config::{GENESIS_BYTES_MAX, HeaderPolicy};
 use roadstead_spec::{
     EntryId, Incarnation,
@@ -77,30 +77,30 @@ fn invite(node: &mut EventLoop, group: i32, incarnation: u64, service: &str) -> 
         floor: EntryId::default(),
         stores: vec![(NodeId(1), StoreId(10)), (NodeId(2), StoreId(20))],
     };
-    node.invited(id(group), Incarnation(incarnation), invitation);
-    node.parts.registry.group(id(group)).map(|it| it.incarnation.0)
+    node.group_handler().invited(id(group), Incarnation(incarnation), invitation);
+    node.registry.group(id(group)).map(|it| it.incarnation.0)
 }
 
 #[test]
 fn an_invitation_needs_a_service_and_capacity_and_replaces_no_live_group() {
     run(async {
         let mut node = stepped(&[]).await;
-        node.parts.options.limits.max_groups = 1;
+        node.options.limits.max_groups = 1;
         assert_eq!(invite(&mut node, 1, 5, "unknown"), None);
         assert_eq!(invite(&mut node, 1, 5, "text"), Some(5));
         assert_eq!(invite(&mut node, 2, 5, "text"), None);
         let (reply, mut removed) = oneshot::channel();
-        node.remove(id(1), reply);
+        node.group_handler().remove(id(1), reply);
         assert!(matches!(removed.try_recv(), Ok(Err(GroupError::Failed { .. }))), "it is opening");
         node.turn();
-        assert!(node.parts.shard.status(id(1)).is_some());
+        assert!(node.shard.status(id(1)).is_some());
         assert_eq!(invite(&mut node, 1, 6, "text"), Some(5));
 
-        node.learn_stores(&[(NodeId(1), StoreId(10)), (NodeId(3), StoreId(30))]);
-        let stores = Vec::from_iter(node.parts.registry.stores());
+        node.peer_handler().learn_stores(&[(NodeId(1), StoreId(10)), (NodeId(3), StoreId(30))]);
+        let stores = Vec::from_iter(node.registry.stores());
         assert_eq!(stores, [(NodeId(2), StoreId(20)), (NodeId(3), StoreId(30))]);
-        node.left(id(1), Default::default());
-        assert!(node.parts.registry.has_left(id(1), Incarnation(5)));
+        node.group_handler().left(id(1), Default::default());
+        assert!(node.registry.has_left(id(1), Incarnation(5)));
     });
 }
 
@@ -118,28 +118,23 @@ fn pending_as_new(node: &EventLoop) -> Vec<i32> {
 }
 
 pub(super) fn is_recovering(node: &EventLoop, group: i32) -> bool {
-    node.parts.shard.status(id(group)).unwrap().state
-        == roadstead_base::api_types::GroupState::Recovering
+    node.shard.status(id(group)).unwrap().state == roadstead_base::api_types::GroupState::Recovering
 }
 
 #[test]
 fn a_fence_reaches_raft_groups_that_are_not_open_yet() {
     run(async {
-        assert!(!stepped(&[]).await.can_know_that_a_group_is_new());
+        assert!(!stepped(&[]).await.group_handler().can_know_that_a_group_is_new());
         let mut node = stepped(&[pbft(1)]).await;
         add(&mut node, pbft(2), true);
         add(&mut node, pbft(3), false);
         add(&mut node, raft(4, "text", &[1, 2]), true);
         assert_eq!(pending_as_new(&node), [2], "unreachable peers may have the Raft group");
-        let (record, change) = plan::plan_group(
-            &node.parts.options,
-            &mut node.parts.registry,
-            &raft(5, "text", &[1, 2]),
-        )
-        .unwrap();
-        node.create(record, change, None, true);
+        let (record, change) =
+            plan::plan_group(&node.options, &mut node.registry, &raft(5, "text", &[1, 2])).unwrap();
+        node.group_handler().create(record, change, None, true);
         invite(&mut node, 6, 5, "text");
-        node.lost(id(4), NodeId(2));
+        node.fence_handler().lost(id(4), NodeId(2));
         assert_eq!(pending_as_new(&node), [2]);
         let is_forgotten = |change: &Change| matches!(change, Change::Open(it) if it.log.as_ref().is_ok_and(|it| it.hard == it.hard.forgotten()));
         assert!(node.waiting.changes.values().any(is_forgotten));
@@ -155,14 +150,15 @@ fn a_fence_reaches_raft_groups_that_are_not_open_yet() {
 fn a_diverged_member_starts_empty_under_new_keys_once() {
     run(async {
         let mut node = stepped(&[raft(1, "text", &[1, 2])]).await;
-        assert_eq!(node.watch(id(1)).unwrap().get().role, crate::Role::Follower);
-        let key = |node: &EventLoop| node.parts.shard.log_extent(id(1)).unwrap().0;
+        let watch = node.callers.listeners.watch(&mut node.shard, node.options.node, id(1));
+        assert_eq!(watch.unwrap().get().role, crate::Role::Follower);
+        let key = |node: &EventLoop| node.shard.log_extent(id(1)).unwrap().0;
         let old = key(&node);
-        node.begin_without_data(old, id(1), Err("disk full".to_owned()));
+        node.set_aside_handler().begin_without_data(old, id(1), Err("disk full".to_owned()));
         node.turn();
         assert_eq!(key(&node), old);
         for _ in 0..2 {
-            node.set_aside(old, id(1));
+            node.set_aside_handler().set_aside(old, id(1));
             node.turn();
             assert_eq!(key(&node).local.0, old.local.0 + 1);
         }

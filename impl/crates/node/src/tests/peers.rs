@@ -44,10 +44,10 @@ fn frames_count_only_while_the_peer_has_the_stored_directory() {
         assert!(matches!(&first[..], [Input::Linked(it), Input::Introduced { .. }] if it.dialled));
         assert!(inputs(node, frames()).is_empty());
         node.turn();
-        assert!(node.introductions.is_up(PEER));
+        assert!(node.peers.introductions.is_up(PEER));
         assert!(matches!(inputs(node, frames())[..], [Input::PeerFrames { .. }]));
         assert_eq!(
-            node.parts.surveyed.events.rows(NodeId(1), Millis(0))[0].text,
+            node.surveyed.events.rows(NodeId(1), Millis(0))[0].text,
             "node 1 connected to node 2"
         );
 
@@ -72,13 +72,13 @@ fn one_peer_fences_raft_groups_and_two_members_fence_pbft_groups() {
     run(async {
         let mut node = stepped(&[raft(1, "text", &[1, 2]), pbft(2)]).await;
         for peer in [2, 5] {
-            node.outdated(NodeId(peer), Loss::OlderCopy { met: 9 }, 1, true);
+            node.fence_handler().outdated(NodeId(peer), Loss::OlderCopy { met: 9 }, 1, true);
             node.turn();
             assert_eq!([1, 2].map(|it| is_recovering(&node, it)), [true, false]);
         }
-        node.signers_changed(id(2), [1, 2, 3, 5].map(NodeId).into());
+        node.fence_handler().signers_changed(id(2), [1, 2, 3, 5].map(NodeId).into());
         node.turn();
-        assert!(node.parts.registry.boots().forgot && is_recovering(&node, 2));
+        assert!(node.registry.boots().forgot && is_recovering(&node, 2));
     });
 }
 
@@ -95,10 +95,10 @@ fn only_a_founder_that_lost_data_accepts_an_invitation() {
             stores: Vec::new(),
         };
         let incarnation = roadstead_spec::Incarnation(7);
-        node.invited(id(1), incarnation, invitation.clone());
-        assert!(node.parts.registry.group(id(1)).is_none());
-        node.outdated(PEER, Loss::OlderCopy { met: 9 }, 1, true);
-        node.invited(id(1), incarnation, invitation);
+        node.group_handler().invited(id(1), incarnation, invitation.clone());
+        assert!(node.registry.group(id(1)).is_none());
+        node.fence_handler().outdated(PEER, Loss::OlderCopy { met: 9 }, 1, true);
+        node.group_handler().invited(id(1), incarnation, invitation);
         node.turn();
         assert!(is_recovering(&node, 1));
     });
@@ -109,10 +109,10 @@ fn an_address_from_another_members_file_only_fills_a_gap() {
     run(async {
         let ((_own, own), (_theirs, theirs)) = (reserved(), reserved());
         let mut node = stepped(&[]).await;
-        node.parts.options.peers.insert(PEER, own.clone());
+        node.options.peers.insert(PEER, own.clone());
         let address = Address { version: 0, host_port: Some(theirs.clone()) };
-        node.learn_addresses(vec![(PEER, address.clone()), (NodeId(9), address)]);
-        let peers = &node.parts.options.peers;
+        node.peer_handler().learn_addresses(vec![(PEER, address.clone()), (NodeId(9), address)]);
+        let peers = &node.options.peers;
         assert_eq!((&peers[&PEER], &peers[&NodeId(9)]), (&own, &theirs));
     });
 }
@@ -127,8 +127,12 @@ pub(crate) fn reserved() -> (TcpSocket, String) {
 
 /// Whether the node dials `peer` at this address afterwards.
 fn learns(node: &mut EventLoop, peer: u32, at: &str, version: u64, is_proven: bool) -> bool {
-    node.found(NodeId(peer), Address { version, host_port: Some(at.to_owned()) }, is_proven);
-    node.parts.options.peers.get(&NodeId(peer)).is_some_and(|it| it == at)
+    node.peer_handler().found(
+        NodeId(peer),
+        Address { version, host_port: Some(at.to_owned()) },
+        is_proven,
+    );
+    node.options.peers.get(&NodeId(peer)).is_some_and(|it| it == at)
 }
 
 #[test]
@@ -137,10 +141,10 @@ fn only_a_node_that_lost_data_learns_addresses_from_callers() {
         let ((_first, first), (_second, second)) = (reserved(), reserved());
         let node = &mut stepped(&[raft(1, "text", &[1, 2])]).await;
         assert!(!learns(node, 3, &first, 0, true));
-        node.lost(id(1), PEER);
+        node.fence_handler().lost(id(1), PEER);
         assert!(!learns(node, 3, "not an address", 0, true));
         assert!(learns(node, 3, &first, 0, false) && learns(node, 3, &second, 0, false));
-        assert!(node.parts.registry.addresses().is_empty());
+        assert!(node.registry.addresses().is_empty());
         assert!(!learns(node, 2, &first, 0, true), "the configuration wins");
         assert!(learns(node, 2, &first, 1, true), "but not over an address set at run time");
         assert!(learns(node, 3, &first, 1, true) && !learns(node, 3, &second, 0, true));
@@ -162,10 +166,10 @@ fn a_caller_needs_a_certificate_beside_pbft_or_unreplicated_data() {
             let node = &mut stepped(&groups).await;
             until(async || {
                 node.turn();
-                node.parts.shard.status(id(1)).is_none_or(|it| it.last > 0)
+                node.shard.status(id(1)).is_none_or(|it| it.last > 0)
             })
             .await;
-            node.lost(id(1), PEER);
+            node.fence_handler().lost(id(1), PEER);
             assert_eq!(learns(node, 9, &address, 0, false), is_believed, "{groups:?}");
             assert!(learns(node, 9, &address, 0, true));
         }
@@ -177,7 +181,7 @@ fn callers_without_a_certificate_are_remembered_up_to_the_limit() {
     run(async {
         let (_socket, address) = reserved();
         let node = &mut stepped(&[pbft(1)]).await;
-        node.lost(id(1), PEER);
+        node.fence_handler().lost(id(1), PEER);
         assert!((2..300).all(|peer| !learns(node, peer, &address, 0, false)));
         assert_eq!(
             [2, 261, 260].map(|peer| learns(node, peer, &address, 0, true)),
@@ -191,8 +195,8 @@ fn the_advice_to_replace_a_directory_is_logged_once() {
     run(async {
         let (mut node, loss) =
             (stepped(&[]).await, Loss::OtherFolder { remembered: Some(StoreId(5)) });
-        assert_says(logged(|| node.outdated(PEER, loss, 1, false)), "--replaces");
-        assert_eq!(logged(|| node.outdated(PEER, loss, 1, false)), "");
+        assert_says(logged(|| node.fence_handler().outdated(PEER, loss, 1, false)), "--replaces");
+        assert_eq!(logged(|| node.fence_handler().outdated(PEER, loss, 1, false)), "");
     });
 }
 
@@ -203,22 +207,27 @@ fn a_peer_connects_only_with_the_directory_that_a_leader_named() {
             let (mut node, mut options) =
                 (stepped(&[]).await, NodeOptions { node: PEER, ..options(&[]) });
             if is_other {
-                node.learn_stores(&[(PEER, StoreId(5))]);
+                node.peer_handler().learn_stores(&[(PEER, StoreId(5))]);
             }
             options.peers.insert(NodeId(1), node.local_addr().to_string());
             let (peer, _handle) = try_open(options, None).await.unwrap();
             let host_port = Some(peer.local_addr().to_string());
-            node.learn_addresses(vec![(PEER, Address { version: 1, host_port })]);
-            let is_refused = || {
-                [&node, &peer].iter().any(|it| {
-                    it.port_status()
+            node.peer_handler().learn_addresses(vec![(PEER, Address { version: 1, host_port })]);
+            let is_refused = |node: &EventLoop| {
+                [node, &peer].iter().any(|it| {
+                    it.status_view()
+                        .port_status()
                         .peers
                         .iter()
                         .any(|it| matches!(it.state, roadstead_net::port::LinkState::Refused))
                 })
             };
-            until(async || node.can_know_that_a_group_is_new() || (is_other && is_refused())).await;
-            assert_eq!(node.can_know_that_a_group_is_new(), !is_other);
+            until(async || {
+                node.group_handler().can_know_that_a_group_is_new()
+                    || (is_other && is_refused(&node))
+            })
+            .await;
+            assert_eq!(node.group_handler().can_know_that_a_group_is_new(), !is_other);
         }
     });
 }
@@ -246,10 +255,10 @@ fn a_request_waits_until_its_response_can_be_sent() {
         for _ in 0..2 {
             node.take_port(request());
             node.turn();
-            assert_eq!(node.parts.shard.counters().malformed, 0);
+            assert_eq!(node.shard.counters().malformed, 0);
         }
         node.take_port(up(lane, Via::Dialled, Some(5)));
         node.turn();
-        assert_eq!(node.parts.shard.counters().malformed, 2);
+        assert_eq!(node.shard.counters().malformed, 2);
     });
 }

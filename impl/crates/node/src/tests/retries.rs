@@ -119,7 +119,7 @@ fn pages_of_summaries_must_advance() {
 #[test]
 fn a_transfer_waits_for_the_leader_and_then_for_the_target() {
     run(async {
-        let status = stepped(&[raft(1, "text", &[1])]).await.parts.shard.status(id(1)).unwrap();
+        let status = stepped(&[raft(1, "text", &[1])]).await.shard.status(id(1)).unwrap();
         let refused = |why| GroupError::NotPassedOn { group: id(1), why };
         for (mut begun, expected) in [
             (vec![Err(refused(NotPassedOn::TooEarly)), Ok(DEADLINE)], Ok(())),
@@ -156,7 +156,7 @@ async fn changing(
 #[test]
 fn a_change_of_members_is_decided_by_the_log() {
     run(async {
-        let status = stepped(&[raft(1, "text", &[1])]).await.parts.shard.status(id(1)).unwrap();
+        let status = stepped(&[raft(1, "text", &[1])]).await.shard.status(id(1)).unwrap();
         // Entry 6 is committed.
         let at = |index, voters: &[u32]| {
             let mut status = status.clone();
@@ -198,7 +198,8 @@ fn a_change_of_members_is_decided_by_the_log() {
 #[test]
 fn an_approval_returns_once_it_is_stored() {
     run(async {
-        let mut approvals = stepped(&[pbft(1)]).await.approvals(id(1), None).unwrap();
+        let mut approvals =
+            stepped(&[pbft(1)]).await.group_handler().approvals(id(1), None).unwrap();
         let mut stored = vec![false, true, false];
         let node = scripted(move |command| {
             let Command::Approvals { reply, .. } = command else { return };
@@ -231,7 +232,7 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
                 }
                 Command::View { reply, .. } => {
                     views += 1;
-                    node.view(id(views), None, reply);
+                    node.read_handler().view(id(views), None, reply);
                 }
                 other => node.command(other),
             });

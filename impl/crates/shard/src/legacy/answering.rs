@@ -3,7 +3,7 @@
 use super::answer_order::{Owed, Seat, round_of};
 use crate::{
     Shard,
-    context::Context,
+    context::{Context, PeerNodes},
     io::{Operation, ReplyTo, Request},
     member::Origin,
     raft::{Replica, core::Core, records::received, space},
@@ -38,18 +38,18 @@ impl Shard {
     /// Requests in the order of the wire. Without `peer`: of a client or unidentified connection.
     pub(crate) fn legacy_request(&mut self, conn: ConnId, peer: Option<NodeId>, frame: &Frame) {
         let Header::LegacyRequest(header) = &frame.header else { return };
-        if self.ctx.legacy.closing.contains(&conn) {
+        if self.ctx.peers.legacy.closing.contains(&conn) {
             return;
         }
-        self.ctx.counters.frames_received += 1;
+        self.ctx.reports.counters.frames_received += 1;
         let number = self.ctx.number();
-        let outcome = match self.ctx.legacy.take_seat(conn, peer, number, header.src) {
+        let outcome = match self.ctx.peers.legacy.take_seat(conn, peer, number, header.src) {
             None => Err(CloseReason::SlowReader { queued: frame.body.len() }),
             Some(seat) => self.legacy_question(&Asked { seat, peer, header, frame }),
         };
         if let Err(reason) = outcome {
-            self.ctx.counters.malformed += 1;
-            self.ctx.legacy.close(&mut self.ctx.out, conn, reason);
+            self.ctx.reports.counters.malformed += 1;
+            self.ctx.peers.legacy.close(&mut self.ctx.out, conn, reason);
         }
     }
 
@@ -70,7 +70,7 @@ impl Shard {
         if let Some(local) = local {
             self.with(local, |_, _| {}); // the view is of this moment
         }
-        let view = self.ctx.legacy.view;
+        let view = self.ctx.peers.legacy.view;
         let asker = asked.seat.asker;
         let leader = view.and_then(|view| view.leader);
         let mut outcome = Ok(());
@@ -91,7 +91,7 @@ impl Shard {
                 self.legacy_ready(asked, Answer::stranger(asker, Term(asked.header.term)));
             }
             (Question::Notice, Some(local), Some(_)) => self.with_raft(local, |replica, ctx| {
-                ctx.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
+                ctx.peers.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
             }),
             (Question::Message { message, payloads }, Some(local), Some(peer)) => {
                 self.with_raft(local, |replica, ctx| {
@@ -113,15 +113,15 @@ impl Shard {
     /// Group 0 as version 0 means it: its first incarnation.
     pub(crate) fn legacy_group(&mut self) -> Option<Local> {
         let local = self.registry.route_any(GroupId::DEFAULT, self.ctx.now.0).ok().copied();
-        local.filter(|_| !self.ctx.legacy.is_reincarnated)
+        local.filter(|_| !self.ctx.peers.legacy.is_reincarnated)
     }
 
     fn legacy_ready(&mut self, asked: &Asked<'_>, answer: Answer) {
-        self.ctx.legacy.ready(asked.seat, answer);
+        self.ctx.peers.legacy.ready(asked.seat, answer);
     }
 
     fn legacy_write(&mut self, local: Local, asked: &Asked<'_>, command: &[u8]) {
-        self.ctx.legacy.open(asked.seat, Owed::Write);
+        self.ctx.peers.legacy.open(asked.seat, Owed::Write);
         let deadline =
             self.ctx.now.plus(self.ctx.options.timers.request_timeout.as_millis() as u64);
         let reply = ReplyTo::Legacy { conn: asked.seat.conn, number: asked.seat.number };
@@ -159,11 +159,11 @@ impl Shard {
 
     /// Writes out the requests and answers that are ready.
     pub(crate) fn legacy_flush(&mut self) {
-        if self.ctx.legacy.is_idle() {
+        if self.ctx.peers.legacy.is_idle() {
             return;
         }
         let node = self.ctx.options.node;
-        let Context { legacy, out, .. } = &mut self.ctx;
+        let Context { peers: PeerNodes { legacy, .. }, out, .. } = &mut self.ctx;
         if legacy.view.is_none() {
             // Group 0 has stopped here, or never ran.
             legacy.close_waiting(out, None, CloseReason::NoGroupZero);
@@ -190,8 +190,10 @@ impl Asked<'_> {
             Message::AppendEntries { .. }
                 if replica.outbox.is_congested() || space::drops(ctx, &message, spans) =>
             {
-                ctx.counters.dropped += 1; // the disk is far behind, or full
-                ctx.legacy.ready(self.seat, Answer::postponed(self.seat.asker, standing(replica)));
+                ctx.reports.counters.dropped += 1; // the disk is far behind, or full
+                ctx.peers
+                    .legacy
+                    .ready(self.seat, Answer::postponed(self.seat.asker, standing(replica)));
                 return Ok(());
             }
             Message::AppendEntries { .. } => Owed::Append,
@@ -199,9 +201,9 @@ impl Asked<'_> {
             _ => return contradiction("a read came from another node than asks for it"),
         };
         if owed.is_of_core() {
-            ctx.legacy.settle_clients(self.seat.conn, standing(replica));
+            ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
         }
-        ctx.legacy.open(self.seat, owed);
+        ctx.peers.legacy.open(self.seat, owed);
         replica.membership.mark_present(peer);
         replica.deliver(ctx, peer, message, (spans, &self.frame.body), &[]);
         Ok(())
@@ -223,9 +225,9 @@ impl Asked<'_> {
         {
             return contradiction("a snapshot came whose members are not those of group 0");
         }
-        ctx.legacy.settle_clients(self.seat.conn, standing(replica));
+        ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
         let SnapshotChunk { transfer, sequence, .. } = *chunk;
-        ctx.legacy.open(self.seat, Owed::Chunk { transfer, sequence, since: ctx.now });
+        ctx.peers.legacy.open(self.seat, Owed::Chunk { transfer, sequence, since: ctx.now });
         let body = &self.frame.body;
         let event = replica.receiving.on_chunk(ctx, core, peer, (chunk, body), Default::default());
         replica.step(ctx, event);

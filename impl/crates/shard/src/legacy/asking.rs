@@ -3,7 +3,7 @@
 use super::Links;
 use crate::{
     Shard,
-    context::Context,
+    context::{Context, PeerNodes},
     io::{LegacyFrames, Outputs},
     raft::records::received,
     timers::Millis,
@@ -121,15 +121,16 @@ impl Shard {
     pub(crate) fn legacy_answers(&mut self, peer: NodeId, conn: ConnId, frames: &[Frame]) {
         let local = self.legacy_group();
         for frame in frames {
-            let (asked, is_outdated) = match self.ctx.legacy.asked(peer, conn, &frame.header) {
+            let (asked, is_outdated) = match self.ctx.peers.legacy.asked(peer, conn, &frame.header)
+            {
                 None => return,
                 Some(Err(reason)) => return self.legacy_give_up(peer, reason),
                 Some(Ok(asked)) => asked,
             };
-            self.ctx.counters.frames_received += 1;
+            self.ctx.reports.counters.frames_received += 1;
             let Some(local) = local else { continue }; // it was removed since it asked
             if let Err(error) = self.legacy_answer(local, peer, &asked, is_outdated, frame) {
-                self.ctx.counters.malformed += 1;
+                self.ctx.reports.counters.malformed += 1;
                 return self.legacy_give_up(peer, error.into());
             }
         }
@@ -150,7 +151,7 @@ impl Shard {
             Heard::Message(message) => self.with_raft(local, |replica, ctx| {
                 replica.core.note_whole(ctx, || received(peer, &message, &[], &[], true));
                 if replica.outbox.is_congested() {
-                    ctx.counters.dropped += 1; // as a network may; the disk is far behind
+                    ctx.reports.counters.dropped += 1; // as a network may; the disk is far behind
                 } else {
                     replica.membership.mark_present(peer);
                     replica.step(ctx, Event::Receive { from: peer, message });
@@ -170,18 +171,18 @@ impl Shard {
     /// Closes our connection to `peer`, which contradicts itself or does not answer. The port logs
     /// the reason.
     fn legacy_give_up(&mut self, peer: NodeId, reason: CloseReason) {
-        self.ctx.legacy.give_up(&mut self.ctx.out, peer, reason);
+        self.ctx.peers.legacy.give_up(&mut self.ctx.out, peer, reason);
         self.peer_down(peer);
     }
 
     /// Once per heartbeat interval: requests that got no answer, and pieces of snapshots that are
     /// still being staged.
     pub(crate) fn legacy_tick(&mut self) {
-        if self.ctx.legacy.is_idle() {
+        if self.ctx.peers.legacy.is_idle() {
             return;
         }
         let election = self.ctx.election_ms();
-        let Context { legacy, out, now, .. } = &mut self.ctx;
+        let Context { peers: PeerNodes { legacy, .. }, out, now, .. } = &mut self.ctx;
         let silent = legacy.overdue(*now, ELECTION_TIMEOUTS_MAX * election, out);
         legacy.ask_again_for_chunks(*now, election);
         for peer in silent {

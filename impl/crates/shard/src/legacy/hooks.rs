@@ -1,7 +1,10 @@
 //! The calls by which Raft's driver leaves NuRaft's special cases to this module.
 
 use super::answer_order::is_legacy_round;
-use crate::{context::Context, raft::core::Core};
+use crate::{
+    context::{Context, PeerNodes},
+    raft::core::Core,
+};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, GroupId, Index, NodeId,
@@ -23,27 +26,27 @@ pub(super) fn standing(core: &Core, receives_snapshot: bool) -> Standing {
 
 /// Gives a message to the version 0 request that it answers; false if none waits for it.
 pub(crate) fn answer(
-    ctx: &mut Context,
+    peers: &mut PeerNodes,
     core: &Core,
     receives_snapshot: bool,
     to: NodeId,
     message: &Message,
 ) -> bool {
     core.group == GroupId::DEFAULT
-        && !ctx.legacy.answering.is_empty()
-        && ctx.legacy.answer(to, message, standing(core, receives_snapshot))
+        && !peers.legacy.answering.is_empty()
+        && peers.legacy.answer(to, message, standing(core, receives_snapshot))
 }
 
 /// The same for the answer to a chunk of a snapshot.
 pub(crate) fn answer_chunk(
-    ctx: &mut Context,
+    peers: &mut PeerNodes,
     core: &Core,
     receives_snapshot: bool,
     to: NodeId,
     answer: &SnapshotAnswer,
 ) -> bool {
     core.group == GroupId::DEFAULT
-        && ctx.legacy.answer_chunk(to, answer, standing(core, receives_snapshot))
+        && peers.legacy.answer_chunk(to, answer, standing(core, receives_snapshot))
 }
 
 /// Whether a message that [`answer`] did not take is for a version 0 connection that has closed.
@@ -66,7 +69,7 @@ pub(crate) fn send<'a>(
             | Message::AppendEntries { .. }
             | Message::ReadIndex { .. }
     );
-    if let Some(asking) = ctx.legacy.asking.get_mut(&to).filter(|_| is_request) {
+    if let Some(asking) = ctx.peers.legacy.asking.get_mut(&to).filter(|_| is_request) {
         let ends = Ends::nodes(ctx.options.node, to);
         asking.ask(ctx.now, |out| Asked::encode(ends, message, commit, payloads, out));
     }
@@ -74,7 +77,7 @@ pub(crate) fn send<'a>(
 
 /// Sends a chunk of a snapshot. It names the voters, with their addresses as far as they are known.
 pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &SnapshotChunk<'_>) {
-    let Some(asking) = ctx.legacy.asking.get_mut(&to) else { return };
+    let Some(asking) = ctx.peers.legacy.asking.get_mut(&to) else { return };
     let server = |member: NodeId| {
         let address = ctx.options.addresses.get(&member).map_or("", String::as_str);
         let endpoint = NulFree::new(address.as_bytes()).unwrap_or_default();
@@ -88,9 +91,9 @@ pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &Sna
 /// `to` has finished the snapshot `at`, or needs none: over version 0 it is asked whether its log
 /// matches there.
 pub(crate) fn probe_snapshot(ctx: &mut Context, core: &Core, to: NodeId, at: EntryId) {
-    if ctx.legacy.carries(core.group, to)
+    if ctx.peers.legacy.carries(core.group, to)
         && let Some(probe) = snapshot_probe(&core.state, at)
-        && let Some(asking) = ctx.legacy.asking.get_mut(&to)
+        && let Some(asking) = ctx.peers.legacy.asking.get_mut(&to)
     {
         asking.outdate();
         send(ctx, to, &probe, core.state.commit, []);
@@ -105,11 +108,15 @@ pub(crate) fn forward(
     command: &[u8],
 ) -> Result<Lane, &'static str> {
     // The connection has a bound of its own, and no bulk lane.
-    let lane =
-        ctx.forwarded.lane_for(&ctx.options.limits, GroupId::DEFAULT, command.len(), usize::MAX)?;
+    let lane = ctx.requests.forwarded.lane_for(
+        &ctx.options.limits,
+        GroupId::DEFAULT,
+        command.len(),
+        usize::MAX,
+    )?;
     let ends = Ends::nodes(ctx.options.node, to);
     let encode = |out: &mut Vec<u8>| Asked::encode_write(ends, number, command, out);
-    if ctx.legacy.asking.get_mut(&to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
+    if ctx.peers.legacy.asking.get_mut(&to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
         return Ok(lane);
     }
     Err("too many requests wait on the connection to the leader, which speaks the legacy header")
@@ -123,11 +130,12 @@ pub(crate) fn needs_empty_noop(core: &Core) -> bool {
 
 /// The rejection of a group that has no leader, and reaches no quorum because members speak the
 /// legacy header, which cannot carry it.
-pub(crate) fn blocks_quorum(ctx: &Context, core: &Core) -> Option<Rejection> {
-    if core.state.leader().is_some() || ctx.legacy.can_carry(core.group) {
+pub(crate) fn blocks_quorum(peers: &PeerNodes, core: &Core) -> Option<Rejection> {
+    if core.state.leader().is_some() || peers.legacy.can_carry(core.group) {
         return None;
     }
-    let legacy = Vec::from_iter(core.config().voters().filter(|id| ctx.legacy.speaks_legacy(*id)));
-    let is_lost = !core.config().is_quorum(|id| id == core.state.id || ctx.links.contains(&id));
+    let legacy =
+        Vec::from_iter(core.config().voters().filter(|id| peers.legacy.speaks_legacy(*id)));
+    let is_lost = !core.config().is_quorum(|id| id == core.state.id || peers.links.contains(&id));
     (is_lost && !legacy.is_empty()).then(|| Rejection::peer_is_legacy(&legacy))
 }

@@ -19,7 +19,7 @@ impl Shard {
     /// A request came in the name of `peer` that only a NuRaft leader sends.
     pub(super) fn met_nuraft(&mut self, peer: NodeId) {
         // Such a peer has proved to be a Roadstead node: the request is another's, or a lie.
-        if self.ctx.links.contains(&peer) || self.ctx.may_lie.contains(&peer) {
+        if self.ctx.peers.links.contains(&peer) || self.ctx.peers.may_lie.contains(&peer) {
             return;
         }
         let Some(local) = self.legacy_group() else { return };
@@ -30,7 +30,7 @@ impl Shard {
         }
         tracing::warn!(%peer, "the peer is a NuRaft server, and leads group 0");
         slot.fail(&mut self.ctx, Halt::MetNuRaft);
-        self.ctx.legacy.follow(GroupId::DEFAULT, None);
+        self.ctx.peers.legacy.follow(GroupId::DEFAULT, None);
         // See `Recovered::has_met_nuraft`.
         let write = Write::Keep { record: Bytes::from_static(b"nuraft"), since: Index(0) };
         let (incarnation, ticket) = (slot.key.incarnation, Ticket::NONE.0);

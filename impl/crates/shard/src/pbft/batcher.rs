@@ -73,7 +73,7 @@ impl Batcher {
     /// times are plausible.
     pub(super) fn admit(&self, ctx: &mut Context, core: &Core, bundle: &[Entry]) -> Option<Bundle> {
         let header = check_bundle(&core.signer, bundle);
-        ctx.counters.malformed += u64::from(header.is_none());
+        ctx.reports.counters.malformed += u64::from(header.is_none());
         header.filter(|it| self.takes(ctx, core, it, bundle))
     }
 

@@ -162,12 +162,12 @@ impl CatchUp {
         self.by_segments |= wanted.is_none() && lacking > 0 && stalled;
         if (wanted.is_none() && !self.by_segments)
             || ctx.space.room() == Room::Full
-            || (lacking > 0 && peers.have_discarded(ctx, core))
+            || (lacking > 0 && peers.have_discarded(&ctx.peers, core))
         {
             self.timeouts = 0;
             return ctx.transfers.end(id);
         }
-        let margin = laggards.margin(ctx, core, core.state.id);
+        let margin = laggards.margin(&ctx.peers, core, core.state.id);
         ctx.transfers.follow_log(ctx.now, id, margin, lacking);
         if ctx.may_transfer(id) {
             self.send_fetch(ctx, core, wanted);
@@ -208,7 +208,8 @@ impl CatchUp {
     pub(super) fn needs_state(&self, ctx: &Context, core: &Core, peers: &Peers) -> bool {
         let next = core.committed().next();
         peers.committed(core) >= next
-            && (peers.holding(ctx, next) < core.weak_quorum() || self.timeouts == TIMEOUTS_MAX)
+            && (peers.holding(&ctx.peers, next) < core.weak_quorum()
+                || self.timeouts == TIMEOUTS_MAX)
     }
 
     /// A reply, perhaps to an earlier fetch.

@@ -2,7 +2,7 @@
 //! [`Core::step`] and a [change of the members](super::epochs) change it.
 
 use super::signer::Signer;
-use crate::context::{Context, encoded};
+use crate::context::{Context, PeerNodes, encoded};
 use roadstead_applier::GroupKey;
 use roadstead_base::{epochs::Epoch, state_machine::Timed};
 use roadstead_spec::{
@@ -107,15 +107,15 @@ impl Core {
     }
 
     /// Picks one of the connected members, round robin.
-    pub(super) fn nth_connected(&self, ctx: &Context, nth: usize) -> Option<NodeId> {
-        let connected: Vec<NodeId> = self.others().filter(|it| ctx.links.contains(it)).collect();
+    pub(super) fn nth_connected(&self, nodes: &PeerNodes, nth: usize) -> Option<NodeId> {
+        let connected: Vec<NodeId> = self.others().filter(|it| nodes.links.contains(it)).collect();
         connected.get(nth % connected.len().max(1)).copied()
     }
 
     /// Sends a frame, or drops it if there is no connection: retransmission covers the loss.
     pub(super) fn send(&self, ctx: &mut Context, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
-        if ctx.links.contains(&to) {
-            ctx.counters.messages_sent += 1;
+        if ctx.peers.links.contains(&to) {
+            ctx.reports.counters.messages_sent += 1;
             encoded(body.encode(&self.route(to), ctx.out.peer(to, lane)));
         }
     }

@@ -8,7 +8,7 @@ use super::{
     core::{Core, timeout_ms},
 };
 use crate::{
-    context::Context,
+    context::{Context, PeerNodes},
     timers::Millis,
     transfers::{Id, Margin, grace_ms},
 };
@@ -73,12 +73,12 @@ impl Laggards {
         proofs.1.is_multiple_of(PROOF_EVERY)
     }
 
-    pub(super) fn margin(&self, ctx: &Context, core: &Core, of: NodeId) -> Margin {
+    pub(super) fn margin(&self, nodes: &PeerNodes, core: &Core, of: NodeId) -> Margin {
         let members = core.params.members();
         if !members.contains(of) {
             return Margin::LEARNER;
         }
-        let keeps_up = |node| ctx.links.contains(&node) && !self.all.contains_key(&node);
+        let keeps_up = |node| nodes.links.contains(&node) && !self.all.contains_key(&node);
         let healthy =
             members.iter().filter(|it| *it != of && (*it == core.state.id || keeps_up(*it)));
         Margin::new(healthy.count(), core.quorum())
@@ -91,7 +91,7 @@ impl Replica {
         let Self { core, laggards, peers, .. } = self;
         laggards.all.contains_key(&member)
             && peers.standings.get(&member).is_some_and(|it| it.last < laggards.settled)
-            && laggards.margin(ctx, core, member).has_quorum()
+            && laggards.margin(&ctx.peers, core, member).has_quorum()
     }
 
     /// Retains the log for the laggards, and reports their progress.
@@ -103,7 +103,7 @@ impl Replica {
         let nodes = || core.others().chain(core.learners.iter().copied());
         laggards.all.retain(|node, it| {
             let grace =
-                grace_ms(timeout_ms(ctx), ctx.links.contains(node), it.heard.since(it.since));
+                grace_ms(timeout_ms(ctx), ctx.peers.links.contains(node), it.heard.since(it.since));
             ctx.now.since(it.heard) < grace && nodes().any(|it| it == *node)
         });
         let needs = |it: &Laggard| it.committed.max(it.checkpoint);
@@ -114,7 +114,7 @@ impl Replica {
             if epoch.state_sender.serves(node) {
                 ctx.transfers
                     .set_log_bytes(id(core, node), after.map(|it| log.size.bytes_after(it)));
-            } else if fetches && core.leads() && ctx.links.contains(&node) {
+            } else if fetches && core.leads() && ctx.peers.links.contains(&node) {
                 let bytes = after.map(|it| log.size.bytes_after(it));
                 ctx.transfers.observe_log(ctx.now, id(core, node), bytes);
             } else {

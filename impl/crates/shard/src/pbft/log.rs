@@ -258,7 +258,7 @@ impl Log {
         if self.change.is_some() {
             self.bar_0_2(ctx);
         }
-        self.tail.change(ctx, |tail| tail.extend(first, entries));
+        self.tail.change(&mut ctx.quotas, |tail| tail.extend(first, entries));
         self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
     }
 
@@ -270,7 +270,7 @@ impl Log {
             self.record.truncated = Truncated { after: from.prev(), packed: pack(entries) };
             self.save_record(ctx);
         }
-        self.tail.change(ctx, |tail| tail.truncate_from(from));
+        self.tail.change(&mut ctx.quotas, |tail| tail.truncate_from(from));
         self.size.truncate(from);
         self.chain.truncate_from(from);
         self.change.take_if(|change| change.at.index >= from);
@@ -278,7 +278,7 @@ impl Log {
 
     /// Empties the log: it goes on behind a transferred state, whose last entry is of `view`.
     pub(super) fn restore(&mut self, ctx: &mut Context, at: Position, view: Term) {
-        self.tail.change(ctx, |tail| *tail = Tail::behind(at.index));
+        self.tail.change(&mut ctx.quotas, |tail| *tail = Tail::behind(at.index));
         (self.chain, self.size) = (Chain::behind(at, view), LogSize::default());
         (self.first, self.record.restored) = (at.index.next(), Some(at));
         (self.change, self.proved) = (None, at);
@@ -301,6 +301,6 @@ impl Log {
     pub(super) fn evict(&mut self, ctx: &mut Context, applied: Index, is_busy: bool) {
         let unneeded = applied.0.saturating_sub(if is_busy { RECENT_ENTRIES } else { 0 });
         let room = self.tail.room(ctx);
-        self.tail.change(ctx, |tail| tail.evict(Index(unneeded), applied, room));
+        self.tail.change(&mut ctx.quotas, |tail| tail.evict(Index(unneeded), applied, room));
     }
 }

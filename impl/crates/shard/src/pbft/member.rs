@@ -90,7 +90,7 @@ impl Member for Replica {
             Outcome::Applied { through, answers, content } => {
                 core.trace(ctx, || PbftFact::Applied(content));
                 self.apply.done(ctx, through);
-                if ctx.tells_applied {
+                if ctx.reports.tells_applied {
                     ctx.out.applied.push((core.group, through.index));
                 }
                 self.clients.on_applied(ctx, core, &self.log.tail, through, answers);
@@ -123,7 +123,7 @@ impl Member for Replica {
             Outcome::Installed { applied, .. } => {
                 core.trace(ctx, || PbftFact::Installed(applied));
                 self.apply.done(ctx, applied);
-                if ctx.tells_applied {
+                if ctx.reports.tells_applied {
                     ctx.out.applied.push((core.group, applied.index));
                 }
             }
@@ -194,7 +194,7 @@ impl Member for Replica {
         self.track_laggards(ctx);
         let core = &self.core;
         self.epoch.timer.ticks_since_commit += 1;
-        if ctx.pace.beats(core.key.local.0) || self.is_busy() {
+        if ctx.leadership.pace.beats(core.key.local.0) || self.is_busy() {
             self.multicast_standing(ctx);
         }
         self.clients.expire(ctx);
@@ -384,9 +384,9 @@ impl Member for Replica {
     }
 
     fn release(&mut self, ctx: &mut Context) {
-        ctx.tail_bytes = ctx.tail_bytes.saturating_sub(self.log.tail.bytes());
-        self.apply.release(ctx);
-        self.checkpoints.retained.release(ctx);
+        ctx.quotas.tail_bytes = ctx.quotas.tail_bytes.saturating_sub(self.log.tail.bytes());
+        self.apply.release(&mut ctx.quotas);
+        self.checkpoints.retained.release(&mut ctx.quotas);
     }
 
     fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
@@ -442,7 +442,7 @@ impl Replica {
     pub(crate) fn for_clients(&self, ctx: &Context) -> (u64, bool) {
         (
             self.core.epoch().number,
-            self.core.others().all(|it| ctx.features.has(it, FEATURE_EPOCHS)),
+            self.core.others().all(|it| ctx.peers.features.has(it, FEATURE_EPOCHS)),
         )
     }
 
@@ -484,7 +484,7 @@ impl Replica {
     fn unavailable(&self, ctx: &Context) -> Option<String> {
         let core = &self.core;
         let (quorum, members) = (core.quorum(), core.params.members().len());
-        let is_away = |id: &NodeId| !ctx.links.contains(id) || self.peers.absent.contains(id);
+        let is_away = |id: &NodeId| !ctx.peers.links.contains(id) || self.peers.absent.contains(id);
         let away: Vec<String> = core.others().filter(is_away).map(|id| id.to_string()).collect();
         if core.others().count() + 1 - away.len() < quorum {
             let away = away.join(", ");

@@ -121,7 +121,7 @@ impl Replica {
         let log = Log::recover(key, &recovered, size, applied.index, signer.epoch().number)?;
         let state = recover(node, hard, &log, signer.epoch())?;
         // Only after the last error: a group that fails to start releases nothing.
-        ctx.tail_bytes += log.tail.bytes();
+        ctx.quotas.tail_bytes += log.tail.bytes();
         let core = Core {
             group,
             key,

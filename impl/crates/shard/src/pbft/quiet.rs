@@ -5,7 +5,11 @@
 //! them.
 
 use super::Replica;
-use crate::{condition::Level, context::Context, member::Member};
+use crate::{
+    condition::Level,
+    context::{Context, PeerNodes},
+    member::Member,
+};
 use roadstead_spec::{NodeId, pbft::Phase, quiet::Rest, wire::body::Standing};
 
 /// See [`Member::rest`].
@@ -29,18 +33,18 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
         && (core.state.phase == Phase::Active { resumed: true }
             || checkpoints.requested
             || checkpoints.is_due(ctx, core, log, false));
-    if !is_idle || must_act || !is_agreed(replica, ctx) {
+    if !is_idle || must_act || !is_agreed(replica, &ctx.peers) {
         return None;
     }
     Some(Rest { leader: replica.leader()?, term: core.view(), last: core.committed() })
 }
 
 /// Whether a quorum stands where this member does, and nobody who is connected stands elsewhere.
-fn is_agreed(replica: &Replica, ctx: &Context) -> bool {
+fn is_agreed(replica: &Replica, nodes: &PeerNodes) -> bool {
     let place = |it: &Standing| (it.view, it.entered, it.committed, it.last);
     let (own, standings) = (place(&replica.standing()), replica.peers.standings.iter());
     let equal = standings.clone().filter(|(_, it)| place(it) == own).count();
-    let differs = |(id, it): (&NodeId, &Standing)| place(it) != own && ctx.links.contains(id);
+    let differs = |(id, it): (&NodeId, &Standing)| place(it) != own && nodes.links.contains(id);
     equal + 1 >= replica.core.quorum() && !standings.clone().any(differs)
 }
 

@@ -54,7 +54,7 @@ impl Replica {
         );
         let is_learner = asks && core.learners.contains(&from);
         if !core.params.members().contains(from) && !is_learner {
-            ctx.counters.malformed += 1;
+            ctx.reports.counters.malformed += 1;
             return Ok(());
         }
         self.peers.absent.remove(&from);
@@ -97,7 +97,7 @@ impl Replica {
                 }
             }
             PbftBody::State(StateTransfer::Wanted) => {
-                let margin = self.laggards.margin(ctx, core, from);
+                let margin = self.laggards.margin(&ctx.peers, core, from);
                 self.epoch.state_sender.on_wanted(ctx, core, from, margin);
             }
             PbftBody::State(StateTransfer::Ask { number, sequence }) => {
@@ -163,7 +163,7 @@ impl Replica {
     }
 
     fn is_relevant(&self, ctx: &Context, signed: &Signed) -> bool {
-        let is_full = ctx.backlog == Backlog::Full || ctx.space.room() == Room::Full;
+        let is_full = ctx.quotas.backlog == Backlog::Full || ctx.space.room() == Room::Full;
         let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
         is_relevant(&self.core, &self.epoch.votes, signed, has_room)
     }
@@ -173,7 +173,7 @@ impl Replica {
         let Checked { check: Check { from, signed, .. }, entries } = checked;
         let entries = entries.and_then(|it| payload(&self.log.chain, &signed.message, it));
         let Some(entries) = entries else {
-            ctx.counters.malformed += 1;
+            ctx.reports.counters.malformed += 1;
             return tracing::warn!(
                 group = %self.core.group,
                 member = %from,

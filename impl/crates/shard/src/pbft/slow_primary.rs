@@ -67,7 +67,8 @@ impl Replica {
     /// quorum without it. Returns whether it did.
     pub(crate) fn resign(&mut self, ctx: &mut Context) -> bool {
         let (core, absent) = (&self.core, &self.peers.absent);
-        let backups = core.others().filter(|it| ctx.links.contains(it) && !absent.contains(it));
+        let backups =
+            core.others().filter(|it| ctx.peers.links.contains(it) && !absent.contains(it));
         let backups = backups.filter(|it| !ctx.may_be_full(*it));
         let resigns = backups.count() >= core.quorum() && core.leads() && core.votes();
         if resigns {

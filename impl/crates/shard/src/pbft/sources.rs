@@ -19,7 +19,8 @@ impl Sources {
         self.turns += 1;
         let turns = self.turns..self.turns + core.params.members().len();
         let ahead = |node: &NodeId| self.ahead.get(node).copied().unwrap_or_default();
-        let chosen = turns.filter_map(|turn| core.nth_connected(ctx, turn)).min_by_key(ahead)?;
+        let chosen =
+            turns.filter_map(|turn| core.nth_connected(&ctx.peers, turn)).min_by_key(ahead)?;
         let least = ahead(&chosen);
         self.ahead.values_mut().for_each(|ms| *ms = ms.saturating_sub(least));
         Some(chosen)

@@ -202,7 +202,7 @@ impl StateSender {
             if ctx.transfers.is_admitted(id(core, it.to)) {
                 it.admitted.get_or_insert(ctx.now);
             }
-            while ctx.links.contains(&it.to)
+            while ctx.peers.links.contains(&it.to)
                 && let (Some((Snapshot(number), _)), Some(stream)) = (it.snapshot, &mut it.stream)
                 && let Some(chunk) = stream.probe(ctx).or_else(|| stream.next_chunk(ctx))
             {

@@ -146,7 +146,7 @@ impl StateReceiver {
             (self.asked, self.attempts) = (now, self.attempts + 1);
             // Groups begin with different members, to spread the load.
             let nth = self.attempts / ATTEMPTS_PER_MEMBER + core.group.get() as usize;
-            if let Some(to) = core.nth_connected(ctx, nth) {
+            if let Some(to) = core.nth_connected(&ctx.peers, nth) {
                 self.source = Some(to);
                 core.send(ctx, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
             }

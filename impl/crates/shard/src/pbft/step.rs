@@ -133,7 +133,7 @@ impl Replica {
             let has_failed = view != before.view && core.counts(before.view);
             self.epoch.timer.on_view_change(ctx.now, has_failed);
             (self.slow_primary, self.expiries) = Default::default();
-            ctx.counters.elections += u64::from(view != before.view);
+            ctx.reports.counters.elections += u64::from(view != before.view);
             let primary = core.primary();
             tracing::info!(group = %core.group, %view, entered, %primary, "view changed");
             if entered {
@@ -228,7 +228,7 @@ impl Replica {
                     self.checkpoints.durable = at;
                     self.pump_apply(ctx);
                 }
-                Action::Overflow { .. } => ctx.counters.dropped += 1,
+                Action::Overflow { .. } => ctx.reports.counters.dropped += 1,
                 Action::Halt { .. } => self.halt(
                     "something else was committed than this member has committed: more members lie \
                      than the group tolerates, or this node's disk does; keep the data folder, and \

@@ -9,7 +9,10 @@ use super::{
     batcher::BundleId,
     core::Core,
 };
-use crate::{context::Context, timers::Millis};
+use crate::{
+    context::{Context, PeerNodes},
+    timers::Millis,
+};
 use bytes::Bytes;
 use roadstead_base::state_machine::{Expiry, Timed};
 use roadstead_spec::{
@@ -41,8 +44,8 @@ pub(super) fn is_confirmation(bundle: &[Entry]) -> bool {
 }
 
 /// Release 0.2 neither confirms nor asks for it. No group with such a member has changed.
-fn is_old(ctx: &Context, core: &Core, node: NodeId) -> bool {
-    core.epoch().number == 0 && ctx.features.lacks(node, FEATURE_EPOCHS)
+fn is_old(nodes: &PeerNodes, core: &Core, node: NodeId) -> bool {
+    core.epoch().number == 0 && nodes.features.lacks(node, FEATURE_EPOCHS)
 }
 
 /// The group's time, in seconds since 1970.
@@ -83,7 +86,7 @@ pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry])
     }
     let members = core.params.members().len();
     executed.iter().all(|it| time::has_expired(members, signers[it].len()))
-        || is_old(ctx, core, core.primary())
+        || is_old(&ctx.peers, core, core.primary())
 }
 
 #[derive(Debug)]
@@ -109,7 +112,7 @@ impl Expiries {
             return Some(command);
         } else if core.leads() {
             self.own.push((ctx.now, expiries));
-        } else if core.votes() && ctx.features.has(core.primary(), FEATURE_EPOCHS) {
+        } else if core.votes() && ctx.peers.features.has(core.primary(), FEATURE_EPOCHS) {
             let commands = [(EntryKind::Command, command)];
             let packed = pack(&bundle(&core.signer, core.state.id, CONFIRMATION, commands));
             core.send(
@@ -151,9 +154,11 @@ impl Expiries {
         let Timed { expire, .. } = core.timed.filter(|_| !self.own.is_empty())?;
         let members = core.params.members().len();
         // With too few upgraded backups, those of release 0.2 make the quorum.
-        let upgraded = core.others().filter(|it| ctx.links.contains(it) && !is_old(ctx, core, *it));
+        let upgraded = core
+            .others()
+            .filter(|it| ctx.peers.links.contains(it) && !is_old(&ctx.peers, core, *it));
         let is_alone = !time::has_expired(members, 1 + upgraded.count())
-            && core.others().any(|it| is_old(ctx, core, it));
+            && core.others().any(|it| is_old(&ctx.peers, core, it));
         self.own.iter_mut().find_map(|(_, own)| {
             let mut used = BTreeSet::new();
             let is_confirmed = |expiry: &mut Expiry| {

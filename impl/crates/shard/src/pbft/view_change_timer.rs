@@ -140,7 +140,7 @@ impl ViewChangeTimer {
         checkpoint: Option<Millis>,
     ) -> bool {
         let (timeout, view_changed) = (timeout_ms(ctx), self.view_changed);
-        let is_there = core.primary() == core.state.id || ctx.links.contains(&core.primary());
+        let is_there = core.primary() == core.state.id || ctx.peers.links.contains(&core.primary());
         let doublings =
             if is_there { self.failed_views.saturating_sub(1).min(DOUBLINGS_MAX) } else { 0 };
         // The start of a wait, if it has lasted `ms` in this view.

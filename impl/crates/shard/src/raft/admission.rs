@@ -4,7 +4,7 @@
 use super::{core::Core, histories::Histories, membership::Membership, space};
 use crate::{
     condition::Level,
-    context::{Context, encoded},
+    context::{Context, PeerNodes, encoded},
     forwards::Forwarded,
     intake::Intake,
     io::{Operation, ReplyTo, Request},
@@ -51,9 +51,9 @@ impl Admission<'_> {
             .rejection_if_removed(ctx, request.reply)
             .map(Outcome::from))
         .or_else(|| self.histories.disputed_by(core).map(|_| Reason::Disputed.into()))
-        .or_else(
-            || if is_stale { None } else { legacy::blocks_quorum(ctx, core).map(Outcome::from) },
-        );
+        .or_else(|| {
+            if is_stale { None } else { legacy::blocks_quorum(&ctx.peers, core).map(Outcome::from) }
+        });
         if let Some(rejection) = unavailable {
             return intake.reject(ctx, request.reply, rejection);
         }
@@ -61,7 +61,8 @@ impl Admission<'_> {
             .invalid(ctx, &request)
             .or_else(|| intake.too_new(ctx, &request, core.config().members()));
         let is_old = |member| {
-            ctx.legacy.speaks_legacy(member) || ctx.features.may_lack(member, FEATURE_NUMBERS)
+            ctx.peers.legacy.speaks_legacy(member)
+                || ctx.peers.features.may_lack(member, FEATURE_NUMBERS)
         };
         let is_about_itself = is_stale && origin == Origin::Node;
         // A follower with a full disk appends nothing, so it would never reach a read index.
@@ -73,7 +74,7 @@ impl Admission<'_> {
             }
             // A state that is empty or old has no users yet, and would let everybody watch.
             Operation::Query { .. } if is_stale && apply.applied < core.state.hard.held => {
-                ctx.counters.busy += 1;
+                ctx.reports.counters.busy += 1;
                 return intake.reject(ctx, request.reply, Reason::CatchingUp);
             }
             Operation::Query { .. }
@@ -81,7 +82,8 @@ impl Admission<'_> {
                     && (is_full || self.lag != Level::KeepsUp)
                     && let Some(leader) = reader(ctx, core, self.histories) =>
             {
-                return read_at(ctx, core, leader, &request, intake.floor(ctx, apply.given));
+                let floor = intake.floor(&ctx.requests, apply.given);
+                return read_at(ctx, core, leader, &request, floor);
             }
             Operation::Query { .. } if is_full => {
                 Some(Rejection::NotLeader { leader: core.state.leader() })
@@ -89,9 +91,9 @@ impl Admission<'_> {
             // A learner never campaigns, so it would keep waiting for a leader that it cannot reach.
             Operation::Query { .. }
                 if !is_about_itself
-                    && is_cut_off(ctx, core)
+                    && is_cut_off(&ctx.peers, core)
                     && !core.config().is_voter(core.state.id)
-                    && (!is_stale || ctx.relayed.index(core.group).is_some()) =>
+                    && (!is_stale || ctx.requests.relayed.index(core.group).is_some()) =>
             {
                 Some(Rejection::NotLeader { leader: None })
             }
@@ -114,7 +116,8 @@ impl Admission<'_> {
             ctx.quorum_time(core.group, core.config().voters(), |has| core.config().is_quorum(has))
         };
         let rejection = rejection.or_else(|| intake.stamp(ctx, &mut request, time));
-        let cannot_catch_up = || ctx.relayed.index(core.group).is_some() && is_cut_off(ctx, core);
+        let cannot_catch_up =
+            || ctx.requests.relayed.index(core.group).is_some() && is_cut_off(&ctx.peers, core);
         if is_about_itself && (matches!(self.lag, Level::Behind(_)) || cannot_catch_up()) {
             intake.admit_as_is(ctx, request, rejection);
         } else {
@@ -123,15 +126,15 @@ impl Admission<'_> {
     }
 }
 
-fn is_cut_off(ctx: &Context, core: &Core) -> bool {
-    !core.leads() && core.state.leader().is_none_or(|leader| !ctx.reaches(core.group, leader))
+fn is_cut_off(peers: &PeerNodes, core: &Core) -> bool {
+    !core.leads() && core.state.leader().is_none_or(|leader| !peers.reaches(core.group, leader))
 }
 
 /// The leader, if it can answer reads in this member's place.
 pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Option<NodeId> {
     histories
         .trusted_leader(ctx, core)
-        .filter(|leader| !core.leads() && ctx.can_relay_to(*leader, RelayKind::Own))
+        .filter(|leader| !core.leads() && ctx.peers.can_relay_to(*leader, RelayKind::Own))
 }
 
 /// Relays a read of this process to the leader. Others can go there themselves.
@@ -160,11 +163,12 @@ fn forward(
     let leader = histories.trusted_leader(ctx, core);
     let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. })
         && !matches!(origin, Origin::Peer { may_forward: true, .. });
-    let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.reaches(core.group, *to)) else {
+    let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.peers.reaches(core.group, *to))
+    else {
         return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });
     };
     if let Err(why) = send_to_leader(ctx, core, intake, to, request) {
-        ctx.counters.busy += 1;
+        ctx.reports.counters.busy += 1;
         ctx.reject(core.group, request.reply, Rejection::Busy(why));
     }
 }
@@ -180,12 +184,12 @@ fn send_to_leader(
     let (group, command) = (core.group, request.operation.payload());
     let (number, bytes) = (ctx.number(), command.len());
     let Request { reply, deadline, .. } = *request;
-    let lane = if ctx.legacy.carries(group, to) {
+    let lane = if ctx.peers.legacy.carries(group, to) {
         legacy::forward(ctx, to, number, command)?
     } else {
         let (limits, room) = (&ctx.options.limits, ctx.bulk_room_left(to));
-        let lane = ctx.forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
-            let has_room = ctx.forwarded.has_room_for_renewal(limits, group, bytes);
+        let lane = ctx.requests.forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
+            let has_room = ctx.requests.forwarded.has_room_for_renewal(limits, group, bytes);
             if has_room && intake.is_renewal(request) { Ok(Lane::Control) } else { Err(why) }
         })?;
         let forward = Forward {
@@ -209,6 +213,6 @@ fn send_to_leader(
         is_credit: false,
         floor: Index(0),
     };
-    ctx.forwarded.insert(number, write);
+    ctx.requests.forwarded.insert(number, write);
     Ok(())
 }

@@ -18,7 +18,8 @@ pub(super) fn margin(ctx: &Context, core: &Core, of: NodeId) -> Margin {
     if !config.is_voter(of) {
         return Margin::LEARNER;
     }
-    let keeps_up = |node| ctx.reaches(core.group, node) && !ctx.transfers.contains(id(core, node));
+    let keeps_up =
+        |node| ctx.peers.reaches(core.group, node) && !ctx.transfers.contains(id(core, node));
     let healthy = config.voters().filter(|it| *it == core.state.id || (*it != of && keeps_up(*it)));
     Margin::new(healthy.count(), config.voters().count() / 2 + 1)
 }

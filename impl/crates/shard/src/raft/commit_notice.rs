@@ -31,7 +31,7 @@ impl CommitNotice {
         } else if self.due.is_none() && self.told < core.state.commit {
             // On a loaded node clients take about as long for their next writes as commits do.
             let expected = 2 * ctx.now.since(self.broadcast);
-            let delay = expected.min(ctx.pace.note_commit() / COMMITS_PER_MS);
+            let delay = expected.min(ctx.leadership.pace.note_commit() / COMMITS_PER_MS);
             self.due = Some(ctx.now.plus(delay.clamp(DELAY_MS_MIN, DELAY_MS_MAX)));
             self.arm(ctx, core);
         }

@@ -5,7 +5,10 @@
 //! of writes.
 
 use super::core::Core;
-use crate::{context::Context, timers::Millis};
+use crate::{
+    context::{Context, PeerNodes},
+    timers::Millis,
+};
 use roadstead_spec::{Index, NodeId};
 use std::num::NonZero;
 
@@ -61,7 +64,7 @@ impl Copies {
         to: NodeId,
         from: Index,
     ) -> Allowance {
-        let rate = ctx.bandwidth.bytes_per_second.filter(|_| !core.config().is_voter(to));
+        let rate = ctx.quotas.bandwidth.bytes_per_second.filter(|_| !core.config().is_voter(to));
         let Some(rate) = rate else { return Allowance::All };
         let place = self.all.iter().position(|copy| copy.to == to).unwrap_or_else(|| {
             self.all.push(Copy { to, through: core.state.commit, resumes: ctx.now });
@@ -86,12 +89,12 @@ impl Copies {
     /// A piece has left. The next one follows when it is paid for, behind those of other copies. It
     /// stands in for heartbeats, so it waits for half an election timeout at most.
     pub(super) fn spend(&mut self, ctx: &mut Context, to: NodeId, cost: usize) {
-        let Some(rate) = ctx.bandwidth.bytes_per_second else { return };
+        let Some(rate) = ctx.quotas.bandwidth.bytes_per_second else { return };
         let (now, latest) = (ctx.now.0 * 1_000, ctx.now.plus(ctx.election_ms() / 2).0 * 1_000);
-        let until = ctx.bandwidth.spent_until.max(now) + cost as u64 * 1_000_000 / rate;
-        ctx.bandwidth.spent_until = until.min(latest);
+        let until = ctx.quotas.bandwidth.spent_until.max(now) + cost as u64 * 1_000_000 / rate;
+        ctx.quotas.bandwidth.spent_until = until.min(latest);
         if let Some(copy) = self.all.iter_mut().find(|copy| copy.to == to) {
-            copy.resumes = Millis(ctx.bandwidth.spent_until / 1_000);
+            copy.resumes = Millis(ctx.quotas.bandwidth.spent_until / 1_000);
         }
     }
 
@@ -101,8 +104,8 @@ impl Copies {
     }
 
     /// Once per tick. A learner that comes back gets a new copy.
-    pub(super) fn forget_ended(&mut self, ctx: &Context, core: &Core) {
+    pub(super) fn forget_ended(&mut self, peers: &PeerNodes, core: &Core) {
         let is_learner = |id| core.config().part(id).is_some_and(|part| !part.votes());
-        self.all.retain(|it| core.leads() && is_learner(it.to) && ctx.reaches(core.group, it.to));
+        self.all.retain(|it| core.leads() && is_learner(it.to) && peers.reaches(core.group, it.to));
     }
 }

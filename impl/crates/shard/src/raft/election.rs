@@ -15,7 +15,7 @@
 
 use super::core::Core;
 use crate::{
-    context::Context,
+    context::{Context, Leadership},
     timers::{Millis, Timers},
 };
 use roadstead_spec::{
@@ -120,13 +120,14 @@ impl ElectionTimer {
     /// backoff. A member whose disk is full or slow, or whose node stops, lets others go first.
     pub(super) fn draw(&mut self, ctx: &mut Context, core: &Core) {
         let configured = ctx.shortest_wait();
-        let is_unfit = ctx.space.is_short() || ctx.is_stopping || ctx.disk.is_slow();
+        let is_unfit = ctx.space.is_short() || ctx.leadership.is_stopping || ctx.disk.is_slow();
         let late = if is_unfit && !core.leads() { 2 * configured } else { 0 };
         // Each election has raised the term, and the last one is still open.
         let lost_elections = core.state.hard.term.0.saturating_sub(self.led_in.0).saturating_sub(1);
         let shortest = configured << lost_elections.min(DOUBLINGS_MAX);
         let has_leader = core.state.leader().is_some();
-        let spread = if has_leader { 0 } else { ctx.campaigns.leaderless / STARTS_PER_MS };
+        let spread =
+            if has_leader { 0 } else { ctx.leadership.campaigns.leaderless / STARTS_PER_MS };
         let wait = ctx.random(shortest..=shortest + shortest.max(spread));
         self.deadline = ctx.now.plus(late + wait);
     }
@@ -154,27 +155,27 @@ impl ElectionTimer {
         if self.deadline > ctx.now {
             return false;
         }
-        ctx.campaigns.end(core.key.local.0); // the last one has failed
-        let is_reached = |id| id == ctx.options.node || ctx.reaches(core.group, id);
+        ctx.leadership.campaigns.end(core.key.local.0); // the last one has failed
+        let is_reached = |id| id == ctx.options.node || ctx.peers.reaches(core.group, id);
         let is_out = is_removed || !core.config().is_voter(core.state.id);
         self.is_overdue = !is_removed;
         if core.leads() || is_out || !core.config().is_quorum(is_reached) {
             return true;
         }
-        if self.defers(ctx, core) {
+        if self.defers(&ctx.leadership, core) {
             self.skipped += 1;
             self.draw(ctx, core);
             return false;
         }
-        ctx.campaigns.due.arm(core.key.local.0, self.deadline);
+        ctx.leadership.campaigns.due.arm(core.key.local.0, self.deadline);
         self.deadline = Millis::NEVER;
         false
     }
 
     /// Whether a voter of priority 0 leaves this election to the others. It still votes, since its
     /// minimum timeout has ended. One that recovers needs its timeouts to ask again.
-    fn defers(&self, ctx: &Context, core: &Core) -> bool {
-        !priority::may_campaign(ctx.priorities.own.of(core.group), self.skipped)
+    fn defers(&self, leadership: &Leadership, core: &Core) -> bool {
+        !priority::may_campaign(leadership.priorities.own.of(core.group), self.skipped)
             && !matches!(core.state.role, Role::Recovering(_))
             && core.config().voters().any(|voter| voter != core.state.id)
     }
@@ -186,13 +187,18 @@ impl ElectionTimer {
             // Long enough for an answer to the pre-vote. A member that gets none may be refused
             // for as long as it asks, and must not keep others waiting.
             let until = ctx.now.plus(ctx.election_ms());
-            ctx.campaigns.under_way.insert(core.key.local.0, until);
+            ctx.leadership.campaigns.under_way.insert(core.key.local.0, until);
         }
         waits
     }
 
     /// Ends the backoff when a leader is known, and keeps or returns the permit with a new role.
-    pub(super) fn after_step(&mut self, ctx: &mut Context, core: &Core, is_new_role: bool) {
+    pub(super) fn after_step(
+        &mut self,
+        leadership: &mut Leadership,
+        core: &Core,
+        is_new_role: bool,
+    ) {
         self.is_overdue &= matches!(core.state.role, Role::Follower { heard: false, .. });
         // A recovering member raises its term without having lost an election.
         if core.state.leader().is_some() || matches!(core.state.role, Role::Recovering(_)) {
@@ -203,10 +209,10 @@ impl ElectionTimer {
             Role::PreCandidate { .. } => {}
             // A vote takes as long as the disks do: the permit is kept until the next timeout.
             Role::Candidate { .. } => {
-                ctx.campaigns.under_way.insert(core.key.local.0, Millis::NEVER);
+                leadership.campaigns.under_way.insert(core.key.local.0, Millis::NEVER);
             }
             Role::Follower { .. } | Role::Leader(_) | Role::Recovering(_) => {
-                ctx.campaigns.end(core.key.local.0);
+                leadership.campaigns.end(core.key.local.0);
             }
         }
     }

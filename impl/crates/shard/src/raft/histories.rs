@@ -4,7 +4,7 @@
 use super::core::Core;
 use crate::{
     condition::UNKNOWN_LINEAGE,
-    context::{Context, encoded},
+    context::{Context, PeerNodes, encoded},
     legacy,
 };
 use roadstead_spec::{
@@ -24,9 +24,9 @@ pub(super) struct Histories {
     pub(super) trust: Trust,
 }
 
-fn peer(ctx: &Context, id: NodeId) -> Peer {
-    let sends_history = ctx.features.has(id, FEATURE_HISTORY);
-    Peer { id, boot: ctx.boots.get(&id).copied(), sends_history }
+fn peer(peers: &PeerNodes, id: NodeId) -> Peer {
+    let sends_history = peers.features.has(id, FEATURE_HISTORY);
+    Peer { id, boot: peers.boots.get(&id).copied(), sends_history }
 }
 
 impl Histories {
@@ -46,12 +46,12 @@ impl Histories {
     /// The summary that goes with a message to `to`.
     pub(super) fn summary_for(
         &self,
-        ctx: &Context,
+        peers: &PeerNodes,
         core: &Core,
         to: NodeId,
         message: &Message,
     ) -> Option<Summary> {
-        let reads_it = ctx.features.has(to, FEATURE_HISTORY);
+        let reads_it = peers.features.has(to, FEATURE_HISTORY);
         reads_it.then(|| self.trust.own.summary_with(&core.params, &core.state, to, message))?
     }
 
@@ -64,8 +64,9 @@ impl Histories {
         message: &Message,
         summary: Option<&Summary>,
     ) -> Check {
-        let check = self.trust.check(&core.params, &core.state, peer(ctx, from), message, summary);
-        if matches!(check, Check::Diverged(_)) && ctx.links.contains(&from) {
+        let check =
+            self.trust.check(&core.params, &core.state, peer(&ctx.peers, from), message, summary);
+        if matches!(check, Check::Diverged(_)) && ctx.peers.links.contains(&from) {
             let own = self.trust.own.summary(&core.params, &core.state, from);
             encoded(own.encode(&core.route(from), ctx.out.peer(from, Lane::Control)));
         }
@@ -74,7 +75,9 @@ impl Histories {
 
     /// See [`Trust::trusts_leader`].
     pub(super) fn trusted_leader(&self, ctx: &Context, core: &Core) -> Option<NodeId> {
-        core.state.leader().filter(|it| self.trust.trusts_leader(&core.state, peer(ctx, *it)))
+        core.state
+            .leader()
+            .filter(|it| self.trust.trusts_leader(&core.state, peer(&ctx.peers, *it)))
     }
 
     /// See [`Trust::accepts_snapshot`].
@@ -85,7 +88,7 @@ impl Histories {
         from: NodeId,
         term: Term,
     ) -> bool {
-        self.trust.accepts_snapshot(&core.state, peer(ctx, from), term)
+        self.trust.accepts_snapshot(&core.state, peer(&ctx.peers, from), term)
     }
 
     /// See [`Trust::verdict`]. The first one about a peer is logged.

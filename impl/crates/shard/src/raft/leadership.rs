@@ -132,10 +132,10 @@ impl Shard {
     pub(crate) fn rebalance_leaders(&mut self) {
         self.tick_priorities();
         self.report_links();
-        if self.ctx.is_stopping {
+        if self.ctx.leadership.is_stopping {
             return;
         }
-        for (peer, back) in self.ctx.targets.settled(self.ctx.now) {
+        for (peer, back) in self.ctx.leadership.targets.settled(self.ctx.now) {
             let (mut places, mut begun) = (self.places_from(back.next_place, LOOKS_MAX).0, 0);
             while begun < REBALANCED_MAX
                 && let Some(place) = places.next()
@@ -148,9 +148,13 @@ impl Shard {
                 });
             }
             if places.start < self.slots.len() {
-                self.ctx.targets.back.insert(peer, Back { next_place: places.start, ..back });
+                self.ctx
+                    .leadership
+                    .targets
+                    .back
+                    .insert(peer, Back { next_place: places.start, ..back });
             } else {
-                self.ctx.targets.back.remove(&peer);
+                self.ctx.leadership.targets.back.remove(&peer);
             }
         }
     }
@@ -177,10 +181,10 @@ fn transfer_to(ctx: &Context, core: &Core, to: NodeId) -> Result<Option<Event>, 
         _ if !core.leads() => Err(NotPassedOn::NotLeader { leader: core.state.leader() }),
         _ if !core.config().is_voter(to) => Err(NotPassedOn::NoMember(to)),
         _ if to == ctx.options.node => Ok(None),
-        _ if core.offers.of(ctx, to).priority == 0 => Err(NotPassedOn::NoMember(to)),
-        _ if !ctx.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
-        _ if !ctx.features.has(to, FEATURE_TRANSFER) => Err(NotPassedOn::TooOld(to)),
-        _ if ctx.targets.stops(ctx.now, to) => Err(NotPassedOn::Stops(to)),
+        _ if core.offers.of(&ctx.leadership, to).priority == 0 => Err(NotPassedOn::NoMember(to)),
+        _ if !ctx.peers.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
+        _ if !ctx.peers.features.has(to, FEATURE_TRANSFER) => Err(NotPassedOn::TooOld(to)),
+        _ if ctx.leadership.targets.stops(ctx.now, to) => Err(NotPassedOn::Stops(to)),
         _ => Ok(Some(transfer(core, to))),
     }
 }
@@ -195,13 +199,17 @@ pub(crate) fn transfer(core: &Core, to: NodeId) -> Event {
 pub(super) fn candidates(ctx: &Context, core: &Core) -> impl Iterator<Item = Candidate> {
     let order = preference(core.group, &core.config().voters().collect());
     order.into_iter().filter(move |peer| may_lead(ctx, *peer)).filter_map(move |node| {
-        Some(Candidate { node, offer: core.offers.of(ctx, node), lags: lag(core, node)? > LAG_MAX })
+        Some(Candidate {
+            node,
+            offer: core.offers.of(&ctx.leadership, node),
+            lags: lag(core, node)? > LAG_MAX,
+        })
     })
 }
 
 /// The candidates for a leader that could stay: those that would leave no more members cut off.
 pub(super) fn well_connected(ctx: &Context, core: &Core) -> impl Iterator<Item = Candidate> {
-    let reach = &ctx.nodes.topology.reach;
+    let reach = &ctx.peers.nodes.topology.reach;
     candidates(ctx, core).filter(move |it| !reach.reaches_less(core.config(), it.node))
 }
 
@@ -220,12 +228,12 @@ pub(super) fn furthest_target(ctx: &Context, core: &Core) -> Option<NodeId> {
 /// can take over now.
 fn preferred(ctx: &Context, core: &Core) -> Option<NodeId> {
     core.state.as_leader().filter(|leader| leader.heir.is_none())?;
-    let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.links.contains(voter);
+    let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.peers.links.contains(voter);
     let priority = |voter: NodeId| {
         if voter == ctx.options.node {
-            ctx.priorities.own.of(core.group)
+            ctx.leadership.priorities.own.of(core.group)
         } else {
-            core.offers.of(ctx, voter).priority
+            core.offers.of(&ctx.leadership, voter).priority
         }
     };
     let order = preference(core.group, &core.config().voters().collect());
@@ -243,18 +251,20 @@ fn lag(core: &Core, peer: NodeId) -> Option<u64> {
 }
 
 fn may_lead(ctx: &Context, peer: NodeId) -> bool {
-    ctx.links.contains(&peer)
-        && ctx.features.has(peer, FEATURE_TRANSFER)
-        && !ctx.targets.stops(ctx.now, peer)
+    ctx.peers.links.contains(&peer)
+        && ctx.peers.features.has(peer, FEATURE_TRANSFER)
+        && !ctx.leadership.targets.stops(ctx.now, peer)
         && !ctx.space.is_short_at(peer, ctx.now)
 }
 
 /// Whether this member refuses to take over. One of priority 0 accepts only from a leader that is
 /// cut off from other members.
 pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
-    let is_cut_off = |leader| ctx.nodes.topology.reach.reaches_less(core.config(), leader);
+    let is_cut_off = |leader| ctx.peers.nodes.topology.reach.reaches_less(core.config(), leader);
     let is_needed = core.state.leader().is_some_and(is_cut_off);
-    ctx.is_stopping || (ctx.priorities.own.of(core.group) == 0 && !is_needed) || ctx.disk.is_slow()
+    ctx.leadership.is_stopping
+        || (ctx.leadership.priorities.own.of(core.group) == 0 && !is_needed)
+        || ctx.disk.is_slow()
 }
 
 /// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.

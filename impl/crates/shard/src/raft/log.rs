@@ -35,20 +35,20 @@ impl Log {
     }
 
     pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
-        self.tail.change(ctx, |tail| tail.extend(first, entries));
+        self.tail.change(&mut ctx.quotas, |tail| tail.extend(first, entries));
         self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
     }
 
     pub(super) fn truncate(&mut self, ctx: &mut Context, from: Index) {
-        self.tail.change(ctx, |tail| tail.truncate_from(from));
+        self.tail.change(&mut ctx.quotas, |tail| tail.truncate_from(from));
         self.size.truncate(from);
     }
 
     /// Drops all entries; the next one follows `last`.
     pub(super) fn clear(&mut self, ctx: &mut Context, last: Index) {
-        self.tail.change(ctx, |tail| *tail = Tail::behind(last));
+        self.tail.change(&mut ctx.quotas, |tail| *tail = Tail::behind(last));
         self.size = LogSize::default();
-        self.retained.release(ctx);
+        self.retained.release(&mut ctx.quotas);
     }
 
     /// Drops cached entries that are applied and that no follower which keeps up needs.
@@ -57,7 +57,7 @@ impl Log {
             leader.peers.iter().map(|(_, progress)| progress.matched).min().unwrap_or(applied)
         });
         let room = self.tail.room(ctx);
-        self.tail.change(ctx, |tail| tail.evict(applied.min(needed), applied, room));
+        self.tail.change(&mut ctx.quotas, |tail| tail.evict(applied.min(needed), applied, room));
     }
 
     /// Whether a snapshot through `at` is worthwhile: enough entries follow the last one, or the

@@ -144,7 +144,7 @@ impl Member for Replica {
     }
 
     fn on_tick(&mut self, ctx: &mut Context) {
-        if self.leads() && (ctx.pace.beats(self.core.key.local.0) || self.is_busy()) {
+        if self.leads() && (ctx.leadership.pace.beats(self.core.key.local.0) || self.is_busy()) {
             self.step(ctx, Event::HeartbeatTimeout);
         }
         let stall = ctx.options.timers.disk_stall.as_millis() as u64;
@@ -176,7 +176,7 @@ impl Member for Replica {
         }
         self.track_catch_up(ctx);
         self.pump_snapshots(ctx);
-        self.copies.forget_ended(ctx, &self.core);
+        self.copies.forget_ended(&ctx.peers, &self.core);
         if !self.is_busy() {
             self.log.evict(ctx, &self.core, self.apply.applied.index);
             self.outbox.rest();
@@ -330,9 +330,9 @@ impl Member for Replica {
     }
 
     fn release(&mut self, ctx: &mut Context) {
-        ctx.campaigns.end(self.core.key.local.0);
+        ctx.leadership.campaigns.end(self.core.key.local.0);
         self.log.clear(ctx, self.core.state.log.last());
-        self.apply.release(ctx);
+        self.apply.release(&mut ctx.quotas);
     }
 
     fn fill(&self, status: &mut GroupStatus, ctx: &Context) {
@@ -394,7 +394,7 @@ impl Replica {
 
     fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Bytes)>) {
         self.apply.done(ctx, through);
-        if ctx.tells_applied {
+        if ctx.reports.tells_applied {
             ctx.out.applied.push((self.core.group, through.index));
         }
         if let Some(index) = self.proposals.answer(ctx, &self.core, &mut self.intake, answers) {

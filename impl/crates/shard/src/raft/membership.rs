@@ -9,7 +9,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, encoded},
+    context::{Context, PeerNodes, encoded},
     intake::Intake,
     io::{Lifecycle, ReplyTo},
     timers::Millis,
@@ -86,18 +86,13 @@ struct Removed {
 }
 
 impl Context {
-    /// Whether a peer is known not to understand configurations.
-    fn is_too_old(&self, peer: NodeId) -> bool {
-        self.legacy.speaks_legacy(peer) || self.features.lacks(peer, FEATURE_MEMBERS)
-    }
-
     pub(crate) fn send_members(&mut self, route: &Route, message: &Members) {
         let lane = match message {
             Members::Invite(invitation) => Lane::of_bytes(invitation.genesis.len()),
             Members::InviteToEpoch(_) => Lane::Bulk,
             _ => Lane::Control,
         };
-        if self.links.contains(&route.to) && !self.is_too_old(route.to) {
+        if self.peers.links.contains(&route.to) && !self.peers.is_too_old(route.to) {
             encoded(message.encode(route, self.out.peer(route.to, lane)));
         }
     }
@@ -160,12 +155,12 @@ impl Membership {
     /// Whether this member exchanges messages with a peer. A removed member has no more to lose
     /// than a node that is invited, so it hears whichever leader adds it again.
     pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        (core.has_founders() || !ctx.is_too_old(peer))
+        (core.has_founders() || !ctx.peers.is_too_old(peer))
             && (self.trusts(ctx, core, peer) || self.is_removed())
     }
 
     fn trusts(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        self.referral.trusts(&core.params, &core.state, sender(ctx, peer))
+        self.referral.trusts(&core.params, &core.state, sender(&ctx.peers, peer))
     }
 
     /// The nodes that this member needs to reach. Its log may not name all of them yet.
@@ -179,7 +174,7 @@ impl Membership {
 
     /// `from` says whom it follows.
     pub(super) fn on_leader(&mut self, ctx: &Context, core: &Core, from: NodeId, leader: NodeId) {
-        self.referral.receive(&core.params, &core.state, sender(ctx, from), leader);
+        self.referral.receive(&core.params, &core.state, sender(&ctx.peers, from), leader);
     }
 
     /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
@@ -212,13 +207,15 @@ impl Membership {
         let first = core.config().towards(goal).map_err(Unchanged::Bad)?;
         // One that has not been heard since this node's start may be removed: it may be lost.
         let stays = |id| goal.voters.contains(id) || goal.learners.contains(id);
-        let is_old =
-            |id| ctx.is_too_old(id) || (stays(id) && ctx.features.may_lack(id, FEATURE_MEMBERS));
+        let is_old = |id| {
+            ctx.peers.is_too_old(id)
+                || (stays(id) && ctx.peers.features.may_lack(id, FEATURE_MEMBERS))
+        };
         if let Some(old) = first.members().find(|member| is_old(*member)) {
             return Err(NotChanged::TooOld(old));
         }
         // Once all members know the commands for users of routed groups, the log may hold them.
-        let lacks_users = |id: &NodeId| ctx.features.may_lack(*id, FEATURE_USERS);
+        let lacks_users = |id: &NodeId| ctx.peers.features.may_lack(*id, FEATURE_USERS);
         if !core.config().members().any(|id| lacks_users(&id))
             && let Some(old) = first.members().find(lacks_users)
         {
@@ -229,19 +226,20 @@ impl Membership {
             return Err(NotChanged::NoAddress(unknown));
         }
         // A learner is promoted only when it runs.
-        let counts = |id| first.part(id) == Some(Part::Rising) || self.runs_at(ctx, core, id);
+        let counts =
+            |id| first.part(id) == Some(Part::Rising) || self.runs_at(&ctx.peers, core, id);
         if first.in_the_end().is_quorum(counts) { Ok(()) } else { Err(NotChanged::NoQuorum) }
     }
 
     /// Whether a member is connected, or is this one, and takes part. A follower hears its leader
     /// only, so what the others said last may be out of date.
-    pub(super) fn runs_at(&self, ctx: &Context, core: &Core, id: NodeId) -> bool {
+    pub(super) fn runs_at(&self, peers: &PeerNodes, core: &Core, id: NodeId) -> bool {
         if id == core.state.id {
             return !matches!(core.state.role, Role::Recovering(_));
         }
         let follows = core.state.leader().is_some() && !core.leads();
         let is_out = self.absent.contains(&id) || self.out_of_order.contains(&id);
-        ctx.reaches(core.group, id) && (follows || !is_out)
+        peers.reaches(core.group, id) && (follows || !is_out)
     }
 
     /// After each step of a leader: those whose removal it has committed learn of it.
@@ -260,7 +258,7 @@ impl Membership {
         }
         let config = core.config();
         if !config.is_changing() {
-            ctx.changed_members.insert(core.group, config.to_string());
+            ctx.reports.changed_members.insert(core.group, config.to_string());
         }
         self.absent.retain(|peer| config.part(*peer).is_some());
         self.out_of_order.retain(|peer| config.part(*peer).is_some());
@@ -270,7 +268,7 @@ impl Membership {
     /// After a leader's [`Event::Advance`]: it may have stepped down because it was removed.
     pub(super) fn after_advance(&mut self, ctx: &mut Context, core: &Core, intake: &mut Intake) {
         if !core.leads() && core.config().part(core.state.id).is_none() {
-            let successor = core.config().voters().find(|id| self.runs_at(ctx, core, *id));
+            let successor = core.config().voters().find(|id| self.runs_at(&ctx.peers, core, *id));
             self.become_removed(ctx, core, intake, successor);
         }
     }
@@ -324,7 +322,7 @@ impl Membership {
     ) {
         let mut pause = ctx.election_ms();
         if core.has_founders() {
-            if !ctx.features.has(peer, FEATURE_REJOIN) {
+            if !ctx.peers.features.has(peer, FEATURE_REJOIN) {
                 return;
             }
             pause *= FOUNDER_TIMEOUTS;
@@ -339,7 +337,7 @@ impl Membership {
                 service: record.service.clone(),
                 genesis: record.genesis.clone(),
                 floor,
-                stores: stores(ctx, core),
+                stores: stores(&ctx.peers, core),
             };
             ctx.send_members(&core.route(peer), &Members::Invite(invitation));
         }
@@ -377,8 +375,8 @@ impl Membership {
     }
 }
 
-fn sender(ctx: &Context, id: NodeId) -> Sender {
-    Sender { id, may_lie: ctx.may_lie.contains(&id) }
+fn sender(peers: &PeerNodes, id: NodeId) -> Sender {
+    Sender { id, may_lie: peers.may_lie.contains(&id) }
 }
 
 /// After an election timeout, a member that does not campaign asks whether it was removed. Those
@@ -394,7 +392,7 @@ pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
 pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId) {
     tell_if_removed(ctx, core, peer);
     if let Some(leader) = invitation::refer(&core.params, &core.state, peer)
-        && ctx.features.has(peer, FEATURE_DISCOVERY)
+        && ctx.peers.features.has(peer, FEATURE_DISCOVERY)
     {
         ctx.send_members(&core.route(peer), &Members::Leader(leader));
     }
@@ -408,8 +406,8 @@ fn tell_if_removed(ctx: &mut Context, core: &Core, peer: NodeId) {
 }
 
 /// The known data folders of all who may count: the newest configuration can still be truncated.
-fn stores(ctx: &Context, core: &Core) -> Vec<(NodeId, StoreId)> {
+fn stores(peers: &PeerNodes, core: &Core) -> Vec<(NodeId, StoreId)> {
     let members = Roster::of(&core.params, &core.state).map(|it| it.members).unwrap_or_default();
-    let stores = ctx.stores.iter().map(|(node, store)| (*node, *store));
+    let stores = peers.stores.iter().map(|(node, store)| (*node, *store));
     stores.filter(|(node, _)| members.contains(*node)).collect()
 }

@@ -151,7 +151,8 @@ impl Replica {
         record: &GroupRecord,
     ) -> Result<(Write, OpenedGroup), NotChanged> {
         let core = &self.core;
-        let has_quorum = core.config().is_quorum(|id| self.membership.runs_at(ctx, core, id));
+        let has_quorum =
+            core.config().is_quorum(|id| self.membership.runs_at(&ctx.peers, core, id));
         if has_quorum && self.histories.disputed_by(core).is_none() {
             return Err(NotChanged::HasQuorum);
         }

@@ -43,28 +43,31 @@ impl Shard {
     pub(super) fn report_links(&mut self) {
         let ctx = &mut self.ctx;
         let is_heard = |peer: &NodeId| {
-            ctx.nodes.liveness.is_up(*peer) || ctx.features.lacks(*peer, FEATURE_QUIET)
+            ctx.peers.nodes.liveness.is_up(*peer) || ctx.peers.features.lacks(*peer, FEATURE_QUIET)
         };
-        let heard = ctx.links.iter().copied().filter(is_heard).collect();
-        let has_changed = ctx.nodes.topology.reach.observe(heard);
-        ctx.nodes.topology.ticks += 1;
-        let is_due = ctx.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
+        let heard = ctx.peers.links.iter().copied().filter(is_heard).collect();
+        let has_changed = ctx.peers.nodes.topology.reach.observe(heard);
+        ctx.peers.nodes.topology.ticks += 1;
+        let is_due = ctx.peers.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
         if !has_changed && !is_due {
             return;
         }
         let (from, group, incarnation) = (ctx.options.node, GroupId::DEFAULT, Incarnation(0));
-        for to in ctx.links.clone() {
-            if ctx.features.has(to, FEATURE_REACH) {
-                let report = Members::Reach(ctx.nodes.topology.reach.report(to));
+        for to in ctx.peers.links.clone() {
+            if ctx.peers.features.has(to, FEATURE_REACH) {
+                let report = Members::Reach(ctx.peers.nodes.topology.reach.report(to));
                 ctx.send_members(&Route { from, to, group, incarnation }, &report);
             } else {
-                ctx.nodes.topology.reach.forget(to);
+                ctx.peers.nodes.topology.reach.forget(to);
             }
         }
         if is_due {
-            ctx.nodes.topology.ticks = 0;
-            let has_news = ctx.nodes.topology.reach.age();
-            if has_news && (ctx.nodes.topology.reach.is_partitioned() || ctx.priorities.are_used) {
+            ctx.peers.nodes.topology.ticks = 0;
+            let has_news = ctx.peers.nodes.topology.reach.age();
+            if has_news
+                && (ctx.peers.nodes.topology.reach.is_partitioned()
+                    || ctx.leadership.priorities.are_used)
+            {
                 self.check_all_sleepers();
             }
         }
@@ -87,7 +90,7 @@ impl Replica {
     /// The voter that this leader should transfer to now. A membership change is no obstacle: it may
     /// be waiting for the member that is cut off.
     pub(super) fn better_connected(&self, ctx: &Context) -> Option<NodeId> {
-        let (core, reach) = (&self.core, &ctx.nodes.topology.reach);
+        let (core, reach) = (&self.core, &ctx.peers.nodes.topology.reach);
         let leader = core.state.as_leader().filter(|_| reach.is_partitioned())?;
         let is_free = leader.heir.is_none()
             && core.state.commit >= leader.opened_at
@@ -97,7 +100,7 @@ impl Replica {
         }
         let better = leadership::candidates(ctx, core).filter(|it| {
             !it.lags
-                && self.membership.runs_at(ctx, core, it.node)
+                && self.membership.runs_at(&ctx.peers, core, it.node)
                 && reach.reaches_more(core.config(), it.node)
         });
         // The last target has not kept the group, so any other comes first. Priority 0 is a last

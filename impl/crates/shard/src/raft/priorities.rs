@@ -7,7 +7,13 @@
 //! A group sleeps through all pauses. Its rest ends when there is something to say or to transfer.
 
 use super::{Replica, leadership};
-use crate::{Shard, condition::Level, context::Context, member::Member, timers::Millis};
+use crate::{
+    Shard,
+    condition::Level,
+    context::{Context, Leadership},
+    member::Member,
+    timers::Millis,
+};
 use roadstead_spec::{
     GroupId, NodeId, Term,
     priority::{self, Backoff, DEFAULT, Offer, Priorities},
@@ -43,8 +49,9 @@ pub(super) struct Offers(BTreeMap<NodeId, (Millis, Offer)>);
 
 impl Offers {
     /// An offer ends with its connection: the peer may have been restarted with the default.
-    pub(super) fn of(&self, ctx: &Context, peer: NodeId) -> Offer {
-        let current = self.0.get(&peer).filter(|(at, _)| *at >= ctx.targets.connected_at(peer));
+    pub(super) fn of(&self, leadership: &Leadership, peer: NodeId) -> Offer {
+        let current =
+            self.0.get(&peer).filter(|(at, _)| *at >= leadership.targets.connected_at(peer));
         current.map_or(Offer::SILENT, |(_, offer)| *offer)
     }
 }
@@ -67,42 +74,42 @@ pub(super) struct Preference {
 impl Shard {
     /// This node's priorities.
     pub const fn priorities(&self) -> &Priorities {
-        &self.ctx.priorities.own
+        &self.ctx.leadership.priorities.own
     }
 
     /// Sets this node's priority in one Raft group, or in all that have none of their own.
     pub fn set_priority(&mut self, group: Option<GroupId>, priority: u8) {
-        self.ctx.priorities.own.set(group, priority);
-        self.ctx.priorities.are_used |= priority != DEFAULT;
+        self.ctx.leadership.priorities.own.set(group, priority);
+        self.ctx.leadership.priorities.are_used |= priority != DEFAULT;
         self.check_all_sleepers();
     }
 
     /// Once per tick. Groups that sleep may have waited for a peer to settle.
     pub(super) fn tick_priorities(&mut self) {
         let ctx = &mut self.ctx;
-        let before = std::mem::replace(&mut ctx.priorities.ticked, ctx.now);
-        ctx.priorities.transfers = 0;
+        let before = std::mem::replace(&mut ctx.leadership.priorities.ticked, ctx.now);
+        ctx.leadership.priorities.transfers = 0;
         let has_just_settled = |peer: &NodeId| {
             let at = settled_at(ctx, *peer);
             before < at && at <= ctx.now
         };
-        if ctx.priorities.are_used && ctx.links.iter().any(has_just_settled) {
+        if ctx.leadership.priorities.are_used && ctx.peers.links.iter().any(has_just_settled) {
             self.check_all_sleepers();
         }
     }
 }
 
 fn settled_at(ctx: &Context, peer: NodeId) -> Millis {
-    ctx.targets.connected_at(peer).plus(SETTLED_TIMEOUTS * ctx.election_ms())
+    ctx.leadership.targets.connected_at(peer).plus(SETTLED_TIMEOUTS * ctx.election_ms())
 }
 
 impl Replica {
     /// Once per tick: a follower makes its offer, and a leader that is outranked transfers.
     pub(super) fn follow_priorities(&mut self, ctx: &mut Context) {
-        if !ctx.priorities.are_used {
+        if !ctx.leadership.priorities.are_used {
             return;
         }
-        self.end_pauses(ctx);
+        self.end_pauses(&ctx.leadership);
         let is_due = ctx.now.since(self.preference.told_at) >= REPEAT_TICKS * ctx.heartbeat_ms();
         if let Some((leader, offer)) = self.offer(ctx)
             && (is_due || self.is_new(offer))
@@ -121,9 +128,9 @@ impl Replica {
     /// Begins a transfer after which this member is still ready to lead. Returns false if the node
     /// has begun too many with this tick.
     pub(super) fn yield_to(&mut self, ctx: &mut Context, to: NodeId) -> bool {
-        let has_permit = ctx.priorities.transfers < TRANSFERS_MAX;
+        let has_permit = ctx.leadership.priorities.transfers < TRANSFERS_MAX;
         if has_permit {
-            ctx.priorities.transfers += 1;
+            ctx.leadership.priorities.transfers += 1;
             self.preference.target = Some(to);
             self.step(ctx, leadership::transfer(&self.core, to));
         }
@@ -132,14 +139,14 @@ impl Replica {
 
     /// Whether [`Self::follow_priorities`] has more to do than to repeat an offer.
     pub(super) fn has_priority_work(&self, ctx: &Context) -> bool {
-        ctx.priorities.are_used
+        ctx.leadership.priorities.are_used
             && (self.offer(ctx).is_some_and(|(_, offer)| self.is_new(offer))
                 || self.outranked_by(ctx).is_some())
     }
 
     pub(super) fn on_offer(&mut self, ctx: &mut Context, from: NodeId, offer: Offer) {
         if self.core.leads() && self.core.config().part(from).is_some() {
-            ctx.priorities.are_used = true;
+            ctx.leadership.priorities.are_used = true;
             self.core.offers.0.insert(from, (ctx.now, offer));
         }
     }
@@ -155,9 +162,9 @@ impl Replica {
     }
 
     /// A new priority counts at once, and a transfer that has succeeded delays no further one.
-    fn end_pauses(&mut self, ctx: &Context) {
+    fn end_pauses(&mut self, leadership: &Leadership) {
         let (it, state) = (&mut self.preference, &self.core.state);
-        let priority = Some(ctx.priorities.own.of(self.core.group));
+        let priority = Some(leadership.priorities.own.of(self.core.group));
         if std::mem::replace(&mut it.priority, priority) != priority {
             (it.deposed, it.retry) = (Backoff::default(), Backoff::default());
         }
@@ -171,9 +178,10 @@ impl Replica {
 
     /// What this member has to say to which leader. The default is said only to take back an offer.
     fn offer(&self, ctx: &Context) -> Option<(NodeId, Offer)> {
-        let (state, priority) = (&self.core.state, ctx.priorities.own.of(self.core.group));
+        let (state, priority) =
+            (&self.core.state, ctx.leadership.priorities.own.of(self.core.group));
         let leader = state.leader().filter(|leader| *leader != state.id)?;
-        if !ctx.features.has(leader, FEATURE_DISCOVERY) {
+        if !ctx.peers.features.has(leader, FEATURE_DISCOVERY) {
             return None;
         }
         if priority == DEFAULT {
@@ -185,7 +193,7 @@ impl Replica {
             && self.condition().trouble.is_none()
             && !ctx.space.is_short()
             && !ctx.disk.is_slow()
-            && !ctx.is_stopping;
+            && !ctx.leadership.is_stopping;
         Some((leader, Offer { priority, is_ready }))
     }
 
@@ -195,14 +203,14 @@ impl Replica {
 
     /// The voter that this leader should transfer to now.
     fn outranked_by(&self, ctx: &Context) -> Option<NodeId> {
-        let (core, own) = (&self.core, ctx.priorities.own.of(self.core.group));
+        let (core, own) = (&self.core, ctx.leadership.priorities.own.of(self.core.group));
         let leader = core.state.as_leader()?;
         // Only then does silence mean the default.
         let has_listened = |since| ctx.now.since(since) >= 2 * REPEAT_TICKS * ctx.heartbeat_ms();
         let is_free = leader.heir.is_none()
             && core.state.commit >= leader.opened_at
             && !core.state.is_changing()
-            && !ctx.is_stopping
+            && !ctx.leadership.is_stopping
             && has_listened(self.preference.elected)
             && self.preference.retry.is_over(ctx.now.0);
         if !is_free {
@@ -210,9 +218,9 @@ impl Replica {
         }
         let is_steady = |peer: NodeId| {
             // A process that hangs stays connected for a while.
-            (ctx.nodes.liveness.is_up(peer) || ctx.features.lacks(peer, FEATURE_QUIET))
-                && self.membership.runs_at(ctx, core, peer)
-                && has_listened(ctx.targets.connected_at(peer))
+            (ctx.peers.nodes.liveness.is_up(peer) || ctx.peers.features.lacks(peer, FEATURE_QUIET))
+                && self.membership.runs_at(&ctx.peers, core, peer)
+                && has_listened(ctx.leadership.targets.connected_at(peer))
                 && (own == 0 || settled_at(ctx, peer) <= ctx.now)
         };
         priority::outranking(

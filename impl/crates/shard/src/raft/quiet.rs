@@ -37,7 +37,7 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
 
 /// See [`Member::wake`].
 pub(super) fn wake(replica: &mut Replica, ctx: &mut Context) {
-    let is_up = |node| ctx.nodes.liveness.is_up(node);
+    let is_up = |node| ctx.peers.nodes.liveness.is_up(node);
     let has_lost_quorum = replica.leads() && !replica.core.config().is_quorum(is_up);
     let heard = replica.core.state.leader().and_then(|leader| ctx.node_heard(leader));
     let mut heard = heard.unwrap_or(ctx.now);

@@ -67,8 +67,8 @@ impl Replica {
             Message::AppendEntries { slice, .. } => (slice.is_empty(), !slice.is_empty()),
             _ => (false, false),
         };
-        if self.outbox.is_congested() || (has_entries && ctx.backlog == Backlog::Full) {
-            ctx.counters.dropped += 1; // as a network may; the disk is far behind
+        if self.outbox.is_congested() || (has_entries && ctx.quotas.backlog == Backlog::Full) {
+            ctx.reports.counters.dropped += 1; // as a network may; the disk is far behind
             return Ok(());
         }
         let summary = summary.filter(|_| membership.talks_to(ctx, core, from));
@@ -89,7 +89,7 @@ impl Replica {
             return Ok(());
         }
         if space::drops(ctx, &message, &spans) {
-            ctx.counters.dropped += 1;
+            ctx.reports.counters.dropped += 1;
         } else if matches!(message, Message::TimeoutNow { .. }) && leadership::declines(ctx, core) {
             leadership::decline(ctx, core, from, header);
         } else if !self.transfers_for(ctx, from, &message) {
@@ -168,7 +168,7 @@ impl Replica {
                 let event = membership.change(ctx, core, on, goal).ok().flatten();
                 self.step(ctx, event);
             }
-            Members::Superseded if !ctx.may_lie.contains(&from) => {
+            Members::Superseded if !ctx.peers.may_lie.contains(&from) => {
                 self.broken = Some(Halt::Superseded);
             }
             _ => {}
@@ -179,7 +179,7 @@ impl Replica {
     /// has priority 0; otherwise its replica has stopped.
     pub(crate) fn on_refused(&mut self, ctx: &mut Context, peer: NodeId, refused: MessageType) {
         if refused == MessageType::TimeoutNow {
-            ctx.targets.declined(ctx.now, peer);
+            ctx.leadership.targets.declined(ctx.now, peer);
             self.unreachable(ctx, peer);
         } else {
             self.membership.mark_out_of_order(peer);

@@ -195,24 +195,24 @@ impl Sender<'_> {
     pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, after: Ticket) {
         let is_dropped = match &message {
             // Release 0.1 would close the connection, which all groups share.
-            Message::Recovery { .. } => ctx.features.lacks(to, FEATURE_NUMBERS),
+            Message::Recovery { .. } => ctx.peers.features.lacks(to, FEATURE_NUMBERS),
             Message::AppendEntries { slice, .. } => space::would_drop(ctx, self.tail, to, slice),
             _ => legacy::is_orphan(&message),
         };
-        if is_dropped || !ctx.reaches(self.core.group, to) {
+        if is_dropped || !ctx.peers.reaches(self.core.group, to) {
             // Heartbeats probe, and the core sends the entries again once the peer takes them.
             return self.core.note(ctx, &Fact::Dropped { to, message, after });
         }
         match message {
             Message::AppendEntries { term, slice, commit, round } if !slice.is_empty() => {
-                ctx.counters.messages_sent += 1;
+                ctx.reports.counters.messages_sent += 1;
                 self.enqueue(ctx, to, Waiting { term, slice, commit, round, after });
             }
             message => {
                 let Some(lane) = self.lane_of(ctx, to, &message) else {
                     return self.core.note(ctx, &Fact::Dropped { to, message, after });
                 };
-                ctx.counters.messages_sent += 1;
+                ctx.reports.counters.messages_sent += 1;
                 records::sent(ctx, self.core, to, &message, after, Content::none);
                 self.encode(ctx, (to, lane), &message, self.core.state.commit, []);
             }
@@ -387,7 +387,7 @@ impl Sender<'_> {
             let terms_match = (from.0..=now.slice.last.0)
                 .zip(entries)
                 .all(|(index, entry)| now.slice.term_of(Index(index)) == Some(entry.term));
-            if entries.is_empty() || !terms_match || !ctx.reaches(self.core.group, to) {
+            if entries.is_empty() || !terms_match || !ctx.peers.reaches(self.core.group, to) {
                 now.note_dropped(ctx, self.core, to);
             } else {
                 let lane = appends.send(ctx, self.core, to, &now, bytes);
@@ -445,10 +445,10 @@ impl Sender<'_> {
         commit: Index,
         payloads: impl IntoIterator<Item = (EntryKind, &'e [u8])>,
     ) {
-        if ctx.legacy.carries(self.core.group, to) {
+        if ctx.peers.legacy.carries(self.core.group, to) {
             return legacy::send(ctx, to, message, commit, payloads);
         }
-        let summary = self.histories.summary_for(ctx, self.core, to, message);
+        let summary = self.histories.summary_for(&ctx.peers, self.core, to, message);
         let (route, limits, out) = (self.core.route(to), Limits::default(), ctx.out.peer(to, lane));
         encoded(encode_raft_with(summary.as_ref(), &route, message, payloads, &limits, out));
     }

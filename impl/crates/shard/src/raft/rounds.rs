@@ -3,7 +3,7 @@
 use super::{core::Core, histories::Histories, membership::Membership};
 use crate::{
     comparisons::{outvoted, pause},
-    context::{Context, encoded},
+    context::{Context, PeerNodes, encoded},
     progress::Progress,
     timers::Millis,
 };
@@ -203,7 +203,7 @@ impl Rounds {
                 ctx.out.job(own.core.key, Work::MarkCorrupt { at: request.at });
                 *own.broken = Some(outvoted(own.core.group, Protocol::Raft, request.at).into());
             }
-            ctx.counters.comparisons += 1;
+            ctx.reports.counters.comparisons += 1;
             self.findings.push(finding);
         }
         let next = next.filter(|_| !differs);
@@ -229,21 +229,21 @@ impl Finding {
 }
 
 /// To an older release the frame would end the connection.
-fn understands(ctx: &Context, peer: NodeId) -> bool {
-    ctx.links.contains(&peer) && ctx.features.has(peer, FEATURE_DIGESTS)
+fn understands(peers: &PeerNodes, peer: NodeId) -> bool {
+    peers.links.contains(&peer) && peers.features.has(peer, FEATURE_DIGESTS)
 }
 
 /// The members that a leader can ask, itself included.
 fn able(own: &Participant<'_>, ctx: &Context) -> impl Iterator<Item = NodeId> {
     let is_able = |id: &NodeId| {
         *id == own.core.state.id
-            || (understands(ctx, *id) && own.membership.runs_at(ctx, own.core, *id))
+            || (understands(&ctx.peers, *id) && own.membership.runs_at(&ctx.peers, own.core, *id))
     };
     own.core.config().members().filter(is_able)
 }
 
 fn send(own: &Participant<'_>, ctx: &mut Context, to: NodeId, message: &Comparison) {
-    if understands(ctx, to) {
+    if understands(&ctx.peers, to) {
         let route = own.core.route(to);
         encoded(message.encode(&route, ctx.out.peer(to, Lane::Control)));
     }

@@ -161,8 +161,8 @@ impl SnapshotReceiver {
     ) {
         let (to, term) = (transfer.sender, core.state.hard.term);
         let answer = SnapshotAnswer { term, transfer: transfer.number, next, result };
-        if !legacy::answer_chunk(ctx, core, self.is_active(), to, &answer)
-            && ctx.links.contains(&to)
+        if !legacy::answer_chunk(&mut ctx.peers, core, self.is_active(), to, &answer)
+            && ctx.peers.links.contains(&to)
         {
             encoded(answer.encode(&core.route(to), ctx.out.peer(to, Lane::Control)));
         }

@@ -130,7 +130,7 @@ impl SnapshotSender {
         let goes_on = match answer.result {
             SnapshotResult::Continue if stream.acknowledge(ctx, answer.next) => true,
             // With one chunk in flight and one response to each, there is no doubt.
-            SnapshotResult::Continue if ctx.legacy.speaks_legacy(from) => {
+            SnapshotResult::Continue if ctx.peers.legacy.speaks_legacy(from) => {
                 stream.resume_at(ctx, answer.next)
             }
             SnapshotResult::Continue => is_first || stream.on_refusal(ctx, answer.next),
@@ -152,7 +152,7 @@ impl SnapshotSender {
     pub(super) fn stalled(&self, ctx: &Context, core: &Core) -> Vec<NodeId> {
         let is_stalled = |it: &&Outgoing| match &it.stream {
             Some(stream) => stream.is_stalled(ctx),
-            None => !ctx.reaches(core.group, it.to),
+            None => !ctx.peers.reaches(core.group, it.to),
         };
         self.0.iter().filter(is_stalled).map(|it| it.to).collect()
     }
@@ -173,7 +173,7 @@ impl SnapshotSender {
                 ctx.out.job(core.key, Work::SnapshotOpen { transfer, to, chunk_bytes });
                 outgoing.stream = Some(Stream::new(ctx.now, core.key, to, transfer));
             }
-            if membership.talks_to(ctx, core, to) && ctx.reaches(core.group, to) {
+            if membership.talks_to(ctx, core, to) && ctx.peers.reaches(core.group, to) {
                 outgoing.pump(ctx, core, copies);
             }
         }
@@ -206,7 +206,7 @@ impl Outgoing {
 
     fn pump(&mut self, ctx: &mut Context, core: &Core, copies: &mut Copies) {
         let (Some(stream), Some((at, configs))) = (&mut self.stream, &self.view) else { return };
-        let (to, is_legacy) = (self.to, ctx.legacy.carries(core.group, self.to));
+        let (to, is_legacy) = (self.to, ctx.peers.legacy.carries(core.group, self.to));
         let send = |ctx: &mut Context, chunk: &Chunk| {
             let body = SnapshotChunk {
                 term: core.state.hard.term,

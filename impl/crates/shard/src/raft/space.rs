@@ -72,7 +72,7 @@ pub(super) fn would_drop(ctx: &Context, tail: &Tail, to: NodeId, slice: &Slice) 
 
 /// Answers a heartbeat with a report if this disk runs full.
 pub(super) fn report(ctx: &mut Context, core: &Core, leader: NodeId) {
-    if ctx.space.is_short() && ctx.links.contains(&leader) {
+    if ctx.space.is_short() && ctx.peers.links.contains(&leader) {
         let report = NoSpace { appends: ctx.space.room() > Room::Full };
         encoded(report.encode(&core.route(leader), ctx.out.peer(leader, Lane::Control)));
     }
@@ -81,7 +81,7 @@ pub(super) fn report(ctx: &mut Context, core: &Core, leader: NodeId) {
 /// A leader whose disk runs full steps down if a quorum of others has room, so that the group
 /// accepts writes again.
 pub(super) fn step_down(ctx: &Context, core: &Core) -> Option<Event> {
-    let has_room = |id| ctx.links.contains(&id) && !ctx.space.is_short_at(id, ctx.now);
+    let has_room = |id| ctx.peers.links.contains(&id) && !ctx.space.is_short_at(id, ctx.now);
     let is_due = core.leads() && ctx.space.is_short_for(ctx.now, STEP_DOWN_AFTER_MS);
     (is_due && core.config().is_quorum(has_room)).then(|| {
         tracing::info!(

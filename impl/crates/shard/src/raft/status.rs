@@ -71,7 +71,7 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
                     .into(),
             );
         }
-        let is_old = |voter| ctx.features.may_lack(voter, FEATURE_NUMBERS);
+        let is_old = |voter| ctx.peers.features.may_lack(voter, FEATURE_NUMBERS);
         let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
         let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
         return Some(format!(
@@ -86,10 +86,10 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         let rejection = space::rejects_writes(ctx, core).filter(|_| core.leads());
         return rejection.map(|rejection| rejection.to_string());
     }
-    if let Some(rejection) = legacy::blocks_quorum(ctx, core) {
+    if let Some(rejection) = legacy::blocks_quorum(&ctx.peers, core) {
         return Some(rejection.to_string());
     }
-    let (config, runs) = (core.config(), |id| membership.runs_at(ctx, core, id));
+    let (config, runs) = (core.config(), |id| membership.runs_at(&ctx.peers, core, id));
     if config.is_quorum(runs) {
         return Some("no leader: an election is under way".into());
     }

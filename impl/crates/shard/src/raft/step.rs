@@ -67,12 +67,13 @@ impl Replica {
         ctx.effects = effects;
         self.sending.end_unwanted(ctx, &self.core);
         self.follow_role(ctx, term, led);
-        self.election.after_step(ctx, &self.core, discriminant(&self.core.state.role) != role);
+        let is_new_role = discriminant(&self.core.state.role) != role;
+        self.election.after_step(&mut ctx.leadership, &self.core, is_new_role);
         self.commit_notice.after_step(ctx, &self.core, beats || has_appended);
         self.slow_leader.after_step(ctx, &self.core, has_appended);
         self.execute(ctx, actions, payloads);
         if let Some(peer) = answered {
-            ctx.counted.insert(peer);
+            ctx.peers.counted.insert(peer);
             self.sender().pump(ctx, peer);
         }
     }
@@ -101,7 +102,8 @@ impl Replica {
             Role::Leader(_) => "leader",
             Role::Recovering(_) => "recovering",
         };
-        ctx.counters.elections += u64::from(matches!(core.state.role, Role::Candidate { .. }));
+        ctx.reports.counters.elections +=
+            u64::from(matches!(core.state.role, Role::Candidate { .. }));
         let (group, term) = (core.group, core.state.hard.term);
         tracing::info!(%group, %term, role, "role or term changed");
     }
@@ -152,8 +154,8 @@ impl Replica {
                 }
                 Action::ResetElectionTimer => self.election.reset(ctx, &self.core),
                 Action::Overflow { to } => {
-                    ctx.counters.dropped += 1;
-                    ctx.legacy.dropped(&mut ctx.out, self.core.group, to);
+                    ctx.reports.counters.dropped += 1;
+                    ctx.peers.legacy.dropped(&mut ctx.out, self.core.group, to);
                 }
                 Action::Halt { invariant } => self.halt(format!(
                     "the invariant {invariant:?} is broken; keep the data folder and report this"
@@ -168,8 +170,8 @@ impl Replica {
     fn send(&mut self, ctx: &mut Context, released: Released) {
         let (after, core) = (released.after(), &self.core);
         let (to, message) = released.into_parts();
-        if legacy::answer(ctx, core, self.receiving.is_active(), to, &message) {
-            ctx.counters.messages_sent += 1;
+        if legacy::answer(&mut ctx.peers, core, self.receiving.is_active(), to, &message) {
+            ctx.reports.counters.messages_sent += 1;
             let (content, translated) = (Content::none(), true);
             core.note_whole(ctx, || Fact::Sent { to, message, after, content, translated });
         } else if self.membership.talks_to(ctx, core, to) {
@@ -264,7 +266,7 @@ impl Replica {
             }
         };
         if append.origin != Origin::Noop {
-            ctx.large.note_busy(ctx.now, self.core.key.local);
+            ctx.quotas.large.note_busy(ctx.now, self.core.key.local);
         }
         self.log.append(ctx, first, &entries);
         entry::attach(first, &mut entries, detached);

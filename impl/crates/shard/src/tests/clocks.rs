@@ -23,7 +23,7 @@ impl Group {
     fn start_clocks(&mut self, features: u64, (odd, time): (NodeId, u64)) {
         for node in self.nodes() {
             let shard = &mut self.host(node).shard;
-            shard.ctx.features.announced.values_mut().for_each(|it| *it |= features);
+            shard.ctx.peers.features.announced.values_mut().for_each(|it| *it |= features);
             shard.for_each(|member, _| {
                 member.intake().classifier.clock = Some(|time| format!("ahead {time}").into());
             });

@@ -300,8 +300,8 @@ impl Group {
             assert_eq!((status.commit, status.applied), (status.last, status.last));
             assert!(host.log.keys().map(|index| index.0).eq(status.first..=status.last));
             assert_eq!(host.applier.background_due(), None, "node {node} holds a view");
-            assert!(host.shard.is_quiet() && host.shard.ctx.applying_bytes == 0);
-            assert!(host.shard.ctx.tail_bytes == 0 || !self.away.is_empty());
+            assert!(host.shard.is_quiet() && host.shard.ctx.quotas.applying_bytes == 0);
+            assert!(host.shard.ctx.quotas.tail_bytes == 0 || !self.away.is_empty());
         }
     }
 
@@ -358,7 +358,6 @@ impl Group {
             self.told.extend(frames);
         }
         for (request, response) in out.local {
-            let response = response.into();
             assert_eq!(self.answers[request as usize].replace(response), None, "answered twice");
         }
         assert!(out.closes.is_empty(), "{:?}", out.closes);

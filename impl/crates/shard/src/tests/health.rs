@@ -126,7 +126,7 @@ fn a_member_shows_what_its_node_has_relayed(kind: Kind) {
 fn an_index_of_another_history_blocks_no_stale_read(kind: Kind) {
     let mut group = Group::new(kind);
     let (node, now) = (group.follower, group.now);
-    group.host(node).shard.ctx.relayed.note(GROUP, Index(1_000_000), now);
+    group.host(node).shard.ctx.requests.relayed.note(GROUP, Index(1_000_000), now);
     group.fill(1, 10);
     let read = group.read(node, Stale);
     assert_eq!(group.count(read, 300), 1);

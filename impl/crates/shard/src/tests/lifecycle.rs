@@ -42,7 +42,7 @@ fn counts(group: &Group, node: NodeId) -> [u64; 4] {
 
 fn holds_no_bytes(group: &Group, node: NodeId) -> bool {
     let ctx = &group.hosts[&node].shard.ctx;
-    (ctx.tail_bytes, ctx.applying_bytes) == (0, 0)
+    (ctx.quotas.tail_bytes, ctx.quotas.applying_bytes) == (0, 0)
 }
 
 fn a_removed_group_answers_everybody_and_leaves_nothing(kind: Kind) {
@@ -220,7 +220,7 @@ fn a_pbft_group_that_fails_to_start_holds_no_bytes() {
     host.turn(Millis(0));
     let why = "the log ends before what its state machine has applied";
     assert_eq!(host.lifecycle, [Lifecycle::Failed(GROUP, why.to_owned())]);
-    assert_eq!(host.shard.ctx.tail_bytes, 0);
+    assert_eq!(host.shard.ctx.quotas.tail_bytes, 0);
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn address(version: u64, host_port: &str) -> (NodeId, Address) {
 fn searching(kind: Kind) -> Group {
     let mut group = Group::new(kind);
     for host in group.hosts.values_mut() {
-        host.shard.ctx.features.announced.values_mut().for_each(|it| *it |= FEATURE_REJOIN);
+        host.shard.ctx.peers.features.announced.values_mut().for_each(|it| *it |= FEATURE_REJOIN);
     }
     group.host(CALLER).inbox.push(Input::PeerDown(SOUGHT));
     group.host(SOUGHT).inbox.push(Input::PeerDown(CALLER));
@@ -96,7 +96,7 @@ fn one_reachable_pbft_member_brings_the_signatures_for_a_moved_node() {
 fn a_raft_member_names_only_nodes_that_are_in_no_pbft_group() {
     for (signer, expected) in [(NodeId(2), Some(address(0, RIGHT))), (SOUGHT, None)] {
         let mut group = searching(Kind::Raft);
-        group.host(CALLER).shard.ctx.may_lie.insert(signer);
+        group.host(CALLER).shard.ctx.peers.may_lie.insert(signer);
         set(&mut group, 2, 7, RIGHT);
         assert_eq!(learnt(&mut group), expected);
     }

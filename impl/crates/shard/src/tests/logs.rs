@@ -82,7 +82,7 @@ fn a_member_that_was_away_gets_entries_from_the_log(kind: Kind) {
     let away = group.third;
     group.disconnect(away);
     group.fill(20, 10_000);
-    assert!(group.hosts.values().all(|host| host.shard.ctx.tail_bytes <= 61_000));
+    assert!(group.hosts.values().all(|host| host.shard.ctx.quotas.tail_bytes <= 61_000));
     group.pass(200);
     group.sent.clear();
     group.connect(away);

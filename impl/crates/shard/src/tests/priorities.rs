@@ -24,7 +24,7 @@ impl Group {
     pub(super) fn announce(&mut self, more: u64) {
         self.pass(5);
         for host in self.hosts.values_mut() {
-            for (peer, features) in host.shard.ctx.features.announced.clone() {
+            for (peer, features) in host.shard.ctx.peers.features.announced.clone() {
                 host.inbox.push(Input::Introduced { peer, features: features | more });
             }
         }

@@ -217,7 +217,7 @@ fn an_applier_that_is_behind_refuses_writes(kind: Kind) {
     group.host(follower).applier_stalls = true;
     group.fill(8, 10_000);
     group.pass(200);
-    between(20_000, group.hosts[&follower].shard.ctx.applying_bytes, 22_000);
+    between(20_000, group.hosts[&follower].shard.ctx.quotas.applying_bytes, 22_000);
     assert!(group.status(follower).queues.apply >= 8);
     group.host(follower).applier_stalls = false;
     group.level(30);
@@ -233,9 +233,9 @@ fn an_applier_that_is_behind_refuses_writes(kind: Kind) {
 
 fn what_other_groups_have_to_apply_refuses_no_write(kind: Kind) {
     let (mut group, others) = (Group::new(kind), 2 * Limits::default().apply_queue_bytes);
-    group.hosts.values_mut().for_each(|host| host.shard.ctx.applying_bytes += others);
+    group.hosts.values_mut().for_each(|host| host.shard.ctx.quotas.applying_bytes += others);
     group.fill(3, 10_000);
-    group.hosts.values_mut().for_each(|host| host.shard.ctx.applying_bytes -= others);
+    group.hosts.values_mut().for_each(|host| host.shard.ctx.quotas.applying_bytes -= others);
     group.rests_with(3);
 }
 
@@ -355,7 +355,7 @@ fn what_other_groups_have_forwarded_refuses_no_write() {
         group: GroupId::new(7).unwrap(),
         deadline: group.now.plus(DEADLINE_MS),
     };
-    group.host(group.follower).shard.ctx.forwarded.insert(u64::MAX, other);
+    group.host(group.follower).shard.ctx.requests.forwarded.insert(u64::MAX, other);
     let write = group.write(group.follower, "a");
     assert_eq!(group.count(write, 60), 1);
     assert_eq!(group.sent("Forward")[0].lane, Lane::Control);

@@ -16,7 +16,7 @@ const FRAME_BYTES: usize = 128 << 10;
 
 fn context() -> Context {
     let mut ctx = Shard::new(options(NodeId(1)), 0).ctx;
-    ctx.links.insert(id(0).peer);
+    ctx.peers.links.insert(id(0).peer);
     ctx
 }
 

@@ -109,7 +109,7 @@ fn a_sleeping_primary_resigns_when_its_disk_is_full_and_a_quorum_has_space() {
     let (leader, now) = (group.leader, group.now);
     assert!(group.host(leader).shard.ctx.sleepers.awake.is_empty());
     for host in group.hosts.values_mut() {
-        host.shard.ctx.features.announced.values_mut().for_each(|it| *it |= FEATURE_REJOIN);
+        host.shard.ctx.peers.features.announced.values_mut().for_each(|it| *it |= FEATURE_REJOIN);
     }
     for node in [leader, group.third] {
         group.host(node).shard.set_room(now, Room::Full);

@@ -296,8 +296,8 @@ impl Context {
     pub(crate) fn tick_transfers(&mut self) {
         let (now, timeout) = (self.now, self.election_ms());
         for (node, peer) in &mut self.transfers.peers {
-            let is_connected = self.links.contains(node)
-                || self.legacy.speaks_legacy(*node)
+            let is_connected = self.peers.links.contains(node)
+                || self.peers.legacy.speaks_legacy(*node)
                 || *node == self.options.node;
             let mut stalled = Vec::new();
             for (local, it) in peer.transfers.iter_mut().filter(|(_, it)| it.phase == Phase::Log) {

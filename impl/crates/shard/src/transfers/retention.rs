@@ -1,6 +1,9 @@
 //! Keeps the entries that a replica needs to catch up from being compacted, within bounds.
 
-use crate::{Shard, context::Context};
+use crate::{
+    Shard,
+    context::{Context, Quotas},
+};
 use roadstead_spec::Index;
 use roadstead_store::LogSize;
 
@@ -23,7 +26,7 @@ pub(crate) struct Budget {
 impl Shard {
     /// The disk has so many free bytes beyond its reserve.
     pub const fn set_spare_space(&mut self, bytes: u64) {
-        self.ctx.retention.spare_bytes = Some(bytes);
+        self.ctx.quotas.retention.spare_bytes = Some(bytes);
     }
 }
 
@@ -43,19 +46,19 @@ impl Retained {
         needed: Option<Index>,
         state_bytes: u64,
     ) {
-        self.release(ctx);
+        self.release(&mut ctx.quotas);
         let Some(needed) = needed.filter(|_| !ctx.space.is_short()) else { return };
         let usual = ctx.options.limits.snapshot_bytes.saturating_mul(TIMES_SNAPSHOT_BYTES);
         let own = usual.max(BYTES_MIN).saturating_add(TIMES_STATE_BYTES * state_bytes);
-        let Budget { spare_bytes, retained_bytes } = &mut ctx.retention;
+        let Budget { spare_bytes, retained_bytes } = &mut ctx.quotas.retention;
         let allowed = own.min(spare_bytes.unwrap_or(usual).saturating_sub(*retained_bytes));
         let after = needed.max(Index(last.0.saturating_sub(size.entries_within(last, allowed))));
         *self = Self { after: Some(after), bytes: size.bytes_after(after) };
         *retained_bytes += self.bytes;
     }
 
-    pub(crate) fn release(&mut self, ctx: &mut Context) {
-        ctx.retention.retained_bytes -= std::mem::take(self).bytes;
+    pub(crate) fn release(&mut self, quotas: &mut Quotas) {
+        quotas.retention.retained_bytes -= std::mem::take(self).bytes;
     }
 
     /// How far the log may be compacted instead of `through`.

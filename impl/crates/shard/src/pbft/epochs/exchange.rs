@@ -22,7 +22,7 @@ const CERTIFICATES_MAX: usize = 8;
 
 impl Replica {
     fn tell(&self, ctx: &mut Context, to: NodeId, body: EpochBody) {
-        if ctx.features.has(to, FEATURE_EPOCHS) {
+        if ctx.peers.features.has(to, FEATURE_EPOCHS) {
             self.core.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
         }
     }
@@ -117,7 +117,7 @@ impl Replica {
         if self.core.epoch().follow(new).is_some() {
             self.begin_epoch(ctx, new);
         } else {
-            ctx.counters.malformed += 1;
+            ctx.reports.counters.malformed += 1;
         }
     }
 
@@ -166,7 +166,7 @@ impl Replica {
             }
             return;
         }
-        if ctx.pace.beats(self.core.key.local.0) {
+        if ctx.leadership.pace.beats(self.core.key.local.0) {
             if !self.core.has_seat() || !self.epoch.handover.ballots.of(own).is_empty() {
                 self.tell_all(ctx, &self.ballots_frame(None));
             }
@@ -201,7 +201,9 @@ impl Replica {
         let all =
             self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
         all.filter(|it| is_absent(it) || !self.epoch.handover.informed.contains(it))
-            .filter(|it| ctx.links.contains(it) && ctx.features.has(*it, FEATURE_EPOCHS))
+            .filter(|it| {
+                ctx.peers.links.contains(it) && ctx.peers.features.has(*it, FEATURE_EPOCHS)
+            })
             .filter(|_| self.core.has_seat())
             .collect()
     }

@@ -125,7 +125,7 @@ impl Replica {
 
     fn report_members(&self, ctx: &mut Context) {
         let nodes = self.core.epoch().members.nodes();
-        ctx.may_lie.extend(&nodes);
+        ctx.peers.may_lie.extend(&nodes);
         ctx.out.lifecycle.push(Lifecycle::Signers(self.core.group, nodes));
     }
 
@@ -171,7 +171,7 @@ impl Replica {
         let next = self.next().cloned();
         let nodes = next.iter().flat_map(Roster::nodes);
         self.core.learners = nodes.filter(|it| !self.core.params.members().contains(*it)).collect();
-        ctx.may_lie.extend(&self.core.learners);
+        ctx.peers.may_lie.extend(&self.core.learners);
         if has_news {
             self.tell_all(ctx, &self.ballots_frame(None));
         }
@@ -270,14 +270,17 @@ impl Replica {
         let group = self.core.group;
         tracing::info!(%group, epoch = number, %members, "the members have changed");
         if self.core.leads() {
-            ctx.changed_members.insert(self.core.group, members);
+            ctx.reports.changed_members.insert(self.core.group, members);
         }
         if !self.core.is_member() && !self.log.chain.holds(base) {
             self.clients.abandon_bundles(ctx, "this node was removed; the write may be committed");
         }
         self.multicast_standing(ctx);
         // The first primary is chosen by its id, and may be the member that is down.
-        if self.core.votes() && !self.core.leads() && !ctx.links.contains(&self.core.primary()) {
+        if self.core.votes()
+            && !self.core.leads()
+            && !ctx.peers.links.contains(&self.core.primary())
+        {
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);
         }
         self.check_removed(ctx);

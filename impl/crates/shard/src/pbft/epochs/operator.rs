@@ -143,9 +143,10 @@ impl Replica {
         }
         Epoch::all(self.epochs()).try_for_each(|it| next.check_keys(&it.members))?;
         for node in next.nodes().into_iter().filter(|node| *node != self.core.state.id) {
-            if ctx.features.may_lack(node, FEATURE_EPOCHS) {
+            if ctx.peers.features.may_lack(node, FEATURE_EPOCHS) {
                 return Err(NotApproved::TooOld(node));
-            } else if !ctx.options.addresses.contains_key(&node) && !ctx.links.contains(&node) {
+            } else if !ctx.options.addresses.contains_key(&node) && !ctx.peers.links.contains(&node)
+            {
                 return Err(NotApproved::NoAddress(node));
             }
         }

@@ -1,0 +1,115 @@
+//! Reports the node's status, for the API and for metrics.
+
+use super::{
+    NodeOptions,
+    conditions::NotApplying,
+    data_dir::DataDir,
+    handle::Observation,
+    introductions::Introductions,
+    members::Remembered,
+    nuraft::{self, Link},
+    peers::Peers,
+    survey::Surveyed,
+    workers::Workers,
+};
+use roadstead_base::api_types::{NodeStatus, PeerState, PeerStatus, StorageStatus};
+use roadstead_net::port::{LinkState, Port, PortStatus};
+use roadstead_rt::time::Instant;
+use roadstead_shard::Shard;
+use roadstead_spec::{GroupId, wire::Version};
+use roadstead_store::{Registry, space::SpaceWatch};
+use std::sync::Arc;
+
+/// A read-only view of the node, for status, alarms and surveys.
+pub(crate) struct StatusView<'a> {
+    pub(crate) started: Instant,
+    pub(crate) shard: &'a Shard,
+    pub(crate) registry: &'a Registry,
+    pub(crate) workers: &'a Workers,
+    pub(crate) port: &'a Port,
+    pub(crate) options: &'a NodeOptions,
+    pub(crate) data_dir: &'a DataDir,
+    pub(crate) surveyed: &'a Surveyed,
+    pub(crate) peers: &'a Peers,
+    pub(crate) not_applying: &'a NotApplying,
+    pub(crate) nuraft: Option<&'a Link>,
+}
+
+impl StatusView<'_> {
+    pub(super) fn port_status(&self) -> PortStatus {
+        nuraft::port_status(self.port, self.nuraft)
+    }
+
+    pub(super) fn status(&self) -> NodeStatus {
+        let port = self.port_status();
+        let stats = self.workers.durability.stats();
+        let space = self.data_dir.space.as_ref();
+        let disk = space.map(SpaceWatch::disk);
+        NodeStatus {
+            node: self.options.node.0,
+            cluster: format!("0x{:032x}", self.options.cluster),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            pid: std::process::id(),
+            uptime_seconds: self.started.elapsed().as_secs_f64(),
+            listen: port.local_addr.to_string(),
+            peers: port.peers.iter().map(|it| peer_status(it, &self.peers.introductions)).collect(),
+            storage: StorageStatus {
+                sync_seconds_p50: stats.syncs.quantile(0.5),
+                sync_seconds_p99: stats.syncs.quantile(0.99),
+                rounds: stats.rounds.load(std::sync::atomic::Ordering::Relaxed),
+                disk_bytes: disk.map_or(0, |disk| disk.total),
+                disk_free_bytes: disk.map_or(0, |disk| disk.free),
+                reserve_bytes: space.map_or(0, |watch| watch.reserve().bytes()),
+            },
+            groups: self.shard.counts(),
+            alarms: self.data_dir.alarms(),
+        }
+    }
+
+    pub(super) fn observe(&self, groups: Option<Vec<GroupId>>) -> Observation {
+        let shard = self.shard;
+        let some = |ids: Vec<_>| ids.into_iter().filter_map(|id| shard.status(id)).collect();
+        Observation {
+            status: self.status(),
+            groups: groups.map_or_else(|| shard.statuses(), some),
+            counters: self.shard.counters(),
+            latencies: Arc::clone(self.shard.latencies()),
+            port: self.port_status(),
+            storage: Arc::clone(self.workers.durability.stats()),
+        }
+    }
+
+    pub(super) fn remembered(&self) -> Remembered {
+        let (registry, options) = (self.registry, self.options);
+        let met = options.peers.keys().filter(|peer| registry.peer(**peer).is_some());
+        let founders = registry.groups().flat_map(|group| &group.members);
+        let own = registry.addresses().get(&options.node);
+        Remembered {
+            highest: registry.highest_node(),
+            taken: met.chain(founders).copied().collect(),
+            own_address: own.and_then(|address| address.host_port.clone()),
+        }
+    }
+}
+
+fn peer_status(
+    peer: &roadstead_net::port::PeerStatus,
+    introductions: &Introductions,
+) -> PeerStatus {
+    let is_connected = matches!(peer.state, LinkState::Connected { .. });
+    let mut reason = peer.last_error.clone().filter(|_| !is_connected);
+    let (state, header_version) = match peer.state {
+        LinkState::Connected { version: Version::Extended } if !introductions.is_up(peer.node) => {
+            reason = Some("this node's disk has not stored the peer's start yet".to_owned());
+            (PeerState::Connecting, None)
+        }
+        LinkState::Connected { version: Version::Extended } => (PeerState::Connected, Some(1)),
+        LinkState::Connected { version: Version::Legacy } => (PeerState::Connected, Some(0)),
+        LinkState::Connecting | LinkState::Waiting => (PeerState::Connecting, None),
+        LinkState::Refused => (PeerState::Refused, None),
+    };
+    PeerStatus { id: peer.node.0, addr: peer.address.clone(), state, header_version, reason }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,22 @@
+//! The memory, disk and network budgets that all groups of a shard share.
+
+use crate::{large::LargeWrites, raft::copies::Bandwidth, transfers::retention::Budget};
+use roadstead_spec::NodeId;
+use roadstead_store::Backlog;
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(crate) struct Quotas {
+    /// Bytes of entries that the applier has not finished.
+    pub(crate) applying_bytes: usize,
+    /// Bytes of recent entries that groups hold.
+    pub(crate) tail_bytes: usize,
+    /// How much waits for the storage thread.
+    pub(crate) backlog: Backlog,
+    /// Bytes of bulk data that go to a peer with this turn.
+    pub(crate) bulk_room: BTreeMap<NodeId, usize>,
+    /// Of copies to learners.
+    pub(crate) bandwidth: Bandwidth,
+    pub(crate) retention: Budget,
+    pub(crate) large: LargeWrites,
+}
