@@ -323,8 +323,10 @@ impl Cluster {
 
     /// Writes through a node, all at once.
     pub(super) fn burst(&mut self, node: NodeId, group: GroupId, writes: u64) {
-        // Clients trust their node.
-        for _ in 0..if self.plan.lies(node) { 0 } else { writes } {
+        // Clients trust their node, and leave the groups of workloads alone.
+        for _ in
+            0..if self.plan.lies(node) || !self.plan.groups.contains(&group) { 0 } else { writes }
+        {
             let sent = self.clients.write_once(node, group);
             self.ask(sent);
         }

@@ -49,11 +49,11 @@ use cluster::Cluster;
 pub use evidence::Violation;
 use plan::{Micros, Plan};
 use std::{
-    fmt,
+    fmt, io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::PathBuf,
 };
-use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::{format::Writer, writer::MakeWriterExt};
 
 /// What a run came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -150,12 +150,14 @@ pub fn shrink(plan: &Plan) -> Vec<usize> {
 pub fn print_log(level: tracing::Level) {
     let prefix: fn(&mut Writer<'_>) -> fmt::Result = |out| {
         let (now, running) = world::with(|it| (it.now(), it.running()));
-        write!(out, "{:8.3} s node {}", now as f64 / 1e6, running.map_or(0, |(id, _)| id.0))
+        let node = running.map(|(id, _)| format!("node {id}")).unwrap_or_default();
+        write!(out, "{:8.3} s {node:6}", now as f64 / 1e6)
     };
     tracing_subscriber::fmt()
         .with_timer(prefix)
         .with_max_level(level)
         .with_target(false)
         .with_ansi(false)
+        .with_writer(io::stdout.with_filter(|_| !world::with(|it| it.is_killing())))
         .init();
 }

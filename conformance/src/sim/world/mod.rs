@@ -144,6 +144,11 @@ impl World {
         self.scheduler.now
     }
 
+    /// Whether the running worker only unwinds.
+    pub(super) const fn is_killing(&self) -> bool {
+        self.scheduler.is_killing
+    }
+
     /// Starts a process. Returns its first worker, which waits for [tasks](spawn_task).
     pub(super) fn start(&mut self, pid: Pid, machine: NodeId, disk: Disk, seed: u64) -> WorkerId {
         let rng = StdRng::seed_from_u64(seed);

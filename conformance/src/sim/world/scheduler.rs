@@ -75,7 +75,7 @@ pub(super) struct Scheduler {
     /// When each timer fires.
     timers: BTreeMap<u64, Micros>,
     last_id: u64,
-    is_killing: bool,
+    pub(super) is_killing: bool,
     panic: Option<String>,
 }
 
