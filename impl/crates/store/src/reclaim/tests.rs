@@ -2,7 +2,10 @@ use super::*;
 use crate::memory::MemoryEngine;
 use bytes::Bytes;
 use roadstead_base::engine::{Batch, Durability, Read, Space, Visit};
-use std::{ops::Range, sync::mpsc::channel};
+use std::{
+    ops::Range,
+    sync::mpsc::{Sender, channel},
+};
 
 /// An empty database that reports its maintenance.
 #[derive(Debug)]
