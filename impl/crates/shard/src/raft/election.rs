@@ -75,7 +75,7 @@ pub(super) struct ElectionTimer {
     /// The timeout has ended, and the member still follows: one that may not campaign, such as a
     /// learner, keeps its leader in the core.
     is_overdue: bool,
-    /// Timeouts in a row that it has let pass because its priority is 0.
+    /// Timeouts that it has let pass because its priority is 0, since a leader last committed.
     skipped: u8,
 }
 
@@ -96,7 +96,10 @@ impl ElectionTimer {
     }
 
     pub(super) fn reset(&mut self, ctx: &mut Context, core: &Core) {
-        self.skipped = 0;
+        // A voter with a slow link can win every election, and lose its quorum before it commits.
+        if self.skipped > 0 && core.id_at(core.state.commit).term == core.state.hard.term {
+            self.skipped = 0;
+        }
         self.minimum = ctx.now.plus(ctx.shortest_wait());
         self.draw(ctx, core);
         self.arm(ctx, core);

@@ -161,6 +161,16 @@ fn priority_0_votes_and_does_not_campaign() {
 }
 
 #[test]
+fn priority_0_replaces_a_voter_that_wins_elections_and_never_commits() {
+    let mut group = Group::with_priorities();
+    let (sick, zeros) = (group.leader, [group.follower, group.third]);
+    zeros.into_iter().for_each(|zero| group.set_priority(zero, 0));
+    group.lose(move |sent| sent.from == sick && sent.name == "AppendEntries");
+    group.write(sick, "wakes the group");
+    group.within(60_000, |group| group.leads().is_some_and(|it| it != sick));
+}
+
+#[test]
 fn priority_0_is_no_transfer_target_until_it_is_raised() {
     let mut group = Group::with_priorities();
     let (leader, zero) = (group.leader, group.follower);
