@@ -3,6 +3,7 @@
 
 use super::{bug::Bug, plan::Plan};
 use bytes::Bytes;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
     applier::{Chunk, Done, GroupKey, Job, Outcome, TransferId, Work},
     port::Frame,
@@ -176,7 +177,8 @@ impl Spoiler {
     fn damage(&mut self, job: &mut Job) {
         if let Job::Group(_, Work::StageChunk { chunk, .. }) = job {
             self.chunks += 1;
-            if self.chunks.is_multiple_of(3) {
+            // With a fixed period, every resend of a chunk could be hit.
+            if StdRng::seed_from_u64(self.chunks).random_ratio(1, 3) {
                 chunk.items = flipped(&chunk.items, chunk.items.len() / 2);
             }
         }

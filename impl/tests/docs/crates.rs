@@ -85,7 +85,8 @@ fn the_architecture_draws_the_graph_of_crates() {
 /// included.
 fn declared() -> Graph {
     let folders = fs::read_dir(root().join("impl/crates")).unwrap();
-    let manifests = folders.map(|folder| read(folder.unwrap().path().join("Cargo.toml")));
+    let folders = folders.map(|it| it.unwrap().path()).filter(|it| it.is_dir());
+    let manifests = folders.map(|folder| read(folder.join("Cargo.toml")));
     let crates = manifests.map(|text| {
         let manifest = Value::Table(text.parse().unwrap());
         let targets = manifest.get("target").and_then(Value::as_table).into_iter().flatten();

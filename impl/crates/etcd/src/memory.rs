@@ -179,15 +179,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_counts_while_it_arrives_and_is_refused_without_room() {
+        const EMPTY: &str = "\0\0\0\0\0";
+        const ONE_BYTE: &str = "\0\0\0\0\x01a";
         let quota = AtomicQuota::new(12);
         let call = || Call(Arc::new(Mutex::new(quota.account().permit())));
         let request = |text| counted(axum::body::Body::from(text), call());
-        let mut first = Box::pin(request("first"));
-        assert_eq!(first.frame().await.unwrap().unwrap().into_data().unwrap(), "first");
-        let refused = request("second").collect().await.unwrap_err();
+        let mut first = Box::pin(request(EMPTY));
+        assert_eq!(first.frame().await.unwrap().unwrap().into_data().unwrap(), EMPTY);
+        let refused = request(ONE_BYTE).collect().await.unwrap_err();
         assert_eq!(Status::from_error(refused).code(), Code::ResourceExhausted);
         drop(first);
-        assert_eq!(request("second").collect().await.unwrap().to_bytes(), "second");
+        assert_eq!(request(ONE_BYTE).collect().await.unwrap().to_bytes(), ONE_BYTE);
     }
 
     #[test]
