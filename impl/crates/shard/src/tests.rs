@@ -333,7 +333,7 @@ fn forwarded_writes_end_with_the_connection_that_carried_them() {
         let ended = outputs
             .local
             .into_iter()
-            .filter(|(_, response)| matches!(response.clone().into(), Response::Unknown { .. }));
+            .filter(|(_, response)| matches!(response.clone(), Response::Unknown { .. }));
         ended.map(|(token, _)| token).collect()
     };
     assert_eq!(unknown(vec![write(1, 10), write(2, SMALL_BYTES_MAX + 1)]), [0; 0]);
