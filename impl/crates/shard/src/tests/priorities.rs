@@ -166,7 +166,7 @@ fn priority_0_replaces_a_voter_that_wins_elections_and_never_commits() {
     let (sick, zeros) = (group.leader, [group.follower, group.third]);
     zeros.into_iter().for_each(|zero| group.set_priority(zero, 0));
     group.lose(move |sent| {
-        sent.from == sick && ["AppendEntries", "Heartbeat"].contains(&&*sent.name)
+        sent.to == sick && ["AppendEntriesResponse", "HeartbeatResponse"].contains(&&*sent.name)
     });
     group.write(sick, "wakes the group");
     group.within(60_000, |group| group.leads().is_some_and(|it| it != sick));
