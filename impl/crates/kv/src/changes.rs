@@ -4,7 +4,7 @@
 //! only, in bounded pages, so it cannot stall the group however far behind it is. Where most
 //! changes are of other keys, the index names those that are wanted, and nothing else is read.
 
-use std::ops::ControlFlow;
+use std::ops::{Bound::Unbounded, ControlFlow};
 
 use bytes::Bytes;
 
@@ -80,10 +80,31 @@ impl View<'_> {
         let Page { mut changes, through, .. } =
             self.page(Span::new(request.key, request.range_end), from, search)?;
         if request.prev_kv {
-            self.add_previous(&mut changes)?;
+            self.add_previous(&mut changes, PREVIOUS_BYTES_MAX)?;
         }
         let through = through.unwrap_or(revision);
         Ok(ChangesResponse { revision, through, compact_revision: 0, changes })
+    }
+
+    /// The changes of one revision with their previous values, unless its items exceed `bytes_max`.
+    pub(super) fn changes_at(
+        &self,
+        main: i64,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<KeyChange>>, StateMachineError> {
+        let mut page = Page::default();
+        let [start, end] = [main, main + 1].map(|main| Revision { main, sub: 0 }.key());
+        self.state.scan(&start..&end, &mut |key, stored| {
+            self.add(&mut page, (Unbounded, Unbounded), Revision::of_key(key)?, &stored)?;
+            Ok(if page.bytes > bytes_max {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            })
+        })?;
+        let is_whole =
+            page.bytes <= bytes_max && self.add_previous(&mut page.changes, bytes_max)?;
+        Ok(is_whole.then_some(page.changes))
     }
 
     /// Scans the store, until it turns out that most changes are of other keys.
@@ -135,13 +156,17 @@ impl View<'_> {
         Ok(())
     }
 
-    fn add_previous(&self, changes: &mut [KeyChange]) -> Result<(), StateMachineError> {
-        let mut room = PREVIOUS_BYTES_MAX;
+    /// Returns whether all previous values fit into `room` bytes.
+    fn add_previous(
+        &self,
+        changes: &mut [KeyChange],
+        mut room: usize,
+    ) -> Result<bool, StateMachineError> {
         for change in changes {
             let before = change.kv.mod_revision - 1;
             let span = Span::new(&change.kv.key, &[]);
             let Some(size) = self.index.sizes_at(span, before).flatten().next() else { continue };
-            let Some(left) = room.checked_sub(size.value as usize) else { return Ok(()) };
+            let Some(left) = room.checked_sub(size.value as usize) else { return Ok(false) };
             if before >= self.compacted
                 && let Some(revision) = self.index.puts_at(span, before).next()
             {
@@ -149,7 +174,7 @@ impl View<'_> {
                 change.prev_kv = Some(self.load(revision)?);
             }
         }
-        Ok(())
+        Ok(true)
     }
 }
 

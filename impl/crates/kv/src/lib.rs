@@ -41,6 +41,7 @@ mod members;
 mod response;
 #[doc(hidden)]
 pub mod restore;
+mod tail;
 mod txn;
 mod versions;
 mod view;

@@ -370,20 +370,19 @@ impl Feed {
         &self,
         etcd: &Etcd,
         wanted: &Wanted,
-        next: (i64, bool),
+        (from, prev_kv): (i64, bool),
     ) -> Result<Changes, Status> {
-        self.fetch(etcd, wanted, next, self.is_local()).await
+        let Wanted { key, range_end } = wanted.clone();
+        self.fetch(etcd, ChangesRequest { key, range_end, from, prev_kv }, self.is_local()).await
     }
 
     async fn fetch(
         &self,
         etcd: &Etcd,
-        wanted: &Wanted,
-        (from, prev_kv): (i64, bool),
+        request: ChangesRequest,
         serializable: bool,
     ) -> Result<Changes, Status> {
-        let Wanted { key, range_end } = wanted.clone();
-        let request = NodeRequest::Changes(ChangesRequest { key, range_end, from, prev_kv });
+        let (prev_kv, request) = (request.prev_kv, NodeRequest::Changes(request));
         let answered = read(etcd, &self.asked, self.group, request, serializable).await?;
         if serializable {
             Changes::decode(&answered, prev_kv)
@@ -406,7 +405,9 @@ impl Feed {
 
     /// Reads what is new, or some of it. Returns the group's newest revision.
     pub(super) async fn read_on(&self, etcd: &Etcd, serializable: bool) -> Result<i64, Status> {
-        let changes = self.fetch(etcd, &Wanted::all(), self.next(), serializable).await?;
+        let (from, prev_kv) = self.next();
+        let changes =
+            self.fetch(etcd, ChangesRequest::following(from, prev_kv), serializable).await?;
         let newest = changes.revision;
         if serializable {
             self.lock().ahead.take_if(|it| it.0 < newest || *it == (newest, changes.users));

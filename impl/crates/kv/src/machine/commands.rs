@@ -14,6 +14,7 @@ use crate::{
     members,
     response::{CompactResponse, KvError, RangeResponse, Response, SweepResponse},
     restore::{self, Opening, REVISION_MAX},
+    tail::Tail,
     txn::{Target, txn},
     view::Failure,
     write::Writer,
@@ -240,6 +241,7 @@ impl Kv {
         if request.revision > self.current {
             return Err(KvError::FutureRevision.into());
         }
+        self.tail = Tail::read(self.view(state), request.revision)?;
         self.compaction.begin(request.revision, state)?;
         Ok(CompactResponse { revision: self.current })
     }

@@ -21,6 +21,7 @@ use super::{
     leases::Leases,
     response::{Answer, KvError, Response},
     restore,
+    tail::Tail,
     txn::Plan,
     view::{Failure, View},
 };
@@ -44,6 +45,7 @@ pub struct Kv {
     /// tombstone. It is stored only if a restore has raised it.
     current: i64,
     compaction: Compaction,
+    tail: Tail,
     sweeps: Sweeps,
     leases: Leases,
     auth: Auth,
@@ -60,6 +62,7 @@ impl Default for Kv {
             index: Index::default(),
             current: FIRST_REVISION,
             compaction: Compaction::default(),
+            tail: Tail::default(),
             sweeps: Sweeps::default(),
             leases: Leases::default(),
             auth: Auth::default(),

@@ -85,7 +85,7 @@ impl Kv {
             NodeRequest::UsersVersion => done(version),
             NodeRequest::Users => done((version, self.auth.users().unwrap_or_default())),
             NodeRequest::Changes(request) => {
-                done((version.stamp(), self.view(state).changes(&request, Search::Cheapest)?))
+                done((version.stamp(), self.tail.changes(self.view(state), &request)?))
             }
             NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
             NodeRequest::BorrowedLeases => done(self.leases.borrowed()),

@@ -116,3 +116,35 @@ fn what_nobody_waits_for_is_not_read() {
     assert!(awaited.1 > 5, "{}", awaited.1);
     assert_eq!(ignored.1, 1, "the value that a put keeps");
 }
+
+#[test]
+fn only_the_follower_of_a_group_reads_the_tail_of_a_compaction() {
+    use crate::{ChangesRequest, ChangesResponse, CompactRequest};
+    // The tail is limited by revisions, or by bytes.
+    for (value_bytes, oldest) in [(1, 38), (5_000, 99)] {
+        let (mut machine, mut state) = (Kv::default(), Memory::default());
+        let command =
+            |it: Request| Command { id: EntryId::default(), payload: it.encode(), awaited: false };
+        let put = |byte| command(Request::Put(PutRequest::new("a", vec![byte; value_bytes])));
+        machine.apply(&Vec::from_iter((2..=101).map(put)), &mut state, &mut Vec::new()).unwrap();
+        let read = |machine: &Kv, state: &Memory, request: &ChangesRequest| {
+            let answer = machine.query(&NodeRequest::Changes(request.clone()).encode(), state);
+            let answer: Result<(u64, ChangesResponse), KvError> =
+                codec::decode(&answer.unwrap()).unwrap();
+            answer.unwrap().1
+        };
+        let kept = [(oldest, true), (oldest, false), (101, true)]
+            .map(|(from, prev_kv)| ChangesRequest::following(from, prev_kv))
+            .map(|request| (read(&machine, &state, &request), request));
+
+        let compact = [Request::Compact(CompactRequest { revision: 101 }), Request::Sweep];
+        machine.apply(&compact.map(command), &mut state, &mut Vec::new()).unwrap();
+        for (before, request) in kept {
+            assert_eq!(read(&machine, &state, &request), before);
+        }
+        let watch = ChangesRequest { key: "\0".into(), ..ChangesRequest::following(100, true) };
+        for request in [watch, ChangesRequest::following(oldest - 1, true)] {
+            assert_eq!(read(&machine, &state, &request).compact_revision, 101);
+        }
+    }
+}

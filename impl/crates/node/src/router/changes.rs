@@ -165,9 +165,8 @@ impl Cursor {
     }
 
     async fn read(&mut self, handle: &Handle) -> Option<Response> {
-        let (all, Self { from, prev_kv, .. }) = (Bytes::from_static(&[0]), &*self);
-        let request =
-            ChangesRequest { key: all.clone(), range_end: all, from: *from, prev_kv: *prev_kv };
+        let from = self.from;
+        let request = ChangesRequest::following(from, self.prev_kv);
         let query = stale(NodeRequest::Changes(request).encode());
         let response = handle.request_as_node(None, self.group, query, TIMEOUT).await;
         let Response::Answered { answer, .. } = &response else { return None };
