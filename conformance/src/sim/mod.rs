@@ -136,6 +136,8 @@ fn execute(plan: &Plan, folder: Option<PathBuf>) -> Report {
 /// The numbers of the fewest faults found with which a failing plan still fails: each is left out
 /// if the run fails without it, too.
 pub fn shrink(plan: &Plan) -> Vec<usize> {
+    // The timeline is that of the first run.
+    let _quiet = tracing::dispatcher::set_default(&tracing::Dispatch::none());
     let mut kept: Vec<usize> = (0..plan.faults.len()).collect();
     for number in 0..plan.faults.len() {
         let without: Vec<usize> = kept.iter().copied().filter(|other| *other != number).collect();

@@ -183,6 +183,7 @@ impl Cluster {
     fn states(&self, group: GroupId) -> String {
         let state = |id| match self.status(id, group) {
             None if self.peek(id).life.is_none() => "down".to_owned(),
+            None if self.inspect(id, |_| Some(())).is_none() => "starting".to_owned(),
             None => "no replica".to_owned(),
             Some(it) => format!(
                 "{:?} {:?} in {}, leader {:?}, last {}@{}, commit {}, applied {}, members {}; {}",

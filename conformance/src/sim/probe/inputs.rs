@@ -50,12 +50,14 @@ impl Cluster {
         if observed.waiting >= WAITING_MAX || self.plan.bug == Some(Bug::NoRoom) {
             *backlog = Backlog::Full;
         }
+        // A node that is still opening its groups has no timer, and cannot be woken after a stall.
+        let has_started = self.running(id).handle.is_some();
         for mut input in arrived {
             if !self.spoiler.input(&self.plan, id, Bug::is_due(self.events()), &mut input) {
                 continue;
             }
             match &input {
-                Input::Done(_) if is_stalled(Thread::Answers) => {
+                Input::Done(_) if has_started && is_stalled(Thread::Answers) => {
                     self.running(id).observed.held.push((Thread::Answers, input));
                     continue;
                 }

@@ -98,6 +98,8 @@ pub(super) fn run<T: Send>(seed: u64, main: impl FnOnce() -> T + Send) -> T {
         let _end = KillAll;
         main()
     };
+    let log = tracing::dispatcher::get_default(Clone::clone);
+    let inside = || tracing::dispatcher::with_default(&log, inside);
     let ended = std::thread::scope(|scope| scope.spawn(inside).join());
     ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
