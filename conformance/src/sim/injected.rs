@@ -73,7 +73,7 @@ pub const MUTANTS: &[Injected] = &[
         Bug::LogWriteLost,
         "B-C14, B-O13",
         "MartinKalema/horizontal-scaling-convex#156",
-        173,
+        247,
         "the witness remembers",
     ),
     mutant(

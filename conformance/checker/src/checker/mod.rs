@@ -32,8 +32,8 @@ use member::Member;
 use pbft::Statement;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
-    invariants::check_pair,
-    raft::Message,
+    invariants::{self, Check},
+    raft::{Message, State},
     trace::{Content, Dispatched, Fact, PbftFact, Record, What},
 };
 use std::collections::{BTreeSet, HashMap};
@@ -294,11 +294,22 @@ impl Checker {
                     rule: Rule::Invariant,
                     why: format!("beside node {node}, at the end of the run: {broken}"),
                 };
-                check_pair(one.state(), other.state())
+                self.check_pair(one.state(), other.state())
+                    .and_then(|()| self.check_pair(other.state(), one.state()))
                     .map_err(|invariant| (**seat, broken(invariant)))?;
             }
         }
         Ok(())
+    }
+
+    /// I-R12 assumes a durable disk: a peer that was rolled back may never hear of it, and its
+    /// leader neither.
+    fn check_pair(&self, one: &State, peer: &State) -> Result<(), invariants::Broken> {
+        let is_restored = self.losses.restored.contains(&peer.id);
+        invariants::ALL.iter().try_for_each(|it| match it.check {
+            Check::Pair(check) if !(is_restored && it.id == "I-R12") => check(one, peer),
+            _ => Ok(()),
+        })
     }
 
     /// How many recent entries each group keeps.
