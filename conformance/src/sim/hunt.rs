@@ -1,7 +1,9 @@
 //! Runs what is injected, and writes the document of it.
 
 use super::{
+    bug::Bug,
     injected::Injected,
+    mix::Mix,
     plan::{Micros, Plan},
     run,
 };
@@ -45,7 +47,9 @@ impl Hunted {
     }
 
     fn once(injected: Injected) -> Self {
-        let report = run(&Plan { bug: Some(injected.bug), ..Plan::new(injected.seed) }, None);
+        // A power cut at a random time hardly ever falls inside a batch that holds a vote.
+        let mix = Mix { aimed: injected.bug == Bug::LogBatchTorn, ..Mix::default() };
+        let report = run(&Plan { bug: Some(injected.bug), ..mix.plan(injected.seed) }, None);
         let after = report.violation.as_ref().map_or(report.lasted, |violation| violation.at);
         Self {
             injected,
@@ -108,7 +112,7 @@ decide. These lie where no function of the core is: on the
 disk, in the host that carries effects out, in the port, with the clients. Each is injected into \
 the simulation of a cluster, one at a time,
 and must be found as what it is; the seed alone, without the bug, holds. `roadstead-conformance \
-sim --seeds N --inject MUTANT` repeats a run, and prints it
+sim --seeds N --inject MUTANT` repeats a run (`LogBatchTorn` with `--aimed`), and prints it
 with as few faults as are needed. Rows are numbered as those of the model; a row that stands \
 there, too, is a bug that both notice. Controls are no bugs of
 the runtime, or ones that it must stand: nothing may break.

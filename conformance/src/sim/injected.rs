@@ -83,7 +83,7 @@ pub const MUTANTS: &[Injected] = &[
         13,
         "should follow, the next item begins at",
     ),
-    mutant(Bug::LogBatchTorn, "B-F20", "apache/incubator-resilientdb#212", 200, "do not add up"),
+    mutant(Bug::LogBatchTorn, "B-F20", "apache/incubator-resilientdb#212", 15, "do not add up"),
     mutant(Bug::LogScanShort, "", "", 1, "do not add up"),
     mutant(Bug::LogScanBackShort, "", "", 1, "accepted no write"),
     mutant(
