@@ -1,4 +1,4 @@
-//! The sockets that processes have on the [network](super::network).
+//! The sockets that processes have on the [network](mod@super::network).
 
 use super::{
     Pid, World, network,

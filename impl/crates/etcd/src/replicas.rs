@@ -96,7 +96,7 @@ impl Shared {
         self.handle.peers_met().await.into_values().any(|is_new| !is_new)
     }
 
-    /// Whether a group, wherever it is, may get its first [`NodeRequest`] command: each member has
+    /// Whether a group, wherever it is, may get its first `NodeRequest` command: each member has
     /// said that it knows these, and no peer that it does not. Silence is not enough, since a
     /// member that is down will apply the log, too.
     pub(super) async fn is_upgraded(&self, group: GroupId) -> bool {
