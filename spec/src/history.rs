@@ -11,7 +11,7 @@
 
 mod trust;
 
-pub use trust::{Check, Peer, Trust};
+pub use trust::{Check, Peer, Trust, answers_forgotten};
 
 use crate::{
     EntryId, Index, NodeId, Term,

@@ -232,7 +232,7 @@ impl Trust {
 
 /// Whether `message` acknowledges entries that the group's only voter does not have. Alone, it can
 /// lead a term again that it has forgotten, and responses to its earlier boot may be in flight.
-fn answers_forgotten(params: &Params, state: &State, message: &Message) -> bool {
+pub fn answers_forgotten(params: &Params, state: &State, message: &Message) -> bool {
     matches!(message, Message::AppendEntriesResponse { result: Ok(at), .. } if *at > state.log.last())
         && params.config(&state.log).voters().eq([state.id])
 }
