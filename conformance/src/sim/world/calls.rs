@@ -8,7 +8,7 @@ use super::{
     with,
 };
 use crate::sim::plan::{MILLI, Micros};
-use rand::Rng;
+use rand::{Rng, RngExt};
 use roadstead_base::{
     engine::Engine,
     env::{self, Instant, fs::FileSystem},
@@ -98,6 +98,16 @@ impl env::Simulator for Calls {
         let has_waited = suspend();
         timer.inspect(|id| with(|world| world.scheduler.cancel_timer(*id)));
         has_waited
+    }
+
+    fn batch_size(&self, least: usize, usual: usize) -> usize {
+        with(|world| {
+            let draw = || match world.rng.random_range(1..=6) {
+                times @ ..=3 => usual.min(times * least),
+                _ => usual,
+            };
+            *world.batch_sizes.entry((least, usual)).or_insert_with(draw)
+        })
     }
 }
 

@@ -74,6 +74,7 @@ pub(super) struct World {
     processes: BTreeMap<Pid, Process>,
     /// An arbitrary origin, since an instant cannot be made from a number.
     origin: Instant,
+    batch_sizes: BTreeMap<(usize, usize), usize>,
     rng: StdRng,
 }
 
@@ -92,6 +93,7 @@ pub(super) fn run<T: Send>(seed: u64, main: impl FnOnce() -> T + Send) -> T {
             machines: BTreeMap::new(),
             processes: BTreeMap::new(),
             origin: Instant::now(),
+            batch_sizes: BTreeMap::new(),
             rng: StdRng::seed_from_u64(seed ^ 0x776f_726c),
         }));
         roadstead_rt::install(Some(&calls::Calls));

@@ -18,7 +18,7 @@ use super::{
 };
 use roadstead_base::{
     engine::{Batch, Engine, EngineError},
-    env::Instant,
+    env::{Instant, batch_size},
     flow::FairQueue,
 };
 use roadstead_spec::EntryId;
@@ -178,7 +178,13 @@ impl BackgroundJob {
         } else if group.is_busy() {
             let mut buffers = Buffers::default();
             buffers.traced = traced;
-            group.apply(TURN_COST_MAX, &*engine, &mut buffers, &mut batch, &mut done);
+            group.apply(
+                batch_size(2048, TURN_COST_MAX),
+                &*engine,
+                &mut buffers,
+                &mut batch,
+                &mut done,
+            );
         }
         Returned { group, called, batch, done }
     }

@@ -12,6 +12,7 @@ use super::{
 };
 use roadstead_base::{
     engine::{Durability, EngineError, Read, Space},
+    env::batch_size,
     state_machine::KEY_BYTES_MAX,
 };
 use roadstead_spec::{Index, wire::body::DigestRequest};
@@ -91,7 +92,8 @@ pub(super) struct Reading {
 impl Reading {
     pub(super) fn run(self) -> Done {
         let local = self.key.local;
-        let digest = slice(&*self.view, local, self.epoch, &self.request.from, SLICE_COST);
+        let digest =
+            slice(&*self.view, local, self.epoch, &self.request.from, batch_size(4096, SLICE_COST));
         let digest = digest.inspect_err(|error| {
             tracing::warn!(%local, %error, "a state cannot be compared; check the disk");
         });

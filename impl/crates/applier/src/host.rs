@@ -24,6 +24,7 @@ use super::{
 };
 use roadstead_base::{
     engine::{Batch, Durability, Engine, EngineError},
+    env::batch_size,
     state_machine::StateMachine,
 };
 use roadstead_store::prefix::Local;
@@ -234,12 +235,12 @@ impl Applier {
                 self.background.loaded.wake(local);
                 continue;
             }
-            if spent >= TURN_COST_MAX && before > LITTLE_COST {
+            if spent >= batch_size(2048, TURN_COST_MAX) && before > LITTLE_COST {
                 left_out.push(local);
                 continue;
             }
             group.apply(
-                TURN_COST_MAX,
+                batch_size(2048, TURN_COST_MAX),
                 &*self.engine,
                 &mut self.buffers,
                 &mut self.batch,

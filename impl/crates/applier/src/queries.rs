@@ -11,7 +11,7 @@ use super::{
     host::Applier,
     job::{Done, GroupKey, JobName, Outcome, QueryId},
 };
-use roadstead_base::{engine::Read, flow::FairQueue};
+use roadstead_base::{engine::Read, env::batch_size, flow::FairQueue};
 use roadstead_store::prefix::Local;
 
 /// Queries without room for their answers are looked at again so soon.
@@ -68,7 +68,7 @@ impl Applier {
     /// Asks the queries whose entries are applied, as far as there is room for answers.
     pub(super) fn ask_in_turn(&mut self) {
         let mut waiting = take(&mut self.queries.waiting);
-        for _ in 0..TURN_QUERIES_MAX {
+        for _ in 0..batch_size(1, TURN_QUERIES_MAX) {
             if self.queries.answer_room == 0 {
                 break;
             }

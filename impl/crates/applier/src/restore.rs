@@ -15,6 +15,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     engine::Read,
+    env::batch_size,
     nuraft::{Answer, Following, Step},
     restore::{Begin, Body, Closure, Hash, Message, Origin, Progress, link},
     state_machine::{Command, StateMachineError, StateRead, StateWrite},
@@ -216,7 +217,7 @@ fn clear(from: &[u8], at: &mut Place<'_, '_>) -> Result<Option<Vec<u8>>, StateMa
     let mut keys = Vec::new();
     at.state.scan(from..&[], &mut |key, _| {
         keys.push(Bytes::copy_from_slice(key));
-        Ok(if keys.len() > CLEARED_KEYS_MAX {
+        Ok(if keys.len() > batch_size(2, CLEARED_KEYS_MAX) {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())

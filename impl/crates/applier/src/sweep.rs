@@ -2,6 +2,7 @@
 //! applies of other groups never wait long.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use roadstead_base::env::batch_size;
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 
 use super::{SWEEP_KEYS_MAX, SWEEP_PAUSE, data::KeyRange, job::GroupKey};
@@ -62,7 +63,7 @@ impl Sweeper {
         let mut batch = Batch::default();
         let scanned = engine.scan(Space::State, &range.start..&range.end, &mut |key, _| {
             batch.delete(Space::State, Bytes::copy_from_slice(key));
-            if batch.changes.len() < SWEEP_KEYS_MAX {
+            if batch.changes.len() < batch_size(8, SWEEP_KEYS_MAX) {
                 ControlFlow::Continue(())
             } else {
                 ControlFlow::Break(())
@@ -82,7 +83,7 @@ impl Sweeper {
             // the deleted ones again.
             range.start = behind(last);
         }
-        let full = batch.changes.len() >= SWEEP_KEYS_MAX;
+        let full = batch.changes.len() >= batch_size(8, SWEEP_KEYS_MAX);
         if !batch.changes.is_empty() {
             engine.commit(batch, Durability::Buffered)?;
         }

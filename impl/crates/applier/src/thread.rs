@@ -4,7 +4,7 @@
 use roadstead_base::{
     engine::EngineError,
     env::{
-        Instant, Worker,
+        Instant, Worker, batch_size,
         channel::{self, Receiver, RecvTimeoutError, Sender, TryRecvError, TrySendError},
         worker::lower_priority,
     },
@@ -260,7 +260,7 @@ impl Main {
                 Input::SyncFailed(error) => return Err(error),
                 Input::Stop => return Ok(true),
             }
-            if jobs.len() >= TURN_JOBS_MAX {
+            if jobs.len() >= batch_size(2, TURN_JOBS_MAX) {
                 return Ok(false);
             }
             input = match self.jobs.try_recv() {

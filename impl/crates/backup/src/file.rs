@@ -9,7 +9,10 @@
 
 use super::{Error, damaged};
 use bytes::{Buf, Bytes};
-use roadstead_base::restore::{Hash, Origin};
+use roadstead_base::{
+    env::batch_size,
+    restore::{Hash, Origin},
+};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::io::{self, Read, Write};
@@ -133,7 +136,7 @@ impl<W: Write> Writer<W> {
             self.gathered.extend((part.len() as u64).to_be_bytes());
             self.gathered.extend_from_slice(part);
         }
-        let is_full = self.gathered.len() >= ITEMS_BYTES;
+        let is_full = self.gathered.len() >= batch_size(128, ITEMS_BYTES);
         if is_full { self.write_gathered().map(|()| true) } else { Ok(false) }
     }
 

@@ -4,6 +4,7 @@
 use super::{Error, Format, Part, Source, damaged, source::Event};
 use bytes::Bytes;
 use roadstead_base::{
+    env::batch_size,
     restore::{Begin, Body, Hash, link},
     state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
@@ -134,6 +135,7 @@ impl Filling {
         emit: &mut dyn FnMut(Bytes) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let around = key.len() + ITEM_BYTES;
+        let room = batch_size(512, room).max(around + 1);
         if self.bytes + around + value.len() > room && !self.items.is_empty() {
             emit(self.take(false))?;
         }

@@ -11,7 +11,7 @@ use super::{
     shared::Answered,
 };
 use futures_util::future::join_all;
-use roadstead_base::tags::Tag;
+use roadstead_base::{env::batch_size, tags::Tag};
 use roadstead_kv::{HeldLease, KvError, LeaseRequest, NodeRequest, Request, RequestOp, TxnRequest};
 use roadstead_spec::GroupId;
 use std::collections::BTreeSet;
@@ -144,7 +144,7 @@ impl Etcd {
         serializable: bool,
     ) -> Result<Vec<HeldLease>, Status> {
         let mut held = Vec::new();
-        for ids in ids.chunks(IDS_MAX) {
+        for ids in ids.chunks(batch_size(1, IDS_MAX)) {
             let request = NodeRequest::Leases(ids.to_vec());
             held.extend(
                 self.0.node_query::<Vec<HeldLease>>(asked, group, &request, serializable).await?,
@@ -210,7 +210,7 @@ fn batches(ended: &[&HeldLease]) -> Vec<Vec<(i64, u64)>> {
     for lease in ended {
         keys += lease.keys + 1;
         match batches.last_mut() {
-            Some(batch) if keys <= KEYS_MAX => batch.push((lease.id, lease.renewed)),
+            Some(batch) if keys <= batch_size(1, KEYS_MAX) => batch.push((lease.id, lease.renewed)),
             _ => {
                 batches.push(vec![(lease.id, lease.renewed)]);
                 keys = lease.keys + 1;

@@ -4,6 +4,7 @@
 //! only, in bounded pages, so it cannot stall the group however far behind it is. Where most
 //! changes are of other keys, the index names those that are wanted, and nothing else is read.
 
+use roadstead_base::env::batch_size;
 use std::ops::{Bound::Unbounded, ControlFlow};
 
 use bytes::Bytes;
@@ -55,7 +56,7 @@ struct Page {
 impl Page {
     /// Counts the next item, unless the page ends before it.
     fn takes(&mut self, revision: Revision) -> bool {
-        let is_full = self.items >= ITEMS_MAX || self.bytes >= CHANGES_BYTES_MAX;
+        let is_full = self.items >= batch_size(2, ITEMS_MAX) || self.bytes >= CHANGES_BYTES_MAX;
         if is_full && revision.main != self.last {
             self.through = Some(self.last);
             return false;
@@ -111,7 +112,8 @@ impl View<'_> {
     fn page(&self, span: Span<'_>, from: i64, search: Search) -> Result<Page, StateMachineError> {
         let mut page = Page::default();
         let Some(bounds) = span.bounds() else { return Ok(page) };
-        let ask_index = || self.index.changes(span, from, ITEMS_MAX, INDEXED_KEYS_MAX);
+        let ask_index =
+            || self.index.changes(span, from, batch_size(2, ITEMS_MAX), INDEXED_KEYS_MAX);
         let mut may_ask = search == Search::Cheapest;
         let mut indexed = if may_ask && span.is_one_key() { ask_index() } else { None };
         if indexed.is_none() {

@@ -23,6 +23,7 @@ use super::{
     response::KvError,
 };
 use roadstead_base::{
+    env::batch_size,
     state_machine::{StateMachineError, StateRead, StateWrite, Timed},
     tags::{Tag, Tags},
 };
@@ -333,7 +334,7 @@ impl Leases {
             if !is_over {
                 continue;
             }
-            if keys + lease.keys.len() > EXPIRED_KEYS_MAX && !expired.is_empty() {
+            if keys + lease.keys.len() > batch_size(1, EXPIRED_KEYS_MAX) && !expired.is_empty() {
                 commands.push(expire(&mut expired));
                 keys = 0;
             }

@@ -2,6 +2,7 @@
 //! the first one would wake the loop, which would spend a turn and its system calls on each.
 
 use super::handle::{COMMANDS_MAX, Command, Handle};
+use roadstead_base::env::batch_size;
 use std::cell::RefCell;
 use tokio::sync::mpsc::{self, Sender};
 
@@ -21,7 +22,7 @@ impl Handle {
         let (sender, mut requests) = mpsc::channel(COMMANDS_MAX);
         BATCHING.set(Some([self.commands.clone(), sender]));
         let mut batch = Vec::new();
-        while requests.recv_many(&mut batch, BATCH_MAX).await > 0
+        while requests.recv_many(&mut batch, batch_size(1, BATCH_MAX)).await > 0
             && self.commands.send(Command::Batch(std::mem::take(&mut batch))).await.is_ok()
         {
         }

@@ -7,6 +7,7 @@ use super::{
     status::StatusView,
     survey::{PAGES_MAX, Question},
 };
+use roadstead_base::env::batch_size;
 use roadstead_rt::time::timeout;
 use roadstead_spec::{
     NodeId,
@@ -73,7 +74,7 @@ async fn fetch(handle: &Handle, founder: NodeId, peer: NodeId) -> Option<Report>
     for _ in 0..PAGES_MAX {
         let question = Question::Census { founder, from };
         let (page, next): (Report, Option<i32>) = handle.survey(Some(peer), question).await.ok()?;
-        if page.groups.len() > PAGE_GROUPS {
+        if page.groups.len() > batch_size(1, PAGE_GROUPS) {
             break;
         }
         report.peers = page.peers;
@@ -127,7 +128,7 @@ impl StatusView<'_> {
         let mut records = records.filter(|it| it.members.contains(&founder));
         let mut report = Report::default();
         report.peers.extend(self.options.peers.keys());
-        report.groups.extend(records.by_ref().take(PAGE_GROUPS).map(row));
+        report.groups.extend(records.by_ref().take(batch_size(1, PAGE_GROUPS)).map(row));
         (report, records.next().map(|it| it.group.get()))
     }
 }

@@ -24,7 +24,10 @@ use super::{
 };
 use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
-use roadstead_base::{env::clock, flow::AtomicQuota};
+use roadstead_base::{
+    env::{batch_size, clock},
+    flow::AtomicQuota,
+};
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_shard::{
@@ -243,7 +246,7 @@ impl EventLoop {
             gather(port, || inboxes.clients.try_recv().ok());
         }
         while backlog == Backlog::Light
-            && bulk < TURN_BULK_BYTES_MAX
+            && bulk < batch_size(1024, TURN_BULK_BYTES_MAX)
             && let Ok(event) = inboxes.bulk.try_recv()
         {
             bulk += event.body_bytes();

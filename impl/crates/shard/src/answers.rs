@@ -4,7 +4,7 @@
 //! acknowledges an answer, so a group's quota is reset each period instead of being released.
 
 use super::timers::Millis;
-use roadstead_base::{flow::Quota, response::Response, settings::Limits};
+use roadstead_base::{env::batch_size, flow::Quota, response::Response, settings::Limits};
 use roadstead_spec::{GroupId, NodeId, wire::Lane};
 
 const PERIOD_MS: u64 = 400;
@@ -40,13 +40,18 @@ impl AnswerLanes {
             *self = Self { since: Some(now), sent: Quota::default() };
         }
         let sent = |lane| self.sent.usage((to, lane)).bytes;
-        if Lane::of_bytes(bytes) == Lane::Control && sent(Lane::Control) + bytes <= PERIOD_BYTES {
+        if Lane::of_bytes(bytes) == Lane::Control
+            && sent(Lane::Control) + bytes <= batch_size(512, PERIOD_BYTES)
+        {
             self.sent.charge((to, Lane::Control), bytes);
             return Some(Lane::Control);
         }
         // The last share of the queue is kept for entries, and for groups that have sent little.
-        let kept =
-            if sent(Lane::Bulk) < PERIOD_BYTES { 0 } else { limits.group_share_of_peer_queue() };
+        let kept = if sent(Lane::Bulk) < batch_size(512, PERIOD_BYTES) {
+            0
+        } else {
+            limits.group_share_of_peer_queue()
+        };
         (room > kept).then(|| {
             self.sent.charge((to, Lane::Bulk), bytes);
             Lane::Bulk

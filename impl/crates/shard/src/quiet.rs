@@ -5,6 +5,7 @@
 //! sleeps at, so no caller has to know what must wake a group.
 
 use crate::{LOOKS_MAX, Shard, context::Context, member::Member, slot::Slot};
+use roadstead_base::env::batch_size;
 use roadstead_spec::{
     NodeId,
     quiet::{Event, Message, Quiet, Rest, Situation},
@@ -194,7 +195,7 @@ impl Shard {
         if std::mem::replace(&mut self.ctx.sleepers.version, version) != version {
             self.check_all_sleepers();
         }
-        let awake_max = self.ctx.sleepers.awake.len() + WAKES_MAX;
+        let awake_max = self.ctx.sleepers.awake.len() + batch_size(1, WAKES_MAX);
         let left_min = self.ctx.sleepers.sweep.1.saturating_sub(LOOKS_MAX);
         while let (place, left) = self.ctx.sleepers.sweep
             && left > left_min
@@ -208,7 +209,7 @@ impl Shard {
     /// Once per election timeout: checks the next groups, for what becomes due by time alone.
     /// Returns their places.
     pub(super) fn visit_sleepers(&mut self) -> Range<usize> {
-        let (places, next) = self.places_from(self.ctx.sleepers.visited, VISITS_MAX);
+        let (places, next) = self.places_from(self.ctx.sleepers.visited, batch_size(1, VISITS_MAX));
         self.ctx.sleepers.visited = next;
         places.clone().for_each(|place| self.disturb(Local(place as u32), Event::Check));
         places

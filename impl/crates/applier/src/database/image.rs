@@ -7,6 +7,7 @@ use super::{DatabaseError, Pulse, Snapshot};
 use crate::{digest::hash_item, machine::panic_text};
 use bytes::{Buf, Bytes};
 use roadstead_base::{
+    env::batch_size,
     restore::Origin,
     state_machine::{StateRead, StateWrite},
 };
@@ -159,7 +160,9 @@ impl Export {
         self,
         mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
     ) -> io::Result<Result<(), String>> {
-        self.image.write(PIECE_BYTES, &mut |key, value, _| visit(&key.to_be_bytes(), value))
+        self.image.write(batch_size(64, PIECE_BYTES), &mut |key, value, _| {
+            visit(&key.to_be_bytes(), value)
+        })
     }
 
     /// The digest of those, as that of any other state.

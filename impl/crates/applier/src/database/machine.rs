@@ -7,6 +7,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Change},
+    env::batch_size,
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{EntryId, Index};
@@ -133,8 +134,8 @@ impl DatabaseMachine {
             };
         }
         self.unsynced_cost += ENTRY_COST;
-        let is_due =
-            std::mem::take(&mut self.has_restored) || self.unsynced_cost >= UNSYNCED_COST_MAX;
+        let is_due = std::mem::take(&mut self.has_restored)
+            || self.unsynced_cost >= batch_size(8192, UNSYNCED_COST_MAX);
         if is_due { self.sync(through) } else { Ok(()) }
     }
 

@@ -7,7 +7,7 @@ use super::{Buffers, Group, Queued, contents};
 use crate::{Done, Failure, TURN_COST_MAX, queries::Query, run::Run};
 use roadstead_base::{
     engine::{Batch, Read},
-    env::Instant,
+    env::{Instant, batch_size},
 };
 use roadstead_spec::{EntryId, trace::Content};
 
@@ -38,7 +38,7 @@ impl Group {
         done: &mut Vec<Done>,
     ) {
         let mut begun = self.begun.take().unwrap_or_else(|| {
-            let jobs = self.take_queued(COST_MAX);
+            let jobs = self.take_queued(batch_size(1024, COST_MAX));
             let contents = contents(&jobs, traced);
             Box::new(Begun { jobs, contents, last: self.applied, ..Begun::default() })
         });

@@ -45,6 +45,8 @@ pub trait Simulator: Sync {
     ///
     /// Returns false if the worker is unwinding, and so cannot wait.
     fn park(&self, deadline: Option<Instant>) -> bool;
+    /// See [`batch_size`].
+    fn batch_size(&self, least: usize, usual: usize) -> usize;
 }
 
 thread_local! {
@@ -60,4 +62,12 @@ pub fn install(simulator: Option<&'static dyn Simulator>) {
 #[inline]
 pub fn simulator() -> Option<&'static dyn Simulator> {
     SIMULATOR.get()
+}
+
+/// The size of a batch, page or slice, which is `usual` in production. A simulation has too little
+/// load to fill those, so it may choose as little as `least`. Within a run, equal arguments give
+/// equal sizes on all nodes.
+#[inline]
+pub fn batch_size(least: usize, usual: usize) -> usize {
+    simulator().map_or(usual, |it| it.batch_size(least, usual))
 }

@@ -4,6 +4,7 @@
 use crate::{Etcd, answer, asked::Asked, error, shared::Answered, translate};
 use futures_util::stream;
 use prost_reflect::prost::Message;
+use roadstead_base::env::batch_size;
 use roadstead_kv::{self as kv, RangeRequest, Request, SortOrder, SortTarget};
 use roadstead_proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use roadstead_spec::GroupId;
@@ -37,7 +38,11 @@ pub(super) async fn stream(
         group,
         serializable,
         // An order by anything but the key shows only in the whole.
-        keys: if rest.sort_target == SortTarget::Key { FIRST_PAGE_KEYS } else { usize::MAX },
+        keys: if rest.sort_target == SortTarget::Key {
+            batch_size(1, FIRST_PAGE_KEYS)
+        } else {
+            usize::MAX
+        },
         rest: Some(rest),
         summary: None,
         unsent: vec::IntoIter::default(),
@@ -100,7 +105,7 @@ impl Pages {
         let mut bytes = 0;
         let fitting = self.unsent.as_slice().iter().take_while(|kv| {
             bytes += kv.encoded_len();
-            bytes <= CHUNK_BYTES
+            bytes <= batch_size(128, CHUNK_BYTES)
         });
         let count = fitting.count().max(1);
         let kvs = self.unsent.by_ref().take(count).collect();
@@ -138,7 +143,7 @@ impl Pages {
                 ..rest
             });
             let each = KEY_BYTES + answered.bytes.len() / kvs.len();
-            self.keys = (PAGE_BYTES / each).clamp(1, GROWTH * kvs.len());
+            self.keys = (batch_size(256, PAGE_BYTES) / each).clamp(1, GROWTH * kvs.len());
         }
         (self.unsent, self.held) = (kvs.into_iter(), Some(answered));
         Ok(())

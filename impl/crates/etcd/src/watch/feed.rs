@@ -14,6 +14,7 @@ use super::{
     scan::{Scan, Scans},
 };
 use roadstead_base::{
+    env::batch_size,
     flow::AtomicQuota,
     memory::{WATCH_CACHE_BYTES_MAX, WATCH_SCANS_BYTES_MAX},
 };
@@ -178,7 +179,7 @@ impl Feeds {
     /// Bytes that each feed may keep.
     fn share(&self) -> usize {
         let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner).len();
-        (WATCH_CACHE_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN)
+        batch_size(512, (WATCH_CACHE_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN))
     }
 }
 
@@ -453,7 +454,7 @@ impl State {
         let fits = |batch: &&Arc<Batch>| {
             let before = bytes;
             bytes += batch.bytes();
-            before < STEP_BYTES_MAX
+            before < batch_size(128, STEP_BYTES_MAX)
         };
         self.recent.range(first..).take_while(fits).cloned().collect()
     }

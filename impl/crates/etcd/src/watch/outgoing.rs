@@ -7,7 +7,10 @@ use bytes::{BufMut, Bytes};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use prost_reflect::prost::Message;
-use roadstead_base::flow::{Account, Permit};
+use roadstead_base::{
+    env::batch_size,
+    flow::{Account, Permit},
+};
 use roadstead_proto::etcdserverpb as pb;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
@@ -92,7 +95,7 @@ impl Outgoing {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.gathered.len() >= GATHERED_BYTES
+        self.gathered.len() >= batch_size(64, GATHERED_BYTES)
     }
 
     /// Sends what was added.

@@ -15,7 +15,7 @@ use super::{
     scan::Scan,
 };
 use bytes::Bytes;
-use roadstead_base::flow::Permit;
+use roadstead_base::{env::batch_size, flow::Permit};
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, KvError};
 use roadstead_proto::etcdserverpb::{
@@ -263,7 +263,7 @@ impl Stream {
     /// rest, which may be never.
     async fn send_woken(&mut self) -> Result<(), Over> {
         let _room = self.out.room().await?;
-        for _ in 0..STEPS_MAX {
+        for _ in 0..batch_size(1, STEPS_MAX) {
             let Some(id) = self.waker.take(self.last) else { return Ok(()) };
             self.last = id;
             let stepped = match (self.step(id).await, self.watches.get(&id)) {

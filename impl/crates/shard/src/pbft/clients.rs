@@ -18,6 +18,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roadstead_base::{
+    env::batch_size,
     outcome,
     response::{Rejection, Response},
     restore, signing,
@@ -138,11 +139,12 @@ impl Clients {
             && (!self.intake.arrived.is_empty() || self.intake.reads.has_arrived())
         {
             let (arrived, mut bytes) = (&mut self.intake.arrived, 0);
-            let fitting = arrived.iter().take(BUNDLE_COMMANDS_MAX).take_while(|request| {
-                let is_first = bytes == 0;
-                bytes += request.bytes() + 1;
-                is_first || bytes <= ctx.options.limits.max_frame_bytes
-            });
+            let fitting =
+                arrived.iter().take(batch_size(2, BUNDLE_COMMANDS_MAX)).take_while(|request| {
+                    let is_first = bytes == 0;
+                    bytes += request.bytes() + 1;
+                    is_first || bytes <= ctx.options.limits.max_frame_bytes
+                });
             let split = |Request { operation, deadline, reply }: Request| {
                 let waiter = Waiter { reply, since, deadline, bytes: operation.payload().len() };
                 Some((Some(waiter), operation.into_entry()?))

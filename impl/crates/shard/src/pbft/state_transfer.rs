@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{context::Context, timers::Millis, transfers::stream::PROBE};
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
+use roadstead_base::env::batch_size;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     pbft::{Event, Paper, Position, View, catch_up::Rules},
@@ -44,7 +45,10 @@ impl Snapshot {
     pub(super) fn open(ctx: &mut Context, core: &Core, to: NodeId) -> Self {
         let snapshot = Self(ctx.options.boot << 32 | ctx.number() & u64::from(u32::MAX));
         let transfer = snapshot.id(core);
-        ctx.out.job(core.key, Work::SnapshotOpen { transfer, to, chunk_bytes: CHUNK_BYTES });
+        ctx.out.job(
+            core.key,
+            Work::SnapshotOpen { transfer, to, chunk_bytes: batch_size(2048, CHUNK_BYTES) },
+        );
         snapshot
     }
 
@@ -99,7 +103,7 @@ impl Incoming {
         self.bytes += chunk.items.len() as u64;
         self.next += 1;
         // Any two chunks in a row have more than fits into one.
-        let is_dense = self.bytes >= self.next / 2 * CHUNK_BYTES as u64;
+        let is_dense = self.bytes >= self.next / 2 * batch_size(2048, CHUNK_BYTES) as u64;
         is_dense
             && self.bytes <= self.proof.state.bytes
             && (!chunk.done || self.hash.clone().finalize()[..] == self.proof.state.hash)

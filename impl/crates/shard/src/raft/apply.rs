@@ -9,6 +9,7 @@ use crate::{
     tail::Tail,
 };
 use roadstead_applier::{StateEpoch, Work};
+use roadstead_base::env::batch_size;
 use roadstead_spec::Index;
 use roadstead_store::entry::Entry;
 
@@ -43,14 +44,14 @@ impl Applying<'_> {
                     purpose: ReadFor::Apply,
                     from: first,
                     entries_max: APPLY_ENTRIES_MAX.min(last.0 + 1 - first.0) as usize,
-                    bytes_max: APPLY_BYTES_MAX,
+                    bytes_max: batch_size(512, APPLY_BYTES_MAX),
                 });
             };
             let mut bytes = 0;
             let fits = |entry: &&Entry| {
                 let is_first = bytes == 0;
                 bytes += weight(entry);
-                is_first || bytes <= APPLY_BYTES_MAX
+                is_first || bytes <= batch_size(512, APPLY_BYTES_MAX)
             };
             self.give(ctx, entries.take_while(fits).cloned().collect());
         }
