@@ -92,8 +92,13 @@ pub(super) struct Reading {
 impl Reading {
     pub(super) fn run(self) -> Done {
         let local = self.key.local;
-        let digest =
-            slice(&*self.view, local, self.epoch, &self.request.from, batch_size(4096, SLICE_COST));
+        let digest = slice(
+            &*self.view,
+            local,
+            self.epoch,
+            &self.request.from,
+            batch_size(4096, SLICE_COST as usize) as u64,
+        );
         let digest = digest.inspect_err(|error| {
             tracing::warn!(%local, %error, "a state cannot be compared; check the disk");
         });
