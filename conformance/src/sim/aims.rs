@@ -61,8 +61,11 @@ pub enum Moment {
 
 /// A thread of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Thread {
+#[non_exhaustive]
+pub enum Thread {
+    /// It writes the log.
     Storage,
+    /// It runs the state machines.
     Applier,
     /// The applier works on, and what it says comes late.
     Answers,
@@ -71,6 +74,8 @@ pub(super) enum Thread {
 }
 
 impl Thread {
+    pub(super) const ALL: [Self; 4] = [Self::Storage, Self::Applier, Self::Answers, Self::Reader];
+
     /// The name of the worker to stall. The probe holds back the results of the last two instead.
     pub(super) const fn name(self) -> &'static str {
         match self {

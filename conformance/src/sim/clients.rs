@@ -73,9 +73,11 @@ pub(super) struct Clients {
     groups: Vec<GroupId>,
     keys: u64,
     think: Micros,
-    /// In every fifth seed half of the reads are stale ones, on any member.
+    /// Half of the reads are stale ones.
     reads_stale: bool,
-    /// In every fifth seed writes have numbers.
+    /// How likely a client asks the node that responded last, rather than any.
+    loyalty: f64,
+    /// Writes have numbers.
     numbers: bool,
     /// By client: such a write that waits for its next attempt.
     unanswered: BTreeMap<usize, Pending>,
@@ -112,8 +114,9 @@ impl Clients {
             groups: plan.groups.clone(),
             keys: plan.keys,
             think: plan.think,
-            reads_stale: plan.seed % 5 == 4,
-            numbers: plan.seed % 5 == 3 && plan.bug.is_none(),
+            reads_stale: plan.seed % 5 >= 3,
+            loyalty: if plan.seed % 3 == 1 { 0.2 } else { 0.8 },
+            numbers: matches!(plan.seed % 5, 2 | 3) && plan.bug.is_none(),
             unanswered: BTreeMap::new(),
             repeated: 0,
             liar: plan.liar,
@@ -133,7 +136,7 @@ impl Clients {
 
     /// How long a client waits before its next request.
     pub(super) fn pause(&mut self) -> Micros {
-        self.rng.random_range(0..=self.think)
+        if self.rng.random_ratio(1, 4) { 0 } else { self.rng.random_range(0..=self.think * 4 / 3) }
     }
 
     /// The next request of a client.
@@ -155,10 +158,11 @@ impl Clients {
         if let Some(pending) = self.unanswered.remove(&client) {
             return self.attempt(Pending { node: drawn, is_unaware: false, ..pending });
         }
+        let known =
+            self.leaders.get(&group).copied().filter(|_| self.rng.random_bool(self.loyalty));
         if self.reads_stale && change == Change::Read && self.rng.random_bool(0.5) {
-            return self.read_stale(client, drawn, place);
+            return self.read_stale(client, known.unwrap_or(drawn), place);
         }
-        let known = self.leaders.get(&group).copied().filter(|_| self.rng.random_bool(0.8));
         self.send(client, known.unwrap_or(drawn), place, change)
     }
 

@@ -21,7 +21,7 @@ use super::{
     world,
 };
 use crate::liar::Liar;
-use rand::{SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
     api::types::GroupStatus,
     config::HeaderPolicy,
@@ -35,7 +35,7 @@ use std::{
 };
 
 /// How long a client waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Requests without a history are numbered from here on, by node.
 const PROBES: u64 = 1 << 62;
@@ -275,10 +275,13 @@ impl Cluster {
     pub(super) fn request(&mut self, token: u64, node: NodeId, group: GroupId, asked: Operation) {
         if self.plan.bug == Some(Bug::RequestTwice) && matches!(asked, Operation::Write(_)) {
             let again = asked.clone();
-            self.call_library(node, async move |node| node.request(group, again, PATIENCE).await);
+            self.call_library(node, async move |node| node.request(group, again, TIMEOUT).await);
         }
+        // Some requests expire at each stage of their way.
+        let is_hasty = self.busy && self.plan.seed % 4 == 2 && self.rng.random_ratio(1, 16);
+        let timeout = if is_hasty { TIMEOUT / self.rng.random_range(20..1000) } else { TIMEOUT };
         let is_up = self.call_library(node, async move |node| {
-            let response = node.request(group, asked, PATIENCE).await;
+            let response = node.request(group, asked, timeout).await;
             observe(|cluster, _| cluster.answer(token, &response));
         });
         if !is_up {

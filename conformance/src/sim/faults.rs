@@ -7,9 +7,11 @@ use super::{
     plan::{Fault, FaultKind, MILLI, Micros},
     world::{self, FREE_BYTES, RESERVE_BYTES, machine, network},
 };
+use futures_util::future::join_all;
 use rand::RngExt;
-use roadstead::config::HeaderPolicy;
-use roadstead_spec::NodeId;
+use roadstead::config::{HeaderPolicy, Timers};
+use roadstead_spec::{GroupId, NodeId};
+use std::time::Duration;
 
 /// A node takes at least so long to start again.
 const START_MIN: Micros = 5 * MILLI;
@@ -31,7 +33,7 @@ impl Cluster {
             }
             FaultKind::Restart => {
                 self.node(node).kept_down += 1;
-                self.shut_down(node, lasts / 2);
+                self.shut_down(node, Timers::fast().shutdown.min(Duration::from_micros(lasts / 2)));
             }
             FaultKind::Pause => {
                 let until = self.now + lasts;
@@ -73,6 +75,13 @@ impl Cluster {
             }
             FaultKind::SlowDisk { by_ms } => machine(node, |it| it.disk_slow = by_ms * MILLI),
             FaultKind::StalledDisk => self.stall(node, Thread::Storage, lasts),
+            FaultKind::Stalled(thread) => self.stall(node, thread, lasts),
+            FaultKind::SomeHeld => world::with(|it| it.hold_some(node, self.now + lasts)),
+            FaultKind::SomeReset => {
+                self.reach.interrupt(node);
+                world::with(|it| it.reset_some(node));
+            }
+            FaultKind::Lead => self.transfer_all_to(node),
             FaultKind::DiskFull => {
                 let left = self.rng.random_range(RESERVE_BYTES / 4..RESERVE_BYTES * 3 / 4);
                 machine(node, |it| it.taken_bytes = FREE_BYTES - left);
@@ -132,6 +141,10 @@ impl Cluster {
             FaultKind::Aimed(_) => self.aim = None,
             FaultKind::Pause
             | FaultKind::StalledDisk
+            | FaultKind::Stalled(_)
+            | FaultKind::SomeHeld
+            | FaultKind::SomeReset
+            | FaultKind::Lead
             | FaultKind::Members
             | FaultKind::Approvals { .. }
             | FaultKind::Grow
@@ -140,6 +153,23 @@ impl Cluster {
             | FaultKind::Reset
             | FaultKind::Forgotten
             | FaultKind::ClockJump { .. } => {}
+        }
+    }
+
+    /// Ends a node's only fault now.
+    pub(super) fn heal(&mut self, number: usize) {
+        let fault = &mut self.plan.faults[number];
+        fault.lasts = self.now - fault.at;
+        machine(fault.node, |it| (it.paused_until, it.stalled) = Default::default());
+        self.at(self.now, Event::End(number));
+    }
+
+    fn transfer_all_to(&self, to: NodeId) {
+        for id in self.plan.members() {
+            self.call_library(id, async move |node| {
+                let led = node.groups().await.into_iter().filter(|it| it.leader == Some(id.0));
+                join_all(led.filter_map(|it| Some(node.lead(GroupId::new(it.id)?, to)))).await
+            });
         }
     }
 

@@ -101,8 +101,7 @@ impl Cluster {
     }
 
     /// Shuts a node down gracefully.
-    pub(super) fn shut_down(&mut self, id: NodeId, deadline: Micros) {
-        let deadline = Duration::from_micros(deadline);
+    pub(super) fn shut_down(&mut self, id: NodeId, deadline: Duration) {
         if self.call_library(id, async move |node| node.shutdown(deadline).await) {
             self.running(id).is_leaving = true;
         } else {

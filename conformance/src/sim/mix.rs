@@ -33,6 +33,10 @@ pub struct Mix {
     /// Programs with their own state machines, a native client, backups and restores
     #[arg(long, conflicts_with_all = EXCUSED)]
     pub library: bool,
+    /// An operator inspects and moves groups, and runs drills with time bounds afterwards
+    #[arg(long, conflicts_with_all = EXCUSED)]
+    #[arg(conflicts_with_all = ["etcd", "library", "members", "founder"])]
+    pub admin: bool,
     /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
     #[arg(long)]
     pub aimed: bool,
@@ -83,12 +87,17 @@ impl Mix {
         if mix.etcd || mix.library {
             plan.make_room_for_workloads();
         }
+        if mix.admin {
+            plan.keep_all_nodes();
+            (plan.has_admin, plan.clients) = (true, 2);
+        }
         if mix.beside_pbft {
             plan.add_pbft_group();
         }
         if mix.aimed {
             plan.add_aims();
         }
+        plan.add_habits();
         if mix.members {
             plan.add_changes();
         }
@@ -146,6 +155,7 @@ impl fmt::Display for Mix {
             (self.beside_pbft, "beside-pbft"),
             (self.etcd, "etcd"),
             (self.library, "library"),
+            (self.admin, "admin"),
             (self.aimed, "aimed"),
             (self.liveness, "liveness"),
             (self.vary, "vary"),

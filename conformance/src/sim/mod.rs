@@ -40,6 +40,7 @@ mod rollbacks;
 mod signatures;
 mod spoil;
 mod survey;
+mod swarm;
 pub mod tally;
 mod twins;
 mod workload;

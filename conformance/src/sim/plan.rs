@@ -3,7 +3,7 @@
 //! made small.
 
 use super::{
-    aims::Moment,
+    aims::{Moment, Thread},
     bug::Bug,
     liveness::{Ending, FOREVER},
     losses::Forgetting,
@@ -70,6 +70,14 @@ pub enum FaultKind {
     },
     /// The disk finishes no round.
     StalledDisk,
+    /// A thread does nothing.
+    Stalled(Thread),
+    /// Some of the node's connections deliver nothing in one direction, and the others overtake them.
+    SomeHeld,
+    /// Some of the node's connections break.
+    SomeReset,
+    /// All leaders are asked to transfer their leadership to the node.
+    Lead,
     /// The disk runs full, then there is room again.
     DiskFull,
     /// The node's clock jumps ahead.
@@ -175,6 +183,8 @@ pub struct Plan {
     pub founder: Option<NodeId>,
     /// The members of the PBFT groups change, see `epochs.rs`.
     pub has_epochs: bool,
+    /// See `workload/admin`.
+    pub has_admin: bool,
     /// See `workload/etcd`.
     pub has_etcd_clients: bool,
     /// See `workload/library`.
@@ -242,6 +252,7 @@ impl Plan {
             pbft_groups: Vec::new(),
             founder: None,
             has_epochs: false,
+            has_admin: false,
             has_etcd_clients: false,
             has_programs: false,
             liar: None,

@@ -8,7 +8,7 @@ use super::{
     plan::Plan,
     probe::{Taps, observe},
     signatures,
-    workload::{etcd, library},
+    workload::{admin, etcd, library},
     world::{self, RESERVE_BYTES, network::name_of},
 };
 use roadstead::{
@@ -42,6 +42,10 @@ pub(super) fn main(
     origin: &Origin,
 ) -> impl Future<Output = ()> + use<> {
     let mut options = NodeOptions { header, ..options(plan, machine, node) };
+    plan.tighten(&mut options);
+    if plan.has_admin {
+        admin::configure(plan, &mut options);
+    }
     if plan.has_etcd_clients {
         etcd::configure(plan, &mut options);
     }

@@ -41,6 +41,14 @@ pub enum Check {
     LeaseExpiry,
     /// A healthy cluster loses as many nodes as it tolerates.
     Failover,
+    /// Status, probes and alarms report a fault while it lasts, and only then.
+    Status,
+    /// Nodes show the same leaders, committed entries and digests.
+    Inspection,
+    /// In a drill, a request succeeds in time and finds all that was acknowledged.
+    Service,
+    /// An operator's change has its documented effect.
+    Repair,
     /// A revision is what the model of etcd makes of a request, or of an expired lease.
     EtcdWrite,
     /// A response that changes nothing is the model's, and not stale.

@@ -138,6 +138,22 @@ impl Disk {
         Self { contents: Arc::new(contents.into()), power, bug: self.bug }
     }
 
+    /// Changes these bytes wherever the state database holds them.
+    pub(super) fn damage_state(&self, bytes: &[u8]) {
+        let state = lock(&self.contents).databases[&Path::new(DATA).join("state")].memory.clone();
+        let mut changes = Vec::new();
+        // Memory has no errors.
+        let _ = state.scan(Space::State, &[][..]..&[u8::MAX; 32][..], &mut |key, value| {
+            if let Some(at) = value.windows(bytes.len()).position(|it| it == bytes) {
+                let mut damaged = value.to_vec();
+                damaged[at] ^= 1;
+                changes.push(Change::Put(Space::State, key.to_vec().into(), damaged.into()));
+            }
+            ControlFlow::Continue(())
+        });
+        let _ = state.commit(Batch { changes }, Durability::Synced);
+    }
+
     /// Flips one bit of the log database, anywhere; says where.
     ///
     /// The state database has no checksums of ours: below it lie fjall's, which are not simulated.

@@ -72,6 +72,7 @@ impl Cluster {
         let is_prompt = |(from, to)| {
             network(|it| {
                 it.is_open(from, to)
+                    && !it.is_held(from, to, self.now)
                     && !it.slow.contains_key(&from)
                     && !it.throttled.contains_key(&from)
             }) && self

@@ -47,6 +47,7 @@ impl Cluster {
             Lifecycle::Failed(group, _)
                 if self.peek(id).damaged.is_some()
                     || self.plan.lies(id)
+                    || self.workloads.doomed.contains(&(id, *group))
                     || self.may_stop(id, *group) => {}
             Lifecycle::Failed(group, reason) => {
                 // After the turn's records, which may show the cause.

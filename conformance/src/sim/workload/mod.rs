@@ -2,6 +2,7 @@
 //! of its own, and judges only what a client can see. None has an excuse, so they do not run while
 //! nodes lose data or lie.
 
+pub(super) mod admin;
 pub(super) mod etcd;
 pub(super) mod library;
 
@@ -28,6 +29,8 @@ const CLIENTS: NodeId = NodeId(200);
 /// The workloads of a run.
 #[derive(Default)]
 pub(super) struct Workloads {
+    /// Replicas that must stop.
+    pub(super) doomed: std::collections::BTreeSet<(NodeId, GroupId)>,
     /// What each one that has not ended is waiting for.
     running: std::collections::BTreeMap<&'static str, String>,
     library: library::Shared,
@@ -57,6 +60,9 @@ impl Cluster {
             workload.await;
             observe(|cluster, _| cluster.workloads.running.remove(name));
         };
+        if self.plan.has_admin {
+            world::spawn_task(main, run(admin::NAME, Box::pin(admin::run(self.plan.clone()))));
+        }
         if self.plan.has_etcd_clients {
             world::spawn_task(main, run(etcd::NAME, Box::pin(etcd::run(self.plan.clone()))));
         }
@@ -67,7 +73,8 @@ impl Cluster {
 
     /// Once the faults are over.
     pub(super) fn finish_workloads(&mut self) {
-        let deadline = self.now + BOUND;
+        // Each step of a drill has a bound of its own.
+        let deadline = self.now + if self.plan.has_admin { 6 * BOUND } else { BOUND };
         while let Some((name, what)) = self.workloads.running.first_key_value()
             && self.evidence.broken.is_none()
         {

@@ -39,6 +39,17 @@ pub(super) struct End {
     pub(super) writers: Vec<Waker>,
     /// Nothing further arrives.
     pub(super) is_cut: bool,
+    /// Nothing arrives before then.
+    pub(super) held_until: Micros,
+}
+
+impl End {
+    fn cut(&mut self, reset: bool) {
+        self.is_cut = true;
+        self.incoming.clear();
+        self.incoming.extend(reset.then_some(Segment { arrives: 0, bytes: Bytes::new() }));
+        self.writers.drain(..).chain(self.reader.take()).for_each(Waker::wake);
+    }
 }
 
 #[derive(Debug, Default)]
@@ -80,6 +91,11 @@ pub(in crate::sim) fn name_of(machine: NodeId) -> String {
     format!("node-{machine}:{PORT}")
 }
 
+/// One of its further names.
+pub(in crate::sim) fn alias_of(machine: NodeId, number: u32) -> String {
+    format!("node-{machine}.alias-{number}:{PORT}")
+}
+
 impl Network {
     pub(in crate::sim) fn address_of(&self, machine: NodeId) -> SocketAddr {
         let moves = self.moves.get(&machine).copied().unwrap_or_default();
@@ -92,7 +108,7 @@ impl Network {
     }
 
     pub(super) fn resolve(&self, name: &str) -> Option<SocketAddr> {
-        let (id, _) = name.strip_prefix("node-")?.split_once(':')?;
+        let (id, _) = name.strip_prefix("node-")?.split_once(['.', ':'])?;
         Some(self.address_of(NodeId(id.parse().ok()?)))
     }
 
@@ -115,21 +131,45 @@ impl Network {
         self.blocked.get(&(from, to)).is_none_or(|count| *count == 0)
     }
 
+    /// Whether some connection holds back what is sent now.
+    pub(in crate::sim) fn is_held(&self, from: NodeId, to: NodeId, now: Micros) -> bool {
+        self.ends.values().any(|it| (it.remote, it.machine) == (from, to) && it.held_until > now)
+    }
+
     /// Drops what is under way between two machines for which `is_hit`, in either order. A `reset`
     /// reaches both ends; without one the connections stay silent forever.
     pub(in crate::sim) fn cut(&mut self, reset: bool, is_hit: impl Fn(NodeId, NodeId) -> bool) {
         let ends = self.ends.values_mut();
         for end in ends.filter(|it| is_hit(it.machine, it.remote) || is_hit(it.remote, it.machine))
         {
-            end.is_cut = true;
-            end.incoming.clear();
-            end.incoming.extend(reset.then_some(Segment { arrives: 0, bytes: Bytes::new() }));
-            end.writers.drain(..).chain(end.reader.take()).for_each(Waker::wake);
+            end.cut(reset);
         }
     }
 }
 
 impl World {
+    /// Holds back some of a machine's connections in one direction, as a lost packet does.
+    pub(in crate::sim) fn hold_some(&mut self, machine: NodeId, until: Micros) {
+        for id in self.some_ends(machine) {
+            self.network.ends.entry(id).and_modify(|it| it.held_until = until);
+        }
+    }
+
+    /// Resets some of a machine's connections.
+    pub(in crate::sim) fn reset_some(&mut self, machine: NodeId) {
+        for id in self.some_ends(machine).into_iter().flat_map(|it| [it, it ^ 1]) {
+            self.network.ends.entry(id).and_modify(|it| it.cut(true));
+        }
+    }
+
+    fn some_ends(&mut self, machine: NodeId) -> Vec<EndId> {
+        let ends =
+            self.network.ends.iter().filter(|(_, it)| [it.machine, it.remote].contains(&machine));
+        let mut ends = Vec::from_iter(ends.map(|(id, _)| *id));
+        ends.retain(|_| self.draw(1, 4) == 1);
+        ends
+    }
+
     pub(super) fn delay(&mut self, from: NodeId, to: NodeId) -> Micros {
         let slow = self.network.slow.get(&from).max(self.network.slow.get(&to));
         self.draw(0, self.network.delay_max + slow.unwrap_or(&0)) + MILLI / 20
@@ -143,7 +183,7 @@ impl World {
             *busy_until = self.scheduler.now.max(*busy_until) + bytes.len() as u64 * SECOND / *rate;
             leaves = leaves.max(*busy_until);
         }
-        let arrives = leaves + self.delay(from, machine);
+        let arrives = leaves.max(end.held_until) + self.delay(from, machine);
         let Some(end) = self.network.ends.get_mut(&to) else { return };
         if let Some(reader) = end.reader.clone().filter(|_| end.incoming.is_empty()) {
             self.scheduler.set_timer(arrives, reader);

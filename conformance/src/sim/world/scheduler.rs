@@ -190,7 +190,8 @@ impl World {
                         worker.is_scheduled = false;
                         return Some(id);
                     }
-                    scheduler.run_at(free, id);
+                    // The fault may be healed early.
+                    scheduler.run_at(free.min(moment + 100 * MILLI), id);
                 }
             }
         }
