@@ -1,8 +1,7 @@
 //! A node that lies. It runs production's code, so it knows all that a member knows, and what
 //! leaves it is changed: it tells different things to different members, signs for what nobody
 //! proposed, keeps silent, says old things again, sends wrong states, and changes the members by
-//! itself. Everything is signed with its own key, since a signature that does not fit is dropped
-//! and harms nobody.
+//! itself. It also forges the votes of others, for which it has only its own key.
 //!
 //! Small changes of real messages find more than made-up ones: Winter et al., "Randomized Testing
 //! of Byzantine Fault Tolerant Algorithms" (OOPSLA 2023).
@@ -166,6 +165,10 @@ impl Liar {
         let seal = self.seals.get(&route.group)?;
         let other = [self.rng.random::<u8>(); 32];
         match said {
+            PbftBody::Signed { signed, .. } if self.rng.random_ratio(1, 4) => {
+                let signed = forged(&mut self.rng, seal, signed.clone())?;
+                PbftBody::Signed { signed, entries: &[] }.encode(route, out)
+            }
             PbftBody::Signed { signed, entries } => {
                 let (message, packed) =
                     another_message(&mut self.rng, seal, self.node, signed, entries)?;
@@ -239,6 +242,29 @@ fn coup(rng: &mut StdRng, seal: &Seal) -> Option<EpochBody> {
             ballots: vec![(ballot, signature)],
         },
     })
+}
+
+/// A message that claims what other members have not signed.
+fn forged(rng: &mut StdRng, seal: &Seal, mut signed: Signed) -> Option<Signed> {
+    let (members, digest) = (seal.epoch().members.nodes(), ChainDigest(rng.random()));
+    match &mut signed.message {
+        Message::Prepare { at, .. } | Message::Commit { at, .. } => {
+            (at.digest, signed.by) = (digest, *members.choose(rng)?);
+        }
+        Message::Complaint { view } => (view.0, signed.by) = (view.0 + 1, *members.choose(rng)?),
+        Message::ViewChange { lock, .. } => {
+            lock.at = Position { index: lock.at.index.plus(50), digest };
+            let prepare = Message::Prepare { view: lock.view, at: lock.at };
+            let signature = seal.sign(&Statement::of(&prepare));
+            let voters = if rng.random() { members } else { vec![signed.by; members.len()] };
+            signed.lock = voters.into_iter().map(|by| Vote { by, signature }).collect();
+        }
+        Message::NewView { changes, .. } => {
+            changes.iter_mut().for_each(|it| it.lock = Certificate::default());
+        }
+        Message::PrePrepare { .. } => return None,
+    }
+    Some(Signed { signature: seal.sign(&Statement::of(&signed.message)), ..signed })
 }
 
 /// The same with one bit changed.

@@ -1,9 +1,6 @@
 //! The operator's changes: members, addresses, and the ways out of corruption and a lost quorum.
 
-use super::{
-    Admin, MOVING, cut_power, during, ensure, handle, keys::value_of, started, status::has_alarm,
-    within,
-};
+use super::{Admin, MOVING, cut_power, during, ensure, handle, keys::value_of, started, within};
 use crate::{
     nemesis::draw_goal,
     sim::{
@@ -72,10 +69,15 @@ impl Admin {
     pub(super) async fn change_address(&self) {
         let (moved, asked) = (any_node(), any_node());
         let [first, last] = [(); 2].map(|()| alias_of(moved, draw(0..u32::MAX)));
-        during(FaultKind::Kill, &self.all_but(asked)[..1], async {
-            for address in [&first, &last] {
-                let is_set = started(asked).await.set_address(moved, address.parse().ok()).await;
-                check(Check::Repair, is_set, || format!("node {asked} refuses {address}"));
+        // Members of a PBFT group do not believe each other, so each is asked.
+        let (asked, down) = match self.plan.has_pbft() {
+            true => (self.plan.members(), None),
+            false => (vec![asked], self.all_but(asked).pop()),
+        };
+        during(FaultKind::Kill, down.as_slice(), async {
+            for (node, address) in asked.iter().flat_map(|it| [(*it, &first), (*it, &last)]) {
+                let is_set = started(node).await.set_address(moved, address.parse().ok()).await;
+                check(Check::Repair, is_set, || format!("node {node} refuses {address}"));
             }
             if draw(0..2) == 0 {
                 cut_power(&self.plan.members()).await;
@@ -114,7 +116,8 @@ impl Admin {
             // A state that does not change is not compared again.
             self.put(others[0], group).await;
             think(1000).await;
-            has_alarm(node, NamedAlarm::CORRUPT).await
+            let alarms = started(node).await.named_alarms().await;
+            ensure(alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT && it.outvoted), alarms)
         })
         .await;
         cut_power(&[node]).await;
