@@ -94,11 +94,14 @@ impl Admin {
 
     /// Writes must be rejected, and reads served.
     pub(super) async fn fill_all_disks(&self, group: GroupId) {
+        // PBFT orders a linearizable read through the log, like a write.
+        let is_pbft = self.plan.pbft_groups.contains(&group);
+        let consistency = if is_pbft { Consistency::Stale } else { Consistency::Linearizable };
         let is_read_only = async || {
             for node in self.plan.members() {
                 let response = self.put(node, group).await;
                 ensure(matches!(response, Response::Rejected(_)), response)?;
-                self.read(node, group, Consistency::Linearizable).await?;
+                self.read(node, group, consistency).await?;
             }
             Ok(())
         };

@@ -4,7 +4,7 @@ use super::{Admin, ensure, handle, started, within};
 use crate::sim::{
     plan::SECOND,
     tally::Check,
-    workload::{any_node, check, draw, think},
+    workload::{any_node, check, draw, group_id, think},
     world,
 };
 use roadstead::api::types::{GroupState, GroupStatus, NamedAlarm, PeerState, Role};
@@ -120,8 +120,12 @@ impl Admin {
                 && it.unavailable.is_none()
                 && it.leader.is_some_and(|leader| (leader == id.0) == (it.role == Role::Leader));
             let is_even = it.applied == it.last && it.progress.iter().all(|it| it.behind == 0);
-            let is_compacted =
-                it.last < it.first + 2 * (tuning.snapshot_entries + tuning.keep_entries);
+            let is_compacted = if self.plan.pbft_groups.contains(&group_id(it.id)) {
+                // The larger its state, the fewer checkpoints it takes.
+                it.snapshot < it.first + tuning.keep_entries
+            } else {
+                it.last < it.first + 2 * (tuning.snapshot_entries + tuning.keep_entries)
+            };
             ensure(serves && is_even && is_compacted, (id, it))?;
         }
         Ok(seen.groups)

@@ -257,6 +257,14 @@ impl Checkpoints {
         (others.len() >= core.weak_quorum()).then_some((of.at.index, others))
     }
 
+    /// Whether entries became needless after the state was last synced, because a checkpoint became
+    /// stable or a laggard caught up. An idle node would keep them forever.
+    pub(super) fn awaits_compaction(&self, ctx: &Context, log: &Log) -> bool {
+        let keep = if ctx.space.is_short() { 0 } else { ctx.options.limits.snapshot_keep_entries };
+        let needless = Index(self.stable().unwrap_or_default().0.saturating_sub(keep));
+        needless >= log.first && self.retained.limit(needless) == needless
+    }
+
     /// Discards old entries that both the stable checkpoint and the durable state cover.
     pub(super) fn compact(&self, ctx: &mut Context, core: &Core, log: &mut Log) {
         let Some(covered) = self.stable().map(|at| at.min(self.durable.index)) else { return };

@@ -305,8 +305,9 @@ impl Member for Replica {
     }
 
     // The log before a stable checkpoint must stay until the state there is durable.
-    fn wants_checkpoint(&self, _: &Context) -> bool {
+    fn wants_checkpoint(&self, ctx: &Context) -> bool {
         self.checkpoints.stable() > Some(self.checkpoints.durable.index)
+            || self.checkpoints.awaits_compaction(ctx, &self.log)
     }
 
     fn compact_if_long(&mut self, ctx: &mut Context) {

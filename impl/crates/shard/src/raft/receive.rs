@@ -168,9 +168,7 @@ impl Replica {
                 let event = membership.change(ctx, core, on, goal).ok().flatten();
                 self.step(ctx, event);
             }
-            Members::Superseded if !ctx.peers.may_lie.contains(&from) => {
-                self.broken = Some(Halt::Superseded);
-            }
+            Members::Superseded => self.broken = Some(Halt::Superseded),
             _ => {}
         }
     }
