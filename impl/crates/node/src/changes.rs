@@ -4,12 +4,12 @@ use super::{
     handle::{Command, Handle},
     members::Remembered,
     options::GroupError,
+    router::Retry,
 };
 use roadstead_base::{
     api_types::{Approval, Approvals},
     settings::HostPort,
 };
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
@@ -20,7 +20,6 @@ use std::time::Duration;
 
 /// Longer than an election with the default timers, shorter than a client's default deadline.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);
-const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 impl Handle {
     /// Asks for other members of a Raft group; any member can be asked. `on` is the
@@ -36,8 +35,9 @@ impl Handle {
         goal: &Goal,
     ) -> Result<(), GroupError> {
         let refused = |why| Err(GroupError::NotChanged { group, why });
-        let (begun, mut is_asked, mut last) = (Instant::now(), false, NotChanged::Unknown);
-        while begun.elapsed() < CHANGE_TIMEOUT {
+        let mut retry = Retry::within(CHANGE_TIMEOUT);
+        let (mut is_asked, mut last) = (false, NotChanged::Unknown);
+        loop {
             let Some(status) = self.group(group).await else {
                 let own = NodeId(self.status().await.ok_or(GroupError::ShuttingDown)?.node);
                 let is_done =
@@ -62,9 +62,10 @@ impl Handle {
                     Err(why) => return refused(why),
                 },
             }
-            sleep(ASK_AGAIN).await;
+            if !retry.pause().await {
+                return refused(if is_asked { NotChanged::Unknown } else { last });
+            }
         }
-        refused(if is_asked { NotChanged::Unknown } else { last })
     }
 
     async fn ask_for_members(
@@ -97,11 +98,10 @@ impl Handle {
         group: GroupId,
         approval: Approval,
     ) -> Result<Approvals, NotApproved> {
-        let (begun, asked) = (Instant::now(), Some(approval));
+        let (mut retry, asked) = (Retry::within(CHANGE_TIMEOUT), Some(approval));
         let answer = self.ask(|reply| Command::Approvals { group, asked, reply }).await;
         let mut seen = answer.unwrap_or(Err(NotApproved::NotHere))?;
-        while !seen.stored && begun.elapsed() < CHANGE_TIMEOUT {
-            sleep(ASK_AGAIN).await;
+        while !seen.stored && retry.pause().await {
             seen = self.approvals(group).await?;
         }
         seen.stored.then_some(seen).ok_or(NotApproved::NotStored)
@@ -150,7 +150,8 @@ impl Handle {
     }
 
     /// Says where a node is dialled, or that it is no peer any more. That is durable here when this
-    /// returns, and goes to all other nodes. False if the node ends, or has no room for one more.
+    /// returns, and goes to all nodes without a PBFT group.
+    /// False if the node ends, or has no room for one more.
     pub async fn set_address(&self, node: NodeId, address: Option<HostPort>) -> bool {
         let address = address.map(|address| address.to_string());
         self.ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)

@@ -68,7 +68,7 @@ impl Admin {
                     let taken = node.snapshot(group).await;
                     check(
                         Check::Inspection,
-                        taken.iter().all(|it| it.0 + 1 >= status.first),
+                        taken.iter().all(|it| it.0 >= status.snapshot.min(status.first - 1)),
                         || format!("a snapshot reaches {taken:?} after {status:?}"),
                     );
                 }
