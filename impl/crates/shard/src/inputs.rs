@@ -17,6 +17,7 @@ impl Shard {
                 // What the peer sent on the connection before this one may be lost.
                 self.ctx.peers.nodes.liveness.doubt(linked.peer);
                 self.ctx.peers.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
+                self.ctx.leadership.priorities.linked.insert(linked.peer, self.ctx.now);
                 self.ctx.records.linked(linked);
             }
             Input::Introduced { peer, features } => {

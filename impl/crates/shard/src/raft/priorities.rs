@@ -41,6 +41,8 @@ pub(crate) struct NodePriorities {
     /// The last tick, and the transfers that have begun since.
     ticked: Millis,
     transfers: usize,
+    /// When each peer last got a new connection, in either direction.
+    pub(crate) linked: BTreeMap<NodeId, Millis>,
 }
 
 /// What a leader was told in its term, and when.
@@ -112,7 +114,7 @@ impl Replica {
         self.end_pauses(&ctx.leadership);
         let is_due = ctx.now.since(self.preference.told_at) >= REPEAT_TICKS * ctx.heartbeat_ms();
         if let Some((leader, offer)) = self.offer(ctx)
-            && (is_due || self.is_new(offer))
+            && (is_due || self.is_new(ctx, leader, offer))
         {
             self.preference.told = Some((self.core.state.hard.term, offer));
             self.preference.told_at = ctx.now;
@@ -140,7 +142,7 @@ impl Replica {
     /// Whether [`Self::follow_priorities`] has more to do than to repeat an offer.
     pub(super) fn has_priority_work(&self, ctx: &Context) -> bool {
         ctx.leadership.priorities.are_used
-            && (self.offer(ctx).is_some_and(|(_, offer)| self.is_new(offer))
+            && (self.offer(ctx).is_some_and(|(leader, offer)| self.is_new(ctx, leader, offer))
                 || self.outranked_by(ctx).is_some())
     }
 
@@ -197,8 +199,13 @@ impl Replica {
         Some((leader, Offer { priority, is_ready }))
     }
 
-    fn is_new(&self, offer: Offer) -> bool {
+    /// Whether the leader may lack this offer. One ends with its connection, and the leader may see
+    /// the next connection a little later than this node.
+    fn is_new(&self, ctx: &Context, leader: NodeId, offer: Offer) -> bool {
+        let linked = ctx.leadership.priorities.linked.get(&leader).copied().unwrap_or_default();
+        let connected = ctx.leadership.targets.connected_at(leader).max(linked);
         self.preference.told != Some((self.core.state.hard.term, offer))
+            || self.preference.told_at < connected.plus(ctx.heartbeat_ms())
     }
 
     /// The voter that this leader should transfer to now.

@@ -91,6 +91,20 @@ fn a_lost_offer_is_repeated() {
 }
 
 #[test]
+fn an_offer_is_repeated_on_a_connection_that_opens_just_before_the_sleep() {
+    for lost_ms in (800..1_300).step_by(100) {
+        let mut group = Group::with_priorities();
+        let (leader, follower) = (group.leader, group.follower);
+        group.lose(|sent| sent.name == "Members");
+        group.set_priority(follower, 2);
+        group.pass(lost_ms);
+        group.lose(|_| false);
+        group.host(follower).inbox.push(Input::PeerUp(leader));
+        group.goes_to(follower, 1_500);
+    }
+}
+
+#[test]
 fn a_preferred_node_that_returns_leads_once_it_has_settled() {
     let mut group = Group::with_priorities();
     let preferred = group.third;
