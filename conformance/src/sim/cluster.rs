@@ -3,6 +3,7 @@
 
 use super::{
     aims::Moment,
+    bounds::Bounds,
     bug::Bug,
     clients::{Clients, Sent},
     disk::Disk,
@@ -103,6 +104,7 @@ pub(super) struct Cluster {
     /// The moment that a fault waits for, and how many have come.
     pub(super) aim: Option<Moment>,
     pub(super) struck: u64,
+    pub(super) bounds: Bounds,
     pub(super) losses: Losses,
     pub(super) survey: Survey,
     pub(super) workloads: Workloads,
@@ -150,6 +152,7 @@ impl Cluster {
             owed: Owed::default(),
             aim: None,
             struck: 0,
+            bounds: Bounds::default(),
             losses: Losses::default(),
             survey: Survey::default(),
             workloads: Workloads::default(),

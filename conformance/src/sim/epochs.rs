@@ -54,7 +54,10 @@ impl Cluster {
         let mut rng = StdRng::seed_from_u64(goal);
         for group in self.plan.groups.clone() {
             let mut draw = || operator::draw(&mut rng, (1..=self.plan.nodes).collect());
-            let (voters, of_twin) = (draw(), draw());
+            let (mut voters, of_twin) = (draw(), draw());
+            if let Some(missed) = self.plan.missed_member().filter(|it| !voters.contains(it)) {
+                voters[0] = missed;
+            }
             self.approve(group, &voters, None);
             if self.plan.twin.is_some() {
                 self.approve(
@@ -104,9 +107,27 @@ impl Cluster {
         self.plan.members().into_iter().filter_map(of).collect()
     }
 
+    /// Newcomers get the addresses of the members, and members those of the newcomers. The missed
+    /// member gets them only in the end, and only if a faulty one makes its approval necessary.
+    fn introduce_newcomers(&self, seen: &[Approvals], voters: &[u32]) {
+        let Some(newest) = seen.iter().max_by_key(|it| (it.epoch, it.members.len())) else {
+            return;
+        };
+        let are_correct = self.plan.members().into_iter().all(|it| self.plan.is_witness(it));
+        let missed = self.plan.missed_member().filter(|_| self.busy || are_correct);
+        for &newcomer in voters.iter().filter(|it| !newest.members.contains_key(it)) {
+            self.introduce(NodeId(newcomer), newest.members.keys().chain(voters).copied());
+            for member in newest.members.keys().filter(|it| Some(**it) != missed) {
+                self.introduce(NodeId(*member), [newcomer]);
+            }
+        }
+    }
+
     /// Asks all members, or only the twin.
     fn approve(&self, group: GroupId, voters: &[u32], twin: Option<NodeId>) {
-        for (node, approval) in operator::requests(&self.approvals(group, twin), voters) {
+        let seen = self.approvals(group, twin);
+        self.introduce_newcomers(&seen, voters);
+        for (node, approval) in operator::requests(&seen, voters) {
             let machine = twin.unwrap_or(NodeId(node));
             if self.plan.node_on(machine) == NodeId(node) {
                 self.call_library(machine, async move |node| {

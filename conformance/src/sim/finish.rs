@@ -37,6 +37,9 @@ pub(super) fn run(cluster: &mut Cluster) {
     }
     cluster.deadline = cluster.now + BOUND;
     cluster.make_progress();
+    if cluster.plan.has_bounds {
+        cluster.run_outages();
+    }
     for group in cluster.plan.groups.clone() {
         cluster.deadline = cluster.now + BOUND;
         compare(cluster, group);

@@ -297,7 +297,9 @@ impl Cluster {
         if !self.plan.forgets(id) && !self.plan.lies(id) {
             return self.violated(Some(id), format!("node {by} says that node {id} has lost data"));
         }
-        self.tally.decide(Check::Detection, self.is_unaware(id).into());
+        if self.is_unaware(id) {
+            self.tally.decide(Check::Detection, 1);
+        }
         self.survey.forget(id);
         self.node(id).past.told.get_or_insert(Told { is_writing: false, boot: None });
         let moment = self.now + self.rng.random_range(0..=OPERATOR_MAX);

@@ -99,10 +99,13 @@ impl Cluster {
         for group in &groups.clone() {
             let Some(status) = self.status(node, *group) else { continue };
             let Some(seen) = &status.configuration else { continue };
-            let goal = edit(seen.unchanged()).goal();
+            let wanted = edit(seen.unchanged());
+            let goal = wanted.goal();
             if goal == seen.goal() {
                 groups.retain(|other| other != group || !status.is_settled());
             } else {
+                let all = wanted.voters.into_iter().chain(wanted.learners);
+                self.introduce(node, all.filter(|it| !status.members.contains(it)));
                 let (group, on) = (*group, Index(seen.index));
                 self.call_library(node, async move |node| {
                     timeout(PATIENCE, node.change_members(group, on, &goal)).await

@@ -42,6 +42,10 @@ pub struct Mix {
     /// Only a quorum heals, and the faults of the other nodes are permanent
     #[arg(long)]
     pub liveness: bool,
+    /// Outages come one at a time, and recovery must meet bounds on time and bytes
+    #[arg(long, conflicts_with_all = RAFT)]
+    #[arg(conflicts_with_all = ["twins", "epochs", "etcd", "library", "aimed", "liveness", "vary"])]
+    pub bounds: bool,
     /// Each seed draws the options above; those of --lose from that list, if given
     #[arg(
         long,
@@ -98,6 +102,9 @@ impl Mix {
         if !mix.lose.is_empty() {
             plan.add_losses(&mix.lose);
         }
+        if mix.bounds {
+            plan.add_bounds();
+        }
         if mix.liveness {
             plan.add_liveness();
         }
@@ -116,6 +123,10 @@ impl Mix {
         let base = Self { liveness: self.liveness || seed % 7 < 2, ..Self::default() };
         let lose = match kind {
             _ if !self.lose.is_empty() => self.lose.clone(),
+            _ if seed % 11 == 1 && !self.liveness => {
+                let protocol = (kind < 4).then_some(Protocol::Pbft);
+                return Self { bounds: true, protocol, ..Self::default() };
+            }
             0 => return Self { twins: true, epochs: aimed, ..base },
             1 | 2 => return Self { protocol: Some(Protocol::Pbft), aimed, ..base },
             19 => {
@@ -148,6 +159,7 @@ impl fmt::Display for Mix {
             (self.library, "library"),
             (self.aimed, "aimed"),
             (self.liveness, "liveness"),
+            (self.bounds, "bounds"),
             (self.vary, "vary"),
         ];
         flags

@@ -13,7 +13,9 @@
 //!
 //! A failing run is made small by leaving out faults ([`shrink`]), and told as one command.
 
+mod addresses;
 pub mod aims;
+mod bounds;
 pub mod bug;
 mod clients;
 mod cluster;

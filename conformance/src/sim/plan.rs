@@ -173,6 +173,8 @@ pub struct Plan {
     pub pbft_groups: Vec<GroupId>,
     /// The node that founds the Raft groups alone. Without one, all nodes found them.
     pub founder: Option<NodeId>,
+    /// The run ends with outages, see `bounds`.
+    pub has_bounds: bool,
     /// The members of the PBFT groups change, see `epochs.rs`.
     pub has_epochs: bool,
     /// See `workload/etcd`.
@@ -241,6 +243,7 @@ impl Plan {
             tuning,
             pbft_groups: Vec::new(),
             founder: None,
+            has_bounds: false,
             has_epochs: false,
             has_etcd_clients: false,
             has_programs: false,

@@ -1,6 +1,7 @@
 //! The program on each machine. It embeds a real node through [`Launcher`], as a user's would.
 
 use super::{
+    bounds,
     bug::Bug,
     cluster::Event,
     disk::{DATA, TRACE},
@@ -42,6 +43,9 @@ pub(super) fn main(
     origin: &Origin,
 ) -> impl Future<Output = ()> + use<> {
     let mut options = NodeOptions { header, ..options(plan, machine, node) };
+    if plan.has_bounds {
+        bounds::configure(plan, &mut options);
+    }
     if plan.has_etcd_clients {
         etcd::configure(plan, &mut options);
     }
@@ -106,7 +110,7 @@ fn options(plan: &Plan, machine: NodeId, node: NodeId) -> NodeOptions {
         ..Limits::default()
     };
     let removed_keep = Duration::from_millis(if plan.has_epochs { 300 } else { 3_600_000 });
-    let peers = plan.members().into_iter().filter(|it| *it != node);
+    let peers = plan.members().into_iter().filter(|it| *it != node && plan.is_in_file(node, *it));
     let groups = plan.groups.iter().map(|group| founded(plan, *group));
     NodeOptions {
         cluster: CLUSTER,

@@ -85,6 +85,7 @@ impl Cluster {
             let what = "did not finish its change of members (I-V4)";
             self.require(group, what, |it| !it.restore_members().contains(&group));
         }
+        self.reach_each_other();
         for &group in &groups {
             let write = |it: &mut Clients, node, _| it.write_once(node, group);
             self.serve(group, ("accepted no write", Check::LastWrite), 1, write);
@@ -180,7 +181,7 @@ impl Cluster {
         }
     }
 
-    fn states(&self, group: GroupId) -> String {
+    pub(super) fn states(&self, group: GroupId) -> String {
         let state = |id| match self.status(id, group) {
             None if self.peek(id).life.is_none() => "down".to_owned(),
             None if self.inspect(id, |_| Some(())).is_none() => "starting".to_owned(),

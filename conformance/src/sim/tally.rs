@@ -37,6 +37,22 @@ pub enum Check {
     LastRead,
     /// A group's members catch up without a client.
     CatchUp,
+    /// They do so in about the time that their link needs for the state.
+    CatchUpTime,
+    /// They receive that state only once.
+    CatchUpBytes,
+    /// Members that are not in each other's files reach each other.
+    Connected,
+    /// Healthy nodes soon lead all groups of a node that is down or has a bad disk.
+    Handover,
+    /// Writes are then as quick as without that node.
+    Latency,
+    /// The voter with the highest priority soon leads.
+    Priority,
+    /// Idle groups soon send nothing.
+    Sleep,
+    /// The time in a log is the true time, although clocks are wrong.
+    LogTime,
     /// A lease expires, and its key is deleted.
     LeaseExpiry,
     /// A healthy cluster loses as many nodes as it tolerates.

@@ -69,6 +69,7 @@ impl Cluster {
                 Input::PeerFrames { peer, frames } => {
                     let sender = self.running(id).observed.senders.get(peer).copied();
                     self.hears(id, sender);
+                    self.bounds.traffic.receive(now, id, frames);
                     self.overhear(id, *peer, frames);
                     self.aim_at_frames(id, *peer, frames);
                 }
