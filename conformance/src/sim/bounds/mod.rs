@@ -152,6 +152,13 @@ impl Cluster {
         self.hand_over(cause);
         self.write_promptly();
         self.grow_state();
+        // A node must wait neither for one that recovers with it, nor for one that is still down.
+        let together = if nodes.len() > 1 && self.rng.random() { nodes.len() } else { 1 };
+        nodes.chunks(together).for_each(|nodes| self.end_outage(nodes, cause, began));
+        self.bounds.busy.clear();
+    }
+
+    fn end_outage(&mut self, nodes: &[NodeId], cause: Cause, began: Micros) {
         for &id in nodes {
             machine(id, |it| (it.disk_slow, it.taken_bytes) = (0, 0));
             match cause {
@@ -162,7 +169,6 @@ impl Cluster {
             }
         }
         self.catch_up(nodes, cause);
-        self.bounds.busy.clear();
     }
 
     fn begin_outage(&mut self, id: NodeId, cause: Cause) {
