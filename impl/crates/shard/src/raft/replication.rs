@@ -77,6 +77,8 @@ struct Appends {
     charged: usize,
     /// When entries were last sent or acknowledged.
     active: Millis,
+    /// The first entry of the last resend, and when that was.
+    resent: (Index, Millis),
     lag: LagDetector,
 }
 
@@ -252,6 +254,11 @@ impl Sender<'_> {
         // probe is still in flight, and is not sent twice.
         let progress = self.core.state.as_leader().and_then(|leader| leader.peers.get(to));
         let is_accepted = progress.is_some_and(|it| matches!(it.flow, Flow::Replicate { .. }));
+        // Responses that waited for the follower's disk arrive all at once. Their refusals are older
+        // than the resend that the first of them has caused.
+        let (first, at) = appends.resent;
+        let is_accepted =
+            is_accepted || (first == append.first() && ctx.now.since(at) < ctx.heartbeat_ms());
         match appends.inflights.last().filter(|last| is_accepted && *last >= append.first()) {
             Some(last) => {
                 let (in_flight, rest) = append.split(last);
@@ -259,6 +266,9 @@ impl Sender<'_> {
                 appends.waiting.extend(rest);
             }
             None => {
+                if appends.inflights.last() >= Some(append.first()) {
+                    appends.resent = (append.first(), ctx.now);
+                }
                 appends.inflights.lost(append.first());
                 appends.waiting.push_back(append);
             }
