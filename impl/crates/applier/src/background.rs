@@ -363,6 +363,9 @@ impl Applier {
         let Some(mut group) = self.groups.remove(&local) else {
             return long.iter().for_each(|query| self.ask(query));
         };
+        // Its return lists it again. Listed twice, it would apply two slices before one commit, and
+        // the second would not see the writes of the first.
+        self.busy.retain(|busy| *busy != local);
         let Group { key, applied, reported, .. } = *group;
         let (durable, staged) = (group.durable(), Vec::new());
         let watchdog = group.pulse.clone().map(|pulse| Watchdog::new(pulse, self.now));
