@@ -9,6 +9,7 @@ use super::{failure::Failure, job::StateEpoch, restore::Restore};
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Read, Space},
+    env::batch_size,
     signing,
 };
 use roadstead_spec::{
@@ -156,7 +157,9 @@ impl Executed {
                 self.clients
                     .record(&numbered.stamp, Execution { command, at, answer: kept(&bytes) });
                 self.changed.insert(Record::Session(numbered.stamp.client));
-                while let Some(client) = self.clients.evict(TABLE_BYTES_MAX) {
+                // The smallest table still holds one full session.
+                let bytes_max = batch_size(TABLE_BYTES_MAX / 56, TABLE_BYTES_MAX);
+                while let Some(client) = self.clients.evict(bytes_max) {
                     self.changed.extend([Record::Session(client), Record::Horizon]);
                 }
                 answer(Receipt::Answer(at, &bytes));

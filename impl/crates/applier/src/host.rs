@@ -223,6 +223,7 @@ impl Applier {
     /// Applies a slice of what is queued, of each group that has little to do, and of others while
     /// the turn is not used up. Those that were left out come first in the next one.
     fn apply_in_turn(&mut self) {
+        let little_cost = batch_size(2048, LITTLE_COST);
         let (mut left_out, mut go_on, mut spent) = (Vec::new(), Vec::new(), 0);
         for local in std::mem::take(&mut self.busy) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
@@ -231,11 +232,11 @@ impl Applier {
                 continue;
             }
             let before = group.queued_cost();
-            if self.background.machine_threads > 0 && before > LITTLE_COST {
+            if self.background.machine_threads > 0 && before > little_cost {
                 self.background.loaded.wake(local);
                 continue;
             }
-            if spent >= batch_size(2048, TURN_COST_MAX) && before > LITTLE_COST {
+            if spent >= batch_size(2048, TURN_COST_MAX) && before > little_cost {
                 left_out.push(local);
                 continue;
             }

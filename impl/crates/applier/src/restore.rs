@@ -214,16 +214,12 @@ impl Restore {
 
 /// Deletes some keys from this one on. Returns where to go on, unless they were the last.
 fn clear(from: &[u8], at: &mut Place<'_, '_>) -> Result<Option<Vec<u8>>, StateMachineError> {
-    let mut keys = Vec::new();
+    let (mut keys, keys_max) = (Vec::new(), batch_size(2, CLEARED_KEYS_MAX));
     at.state.scan(from..&[], &mut |key, _| {
         keys.push(Bytes::copy_from_slice(key));
-        Ok(if keys.len() > batch_size(2, CLEARED_KEYS_MAX) {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        })
+        Ok(if keys.len() > keys_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     })?;
-    let next = keys.drain(CLEARED_KEYS_MAX.min(keys.len())..).next();
+    let next = keys.drain(keys_max.min(keys.len())..).next();
     keys.retain(|key| !at.machine.outlasts_restore(key));
     keys.into_iter().for_each(|key| at.state.delete(key));
     Ok(next.map(Vec::from))
