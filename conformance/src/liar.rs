@@ -1,8 +1,8 @@
 //! A node that lies. It runs production's code, so it knows all that a member knows, and what
 //! leaves it is changed: it tells different things to different members, signs for what nobody
-//! proposed, keeps silent, says old things again, sends wrong states, and changes the members by
-//! itself. Everything is signed with its own key, since a signature that does not fit is dropped
-//! and harms nobody.
+//! proposed, keeps silent, says old things again, orders old bundles again, sends wrong states, and
+//! changes the members by itself. Everything is signed with its own key, since a signature that does
+//! not fit is dropped and harms nobody.
 //!
 //! Small changes of real messages find more than made-up ones: Winter et al., "Randomized Testing
 //! of Byzantine Fault Tolerant Algorithms" (OOPSLA 2023).
@@ -17,7 +17,7 @@ use roadstead::{
         chain::then,
         seal::{Seal, Statement},
     },
-    store::{EntryKind, GroupRecord, Local, Protocol},
+    store::{Entry, EntryKind, GroupRecord, Local, Protocol},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
@@ -38,14 +38,19 @@ use std::{collections::BTreeMap, sync::Arc};
 
 /// Old frames that are remembered, to be sent again.
 const REMEMBERED: usize = 200;
+/// Batches whose bundles are remembered, to be ordered again.
+const BATCHES: usize = 12;
 
 /// See the [module](self).
 pub struct Liar {
     pub(crate) node: NodeId,
+    seed: u64,
     rng: StdRng,
     seals: BTreeMap<GroupId, Seal>,
     /// Whole frames, by receiver.
     said: Vec<(NodeId, Vec<u8>)>,
+    /// The bundles of recent proposals, by the entry before them.
+    proposed: BTreeMap<GroupId, BTreeMap<Index, Vec<Entry>>>,
 }
 
 impl Liar {
@@ -69,9 +74,11 @@ impl Liar {
         };
         Self {
             node,
+            seed,
             rng: StdRng::seed_from_u64(seed ^ 0x11a2),
             seals: groups.into_iter().filter_map(seal).collect(),
             said: Vec::new(),
+            proposed: BTreeMap::new(),
         }
     }
 
@@ -87,7 +94,7 @@ impl Liar {
         }
     }
 
-    /// Reads the certificates in frames of any node.
+    /// Reads the certificates and proposals in frames of any node.
     pub(crate) fn overhear(&mut self, frames: &[u8]) {
         let mut rest = frames;
         while let Ok(Some(span)) = next_frame(Version::Extended, rest, &wire::Limits::default()) {
@@ -96,12 +103,49 @@ impl Liar {
             let Header::Extended(header) = span.header else { continue };
             if let Ok((_, Members::InviteToEpoch(it))) = Members::decode(&header, body) {
                 self.follow(header.group, 0, &it.epochs.certificates);
-            } else if let Ok((_, PbftBody::Epoch(EpochBody::Certificates(first, all)))) =
-                PbftBody::decode(&header, body)
-            {
-                self.follow(header.group, first, &all);
+            }
+            match PbftBody::decode(&header, body) {
+                Ok((_, PbftBody::Epoch(EpochBody::Certificates(first, all)))) => {
+                    self.follow(header.group, first, &all);
+                }
+                Ok((_, PbftBody::Signed { signed, entries })) => {
+                    self.remember(header.group, &signed.message, entries);
+                }
+                _ => {}
             }
         }
+    }
+
+    fn remember(&mut self, group: GroupId, message: &Message, entries: &[u8]) {
+        if let Message::PrePrepare { prev, .. } = message
+            && let Ok(mut entries) = unpack(&Bytes::copy_from_slice(entries))
+            && entries.get(1).is_some_and(|it| it.kind == EntryKind::Bundle)
+        {
+            let proposed = self.proposed.entry(group).or_default();
+            proposed.insert(prev.index, entries.split_off(1));
+            if proposed.len() > BATCHES {
+                proposed.pop_first();
+            }
+        }
+    }
+
+    /// In every second turn as the primary, proposes faithfully for a while, and then earlier bundles.
+    /// All members get the same valid batch and commit it, so only the applier's deduplication
+    /// prevents a second execution.
+    fn encode_replay(&self, route: &Route, said: &PbftBody<'_>, out: &mut Vec<u8>) -> Option<()> {
+        let PbftBody::Signed { signed, .. } = said else { return None };
+        let Message::PrePrepare { view, prev, .. } = signed.message else { return None };
+        let turn = self.seed ^ (view.0 / 4) ^ route.group.get() as u64;
+        let proposed =
+            self.proposed.get(&route.group).filter(|_| turn.count_ones().is_multiple_of(2))?;
+        if proposed.len() < BATCHES || !prev.digest.0[0].is_multiple_of(4) {
+            return said.encode(route, out).ok();
+        }
+        let bundles = proposed.range(..prev.index).flat_map(|(_, it)| it.clone()).collect();
+        let (message, packed) = proposal(view, prev, &batch(prev, view, bundles));
+        let signature = self.seals.get(&route.group)?.sign(&Statement::of(&message));
+        let signed = Signed { message, signature, ..signed.clone() };
+        PbftBody::Signed { signed, entries: &packed }.encode(route, out).ok()
     }
 
     /// Changes what goes to one member.
@@ -145,6 +189,9 @@ impl Liar {
             out.extend_from_slice(old);
         }
         let route = Route { from: self.node, to, group, incarnation };
+        if self.encode_replay(&route, said, out).is_some() {
+            return;
+        }
         match self.rng.random_range(0..10) {
             0 => {} // silence
             1..=5 => out.extend_from_slice(frame),
@@ -251,6 +298,12 @@ fn flipped(rng: &mut StdRng, bytes: &[u8]) -> Vec<u8> {
     bytes
 }
 
+fn proposal(view: Term, prev: Position, entries: &[Entry]) -> (Message, Bytes) {
+    let digest = entries.iter().fold(prev.digest, then);
+    let end = Position { index: prev.index.plus(entries.len() as u64), digest };
+    (Message::PrePrepare { view, prev, end }, pack(entries))
+}
+
 /// Another message of the same kind, that a member may have to believe.
 fn another_message(
     rng: &mut StdRng,
@@ -279,9 +332,7 @@ fn another_message(
             } else {
                 entries.pop();
             }
-            let digest = entries.iter().fold(prev.digest, then);
-            let end = Position { index: prev.index.plus(entries.len() as u64), digest };
-            return Some((Message::PrePrepare { view, prev, end }, pack(&entries)));
+            return Some(proposal(view, prev, &entries));
         }
         Message::Prepare { view, at } => {
             Message::Prepare { view: near(rng, view), at: elsewhere(rng, at) }
