@@ -58,6 +58,7 @@ pub(super) fn main(
         .threads(plan.tuning.threads)
         .priority(plan.priority(node).unwrap_or(1))
         .probe(Arc::new(Taps));
+    let builder = library::extend(plan, node, builder);
     let run = async move {
         prepare(node, store, replaces).map_err(|error| Exit::Refused(error.to_string()))?;
         let mut launcher = builder.bind(listen).await.map_err(|error| match error {

@@ -54,9 +54,23 @@ pub enum Check {
     /// A user has exactly the permissions that were granted.
     EtcdPermission,
     /// A library's write takes effect once, in real-time order, unless it is rejected.
-    ListWrite,
-    /// A library's read is not stale.
-    ListRead,
+    TableWrite,
+    /// A library's read returns what the model has, and is not stale.
+    TableRead,
+    /// A replica opens and applies exactly what the model has.
+    Replica,
+    /// The library refuses a request as invalid exactly if it is.
+    Refusal,
+    /// The library's watches and events follow a node's status.
+    MemberWatch,
+    /// A replica's log and digest match the model.
+    Inspection,
+    /// Groups and members that are added or removed stay so.
+    Lifecycle,
+    /// Scheduled backups are valid, and only obsolete ones are deleted.
+    Retention,
+    /// A group acknowledges what NuRaft has committed, and takes over only with all of it.
+    Migration,
     /// After a barrier, a program's own memory is up to date.
     Barrier,
     /// A fencing token has one owner, and is not below an earlier one.

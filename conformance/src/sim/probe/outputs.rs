@@ -31,6 +31,7 @@ impl Cluster {
             }
         }
         self.note_frames(life, outputs);
+        self.count_chunks(id, &outputs.jobs);
         if let Some(input) = self.spoiler.outputs((id, life), Bug::is_due(self.events()), outputs) {
             self.running(id).observed.injected.push(input);
             self.wake(id);
@@ -47,6 +48,7 @@ impl Cluster {
             Lifecycle::Failed(group, _)
                 if self.peek(id).damaged.is_some()
                     || self.plan.lies(id)
+                    || self.has_defect(id, *group)
                     || self.may_stop(id, *group) => {}
             Lifecycle::Failed(group, reason) => {
                 // After the turn's records, which may show the cause.

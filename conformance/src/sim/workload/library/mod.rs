@@ -1,95 +1,192 @@
-//! Programs that embed the nodes, a native client, and an operator. They share two lists: one in a
-//! state machine that each program adds some time after its start, and one in a `Database`.
+//! Programs that embed the nodes, native clients, and an operator. They share [tables](table), which
+//! are checked against a [model](mod@history).
 
+mod backup;
+mod caller;
+mod database;
+mod defect;
+mod disruptions;
+mod finish;
 mod history;
-mod machines;
-mod operator;
+mod inspection;
+mod lifecycle;
+mod machine;
+mod native;
+mod nuraft;
 mod program;
+mod restores;
+mod schedule;
+mod swarm;
+mod table;
+mod watches;
 
 pub(in crate::sim) use program::run as program;
 
-use super::{awaits, draw, expect, group_id, retry, think, with_cluster};
-use crate::sim::{plan::Plan, tally::Check, world::network::name_of};
-use futures_util::future::join3;
+use super::{awaits, draw, expect, think, with_cluster};
+use crate::sim::{
+    cluster::Cluster,
+    plan::{Micros, Plan},
+    tally::Check,
+    world::Pid,
+};
+use database::Stored;
+use futures_util::{FutureExt, future::join_all};
 use history::History;
-use machines::{List, StoredList, decode};
+use machine::Machine;
 use roadstead::{
-    Group, NodeOptions,
-    client::{Client, ClientOptions, Outcome},
-    database::DatabaseMachine,
+    GroupOptions, NodeOptions,
+    applier::{Job, Work},
+    launcher::LauncherBuilder,
     node::{Handle, Services},
 };
-use roadstead_spec::{NodeId, wire::body::Consistency};
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+use roadstead_spec::{GroupId, NodeId};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    time::Duration,
+};
+use swarm::Activity;
+use table::TableId;
 
 pub(super) const NAME: &str = "the library workload";
 
-/// The groups, and the services into which their backups are restored.
-const LATE: (i32, &str) = (20, "list");
-const STORED: (i32, &str) = (21, "stored-list");
+/// Each program adds it some time after its start.
+const OWN: TableId = TableId { group: 20, generation: 1 };
+/// In the options of all nodes.
+const CONFIGURED: TableId = TableId { group: 21, generation: 1 };
+/// Only the first three nodes found it.
+const PARTIAL: TableId = TableId { group: 22, generation: 1 };
+/// It follows NuRaft at first.
+const MIGRATED: TableId = TableId { group: 23, generation: 1 };
+/// The groups of [`restores`].
+const COPY: i32 = 24;
+const KV: i32 = 25;
+const KV_COPY: i32 = 26;
+
+const MACHINE: &str = "table";
+const DATABASE: &str = "stored-table";
 const PATIENCE: Duration = Duration::from_secs(2);
 
-pub(super) type Shared = BTreeMap<i32, Rc<RefCell<History>>>;
+#[derive(Default)]
+pub(super) struct Shared {
+    histories: BTreeMap<TableId, Rc<RefCell<History>>>,
+    /// The nodes that have confirmed adding [`OWN`].
+    has_own_group: BTreeSet<NodeId>,
+    /// The processes in which its machine has a [defect].
+    defective: BTreeSet<Pid>,
+    /// The newest scheduled backup.
+    scheduled: Option<Vec<u8>>,
+    /// How many chunks of snapshots each node has received.
+    chunks: BTreeMap<NodeId, u64>,
+    awaited: BTreeSet<String>,
+}
 
-fn history<T>(group: i32, access: impl FnOnce(&mut History) -> T) -> T {
-    access(
-        &mut with_cluster(|it| Rc::clone(it.workloads.library.entry(group).or_default()))
-            .borrow_mut(),
-    )
+impl Cluster {
+    pub(in crate::sim) fn count_chunks(&mut self, node: NodeId, jobs: &[Job]) {
+        for _ in jobs.iter().filter(|it| matches!(it, Job::Group(_, Work::StageChunk { .. }))) {
+            *self.workloads.library.chunks.entry(node).or_default() += 1;
+        }
+    }
+
+    /// Whether a replica's state machine is made to fail.
+    pub(in crate::sim) fn has_defect(&self, node: NodeId, group: GroupId) -> bool {
+        let (life, defective) = (self.peek(node).life.as_ref(), &self.workloads.library.defective);
+        group.get() == OWN.group && life.is_some_and(|it| defective.contains(&it.number))
+    }
+}
+
+fn history<T>(table: TableId, access: impl FnOnce(&mut History) -> T) -> T {
+    let new = || Rc::new(History::new(table).into());
+    let history = with_cluster(|it| {
+        Rc::clone(it.workloads.library.histories.entry(table).or_insert_with(new))
+    });
+    access(&mut history.borrow_mut())
 }
 
 fn handle(node: NodeId) -> Option<Handle> {
     with_cluster(|it| it.peek(node).life.as_ref()?.handle.clone())
 }
 
-/// A linearizable read through a node.
-async fn read(node: NodeId, group: i32) -> Option<Vec<u64>> {
-    let group = Group::of(handle(node)?, group_id(group), PATIENCE);
-    Some(decode(&group.query("").await.answer().ok()?))
+/// Whether a fault of this length would end with the others.
+fn has_time_for(fault: Micros) -> bool {
+    with_cluster(|it| it.now + fault < it.plan.faults_until)
+}
+
+/// Names a task in the violation that is reported if it never ends.
+async fn awaiting<T>(what: impl Into<String>, task: impl Future<Output = T>) -> T {
+    let what = what.into();
+    let publish = || awaits(NAME, with_cluster(|it| format!("{:?}", it.workloads.library.awaited)));
+    with_cluster(|it| it.workloads.library.awaited.insert(what.clone()));
+    publish();
+    let result = task.await;
+    with_cluster(|it| it.workloads.library.awaited.remove(&what));
+    publish();
+    result
+}
+
+fn tables(plan: &Plan) -> impl Iterator<Item = TableId> {
+    let has_partial =
+        [Activity::Proxies, Activity::Detours, Activity::Members].iter().any(|it| it.is_in(plan));
+    let optional =
+        [has_partial.then_some(PARTIAL), Activity::NuRaft.is_in(plan).then_some(MIGRATED)];
+    [OWN, CONFIGURED].into_iter().chain(optional.into_iter().flatten())
+}
+
+fn is_database(plan: &Plan, table: TableId) -> bool {
+    table == MIGRATED || (table == OWN) == Activity::OwnDatabase.is_in(plan)
+}
+
+fn service(plan: &Plan, table: TableId) -> &'static str {
+    if is_database(plan, table) { DATABASE } else { MACHINE }
+}
+
+fn group_options(plan: &Plan, table: TableId) -> GroupOptions {
+    let members = if matches!(table, OWN | CONFIGURED) { plan.nodes } else { 3 };
+    plan.workload_group(table.group, service(plan, table), 1..=members)
 }
 
 pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
+    let is_slow = plan.seed.wrapping_add(options.node.0.into()).is_multiple_of(4);
     options.services = Services::default()
-        .with(LATE.1, || Box::new(List::default()))
-        .with(STORED.1, || Box::new(DatabaseMachine::new(StoredList::default())));
-    options.groups.push(plan.workload_group(STORED.0, STORED.1, 1..=plan.nodes));
+        .with(MACHINE, move || Box::new(Machine { is_slow, ..Machine::default() }))
+        .with(DATABASE, || Stored::boxed(Machine::default()));
+    options.groups.extend(tables(plan).filter(|it| *it != OWN).map(|it| group_options(plan, it)));
+}
+
+/// Adds what only single nodes do.
+pub(in crate::sim) fn extend(
+    plan: &Plan,
+    node: NodeId,
+    mut builder: LauncherBuilder,
+) -> LauncherBuilder {
+    if Activity::Schedule.node(plan) == Some(node) {
+        builder = builder.back_up(schedule::of(plan));
+    }
+    if Activity::NuRaft.node(plan) == Some(node) {
+        builder = builder.follow_nuraft(nuraft::cluster());
+    }
+    builder
 }
 
 pub(super) async fn run(plan: Plan) {
-    expect(&[
-        Check::ListWrite,
-        Check::ListRead,
-        Check::Barrier,
-        Check::FencingToken,
-        Check::Restore,
-    ]);
-    let endpoints = ClientOptions::of(plan.members().into_iter().map(name_of));
-    let client = Client::new(ClientOptions { timeout: PATIENCE, ..endpoints });
-    join3(use_remotely(&client, LATE.0), use_remotely(&client, STORED.0), operator::run(&plan))
-        .await;
-    for (node, group) in plan.members().into_iter().flat_map(|it| [(it, LATE.0), (it, STORED.0)]) {
-        awaits(NAME, format!("node {node} to serve group {group}"));
-        let floor = history(group, |it| it.length());
-        let items = retry(async || read(node, group).await).await;
-        history(group, |it| it.read(Check::ListRead, floor, &items));
-    }
-}
-
-async fn use_remotely(client: &Client, group: i32) {
-    let client = client.group(group_id(group));
-    while think(200).await {
-        let floor = history(group, |it| it.length());
-        if draw(0..2) == 0 {
-            let item = history(group, History::new_item);
-            match client.write(item.to_le_bytes()).await {
-                Outcome::Committed { answer, .. } => {
-                    history(group, |it| it.found(decode(&answer)[0], item))
-                }
-                Outcome::Rejected { .. } => history(group, |it| it.rejected(item)),
-                Outcome::Unknown { .. } => {}
-            }
-        } else if let Ok(answer) = client.query("", Consistency::Linearizable).await {
-            history(group, |it| it.read(Check::ListRead, floor, &decode(&answer.bytes)));
-        }
-    }
+    use Check::*;
+    expect(&[TableWrite, TableRead, Replica, Refusal, Barrier, FencingToken, MemberWatch]);
+    expect(&[Inspection, Lifecycle, Restore, Retention, Migration]);
+    let (plan, table) = (&plan, [OWN, CONFIGURED][draw(0..2_usize)]);
+    let all = [
+        (Activity::NativeClients, native::run(plan, table).boxed_local()),
+        (Activity::Snapshots, disruptions::force_snapshots(plan).boxed_local()),
+        (Activity::Proxies, disruptions::restart_proxies(plan).boxed_local()),
+        (Activity::Detours, disruptions::take_detours(plan).boxed_local()),
+        (Activity::Members, disruptions::change_members(plan).boxed_local()),
+        (Activity::Restores, restores::of_tables(plan).boxed_local()),
+        (Activity::KvRestores, restores::of_keys(plan).boxed_local()),
+    ];
+    let migration =
+        Activity::NuRaft.node(plan).map(|it| (Activity::NuRaft, nuraft::run(it).boxed_local()));
+    let drawn = all.into_iter().chain(migration).filter(|(it, _)| it.is_in(plan));
+    join_all(drawn.map(|(it, task)| awaiting(format!("{it:?}"), task))).await;
+    while think(200).await {}
+    join_all(tables(plan).map(|it| finish::run(plan, it))).await;
 }

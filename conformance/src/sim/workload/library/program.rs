@@ -1,94 +1,111 @@
 //! The program in each node's process.
 
 use super::{
-    History, LATE, PATIENCE, STORED, history,
-    machines::{Length, List, decode},
+    CONFIGURED, OWN, PARTIAL, caller::Caller, database::Stored, defect::Defect, group_options,
+    history, inspection, is_database, machine::Machine, schedule, swarm::Activity, table::TableId,
+    watches,
 };
 use crate::sim::{
     tally::Check,
-    workload::{any_node, check, draw, group_id, think, with_cluster},
+    workload::{check, draw, think, with_cluster},
 };
-use futures_util::future::join5;
+use futures_util::future::join_all;
 use roadstead::{
-    Group, Response,
+    GroupOptions,
     node::{GroupError, Handle},
+    state_machine::SizeGauge,
 };
+use roadstead_base::env::Instant;
+use roadstead_rt::spawn_local;
 use roadstead_spec::NodeId;
-use std::sync::atomic::Ordering::Relaxed;
 
 pub(in crate::sim) async fn run(id: NodeId, node: Handle) {
+    if with_cluster(|it| Activity::Schedule.node(&it.plan)) == Some(id) {
+        spawn_local(schedule::watch(id));
+    }
+    if Activity::Watches.is_on() {
+        spawn_local(watches::follow_node(node.clone()));
+    }
+    if Activity::Proxies.is_on() && id.0 > 3 {
+        spawn(id, PARTIAL, use_remote_table);
+    }
+    start_clients(id, CONFIGURED);
     think(500).await;
-    // The node does not know this service, so the group waits for the program after each start.
-    let options = with_cluster(|it| it.plan.workload_group(LATE.0, "own", 1..=it.plan.nodes));
-    let length = Length::default();
-    let machine = List::new(length.clone(), draw(0..2) == 0);
-    if let Err(error) = node.add_group(options, Some(Box::new(machine))).await {
-        return check(Check::ListRead, error == GroupError::ShuttingDown, || error.to_string());
-    }
-    let [late, stored] =
-        [LATE.0, STORED.0].map(|it| Group::of(node.clone(), group_id(it), PATIENCE));
-    join5(
-        use_list(&late),
-        use_list(&stored),
-        read_locally(&late, &length),
-        lead(id, &late),
-        lead(id, &stored),
-    )
-    .await;
-}
-
-async fn use_list(group: &Group) {
-    let (id, mut acknowledged) = (group.id().get(), 0);
-    while think(300).await {
-        let (floor, query) = (history(id, |it| it.length()), ["", "long"][draw(0..2)]);
-        let (floor, response) = match draw(0..4) {
-            0 => (floor, group.query(query).await),
-            1 => (acknowledged, group.query_stale(query).await),
-            _ => {
-                acknowledged = append(group).await.unwrap_or(acknowledged);
-                continue;
-            }
-        };
-        if let Ok(items) = response.answer() {
-            history(id, |it| it.read(Check::ListRead, floor, &decode(&items)));
-        }
+    if let Some(gauge) = add_own_group(id, &node).await {
+        start_clients(id, OWN);
+        spawn(id, OWN, async move |it| read_locally(it, &gauge).await);
     }
 }
 
-/// The item's position, if the write is acknowledged.
-async fn append(group: &Group) -> Option<u64> {
-    let item = history(group.id().get(), History::new_item);
-    let command = item.to_le_bytes().to_vec();
-    let response =
-        if draw(0..2) == 0 { group.write(command).await } else { group.write_once(command).await };
-    history(group.id().get(), |history| {
-        if matches!(response, Response::Rejected(_)) {
-            history.rejected(item);
-        }
-        response.answer().ok().map(|it| decode(&it)[0]).inspect(|it| history.found(*it, item))
-    })
+fn spawn(node: NodeId, table: TableId, task: impl AsyncFnOnce(&Caller) + 'static) {
+    if let Some(caller) = Caller::on(node, table) {
+        spawn_local(async move { task(&caller).await });
+    }
 }
 
-async fn read_locally(group: &Group, length: &Length) {
-    while think(400).await {
-        let floor = history(group.id().get(), |it| it.length());
-        if group.barrier().await.is_ok() {
-            let seen = length.load(Relaxed);
-            check(Check::Barrier, seen >= floor, || {
-                format!("the program sees {seen} of {floor} items")
+fn start_clients(node: NodeId, table: TableId) {
+    spawn(node, table, use_table);
+    if Activity::Watches.is_on() {
+        spawn(node, table, watches::lead);
+        spawn(node, table, watches::follow_group);
+    }
+    if Activity::Inspection.is_on() {
+        spawn(node, table, inspection::run);
+    }
+}
+
+/// The node does not know this service, so the group waits for the program after each start.
+async fn add_own_group(id: NodeId, node: &Handle) -> Option<SizeGauge> {
+    let (options, is_database, was_added) = with_cluster(|it| {
+        let was_added = it.workloads.library.has_own_group.contains(&id);
+        (group_options(&it.plan, OWN), is_database(&it.plan, OWN), was_added)
+    });
+    let options = GroupOptions { service: "own".into(), ..options };
+    if was_added && draw(0..2) == 0 {
+        let other = GroupOptions { generation: 2, ..options.clone() };
+        let added = node.add_group(other, Some(Box::new(Machine::default()))).await;
+        let holds = matches!(added, Err(GroupError::Differs { .. } | GroupError::ShuttingDown));
+        check(Check::Lifecycle, holds, || format!("other options claim a group: {added:?}"));
+    }
+    let (gauge, defect) = (SizeGauge::default(), Defect::draw(id));
+    let machine = Machine {
+        gauge: gauge.clone(),
+        is_slow: draw(0..2) == 0,
+        defect,
+        clock: (!is_database).then(Instant::now),
+        ..Machine::default()
+    };
+    let machine = if is_database { Stored::boxed(machine) } else { Box::new(machine) };
+    if let Err(error) = node.add_group(options, Some(machine)).await {
+        let holds = error == GroupError::ShuttingDown
+            || (defect.exists() && matches!(error, GroupError::Failed { .. }));
+        check(Check::Lifecycle, holds, || error.to_string());
+        return None;
+    }
+    with_cluster(|it| it.workloads.library.has_own_group.insert(id));
+    Some(gauge)
+}
+
+async fn use_table(caller: &Caller) {
+    while think(if Activity::Bursts.is_on() { 800 } else { 400 }).await {
+        caller.act().await;
+    }
+}
+
+/// It begins at once, so that the numbers of its requests overlap with those of the last start.
+async fn use_remote_table(caller: &Caller) {
+    join_all((0..8).map(|_| caller.write_and_read())).await;
+    use_table(caller).await;
+}
+
+async fn read_locally(caller: &Caller, gauge: &SizeGauge) {
+    while think(800).await {
+        let floor = history(OWN, |it| it.seen);
+        if let Ok(index) = caller.group.barrier().await {
+            let (seen, named) = (gauge.keys() as usize, history(OWN, |it| it.version_at(index)));
+            check(Check::Barrier, seen >= named && named >= floor, || {
+                format!("after version {floor}, a barrier for {named} shows the program {seen}")
             });
-        }
-    }
-}
-
-async fn lead(id: NodeId, group: &Group) {
-    while think(400).await {
-        let floor = history(group.id().get(), |it| it.highest_token());
-        let Ok(leadership) = group.leadership().await else { return };
-        history(group.id().get(), |it| it.got_token(floor, leadership.token(), id));
-        if draw(0..10) == 0 {
-            // It may be refused.
-            let _ = group.transfer_leadership(any_node()).await;
         }
     }
 }
