@@ -26,6 +26,7 @@ impl EventLoop {
                 self.group_handler().add(options, machine, reply)
             }
             Command::Remove { group, reply } => self.group_handler().remove(group, reply),
+            Command::Closure { group, reply } => _ = reply.send(self.shard.closure(group)),
             Command::Group { group, reply } => drop(reply.send(self.shard.status(group))),
             Command::Groups { reply } => drop(reply.send(self.shard.statuses())),
             Command::LedGroups { service, reply } => {

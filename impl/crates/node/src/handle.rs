@@ -53,6 +53,10 @@ pub(crate) enum Command {
         group: GroupId,
         reply: oneshot::Sender<Option<GroupStatus>>,
     },
+    Closure {
+        group: GroupId,
+        reply: oneshot::Sender<Option<roadstead_shard::Trouble>>,
+    },
     Groups {
         reply: oneshot::Sender<Vec<GroupStatus>>,
     },

@@ -67,6 +67,11 @@ impl Shard {
         self.slot(group).filter(|slot| slot.has_database).map(|slot| slot.key)
     }
 
+    /// Why a group is closed to clients. Its condition shows that only if it has no other trouble.
+    pub fn closure(&self, group: GroupId) -> Option<crate::Trouble> {
+        self.slot(group)?.closure.map(Into::into)
+    }
+
     fn slot_status(&self, slot: &Slot) -> GroupStatus {
         let record = &slot.record;
         let idle_ms = self

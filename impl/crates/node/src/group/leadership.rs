@@ -61,9 +61,10 @@ impl Group {
             None => applied.await,
         };
         applied.ok_or(Rejection::NoSuchGroup)?;
-        match self.handle.condition(self.id).and_then(|it| it.trouble) {
-            Some(it) if it.is_closure() => Err(Rejection::GroupFailed(it.to_string()).into()),
-            _ => Ok(index),
+        let closure = self.handle.ask(|reply| Command::Closure { group: self.id, reply }).await;
+        match closure.ok_or(Rejection::ShuttingDown)? {
+            Some(it) => Err(Rejection::GroupFailed(it.to_string()).into()),
+            None => Ok(index),
         }
     }
 
