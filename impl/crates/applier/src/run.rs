@@ -57,6 +57,7 @@ impl Run<'_> {
         answers_from: Option<Index>,
     ) -> Result<(), Failure> {
         for Entry { term, kind, payload } in entries {
+            let previous = self.last;
             self.last = EntryId { term, index: self.last.index.next() };
             let awaited = answers_from.is_some_and(|from| from <= self.last.index);
             let passed_over = &mut self.scratch.passed_over;
@@ -73,6 +74,8 @@ impl Run<'_> {
                 }
                 EntryKind::Command | EntryKind::Numbered if *passed_over > 0 => *passed_over -= 1,
                 EntryKind::Command if restore::is_message(&payload) => {
+                    self.flush()?;
+                    self.commit_before_snapshot(&payload, previous)?;
                     let answer = self.restore(&payload)?;
                     self.answer(awaited, answer);
                 }

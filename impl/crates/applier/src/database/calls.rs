@@ -16,10 +16,15 @@ use crate::{
     group::{Group, Machine},
     host::Applier,
     job::{JobName, OnExport, Outcome, StateEpoch, TransferId},
+    run::Run,
     transaction::View,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Durability, Engine, EngineError, Read, Space};
+use roadstead_base::{
+    engine::{Batch, Durability, Engine, EngineError, Read, Space},
+    nuraft::{Action, Step},
+    restore::Message,
+};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     database::{Found, Resume, resume},
@@ -58,6 +63,42 @@ pub(crate) enum Called {
 
 fn unreadable(error: EngineError) -> Failure {
     Failure::Unreadable(error.to_string())
+}
+
+fn changed_records(executed: &mut Executed, applied: EntryId) -> Batch {
+    let mut records = Batch::default();
+    executed.put(&mut records, LOCAL, EPOCH);
+    data::put_applied(&mut records, LOCAL, EPOCH, applied);
+    records
+}
+
+impl Run<'_> {
+    /// A NuRaft snapshot may begin in the batch of earlier commands. They are committed with their
+    /// records first, or a crash during its restore would have them applied a second time.
+    pub(crate) fn commit_before_snapshot(
+        &mut self,
+        message: &[u8],
+        through: EntryId,
+    ) -> Result<(), Failure> {
+        let is_snapshot = || {
+            matches!(
+                Message::decode(message),
+                Some(Message::NuRaft(Step { action: Action::Piece(..) | Action::Install(_), .. }))
+            )
+        };
+        if !self.machine.as_database().is_some_and(|it| it.is_in_transaction) || !is_snapshot() {
+            return Ok(());
+        }
+        self.executed.change_all();
+        let records = changed_records(self.executed, through);
+        self.machine.database("commit", self.applied, |it| {
+            // The end of the batch still has to delete the image of an earlier snapshot.
+            let has_restored = it.has_restored;
+            it.commit(records, through).map_err(stopped)?;
+            it.has_restored = has_restored;
+            Ok(())
+        })
+    }
 }
 
 impl Group {
@@ -147,7 +188,7 @@ impl Group {
                     ));
                 }
                 self.executed.change_all();
-                let records = self.changed_records(in_image);
+                let records = changed_records(&mut self.executed, in_image);
                 self.ask("install a snapshot", |it| it.install(&view, records, in_image))?;
             }
         }
@@ -165,16 +206,9 @@ impl Group {
         if has_restored {
             self.executed.change_all();
         }
-        let records = self.changed_records(through);
+        let records = changed_records(&mut self.executed, through);
         self.ask("commit", |it| it.commit(records, through))?;
         if has_restored { self.delete_image(read, batch) } else { Ok(()) }
-    }
-
-    fn changed_records(&mut self, applied: EntryId) -> Batch {
-        let mut records = Batch::default();
-        self.executed.put(&mut records, LOCAL, EPOCH);
-        data::put_applied(&mut records, LOCAL, EPOCH, applied);
-        records
     }
 
     /// Only when the database is durable with all that the image has.

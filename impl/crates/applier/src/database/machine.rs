@@ -42,7 +42,7 @@ pub struct DatabaseMachine {
     /// The database has got a backup, and has not committed since.
     pub(super) has_restored: bool,
     /// The database has applied commands, and not committed them.
-    is_in_transaction: bool,
+    pub(super) is_in_transaction: bool,
     snapshots: Arc<()>,
     pub(crate) timeout: Duration,
     /// Behind `database`, so it is dropped later.
@@ -164,11 +164,6 @@ impl DatabaseMachine {
 
     fn restore(&mut self, image: &dyn StateRead) -> Result<(), DatabaseError> {
         self.commands = image::commands(image)?.ok_or("the data is not that of a database")?;
-        // A NuRaft snapshot may begin in the batch of earlier commands. Their records do not
-        // matter: after a crash the log leads to this restore again.
-        if std::mem::take(&mut self.is_in_transaction) {
-            self.database.commit(&[])?;
-        }
         self.database.restore(&mut Reader::new(image, &self.pulse), &self.records)
     }
 
