@@ -17,7 +17,7 @@ use roadstead_rt::{
 use roadstead_spec::{NodeId, wire::body::Consistency};
 use std::{collections::BTreeSet, time::Duration};
 
-fn inflict(after: Micros, lasts: Micros, node: NodeId, kind: FaultKind) {
+pub(super) fn inflict(after: Micros, lasts: Micros, node: NodeId, kind: FaultKind) {
     if has_time_for(after + lasts) {
         with_cluster(|it| it.inflict(after, lasts, node, kind));
     }

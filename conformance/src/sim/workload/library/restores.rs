@@ -4,13 +4,14 @@ use super::{
     CONFIGURED, COPY, KV, KV_COPY, OWN, PATIENCE, awaiting,
     backup::Backup,
     caller::{Caller, draw_consistency},
+    disruptions::inflict,
     handle, history, is_database,
     lifecycle::{self, any_member},
     service,
     table::{TableId, draw_value},
 };
 use crate::sim::{
-    plan::Plan,
+    plan::{FaultKind, Plan, SECOND},
     tally::Check,
     workload::{any_node, check, draw, retry, think, with_cluster},
 };
@@ -130,8 +131,12 @@ async fn restore(saved: &Saved, other: Option<&Saved>, copy: TableId, into: &Gro
     let model = history(saved.table, |it| it.fork(copy, saved.version));
     history(copy, |it| *it = model);
 
+    if draw(0..3) == 0 {
+        let lag = [FaultKind::StalledDisk, FaultKind::Isolated][draw(0..2_usize)];
+        inflict(0, draw(SECOND..2 * SECOND), any_member(into), lag);
+    }
     other.unwrap_or(saved).backup.begin(into).await;
-    let served = join_all((0..4).map(|_| poke(copy, into))).await;
+    let served = join_all((0..16).map(|_| poke(copy, into))).await;
     check(Check::Restore, !served.contains(&true), || format!("{copy:?} serves incomplete data"));
     lifecycle::maybe_crash(into);
     compact_some(copy, into).await;

@@ -57,7 +57,7 @@ pub(super) async fn watch(node: NodeId) {
         if replicas != now {
             (replicas, stable_since) = (now, poll);
         }
-        // One backup was under way at that time, and the newest may not have been followed by a deletion.
+        // One more was under way at that time, and the newest appears before its deletions.
         let recent = new.values().filter(|it| it.is_complete && it.poll > stable_since).count();
         check(Check::Retention, recent <= keep + 2, || format!("keep = {keep} leaves {new:?}"));
         old = new;
