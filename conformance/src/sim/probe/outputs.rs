@@ -31,6 +31,7 @@ impl Cluster {
             }
         }
         self.note_frames(life, outputs);
+        self.count_chunks(id, &outputs.jobs);
         if let Some(input) = self.spoiler.outputs((id, life), Bug::is_due(self.events()), outputs) {
             self.running(id).observed.injected.push(input);
             self.wake(id);
@@ -48,6 +49,7 @@ impl Cluster {
                 if self.peek(id).damaged.is_some()
                     || self.plan.lies(id)
                     || self.workloads.doomed.contains(&(id, *group))
+                    || self.has_defect(id, *group)
                     || self.may_stop(id, *group) => {}
             Lifecycle::Failed(group, reason) => {
                 // After the turn's records, which may show the cause.
