@@ -127,7 +127,8 @@ async fn serve_connection(
         biased;
         ended = serving.as_mut() => ended,
         // The client finds another node before this one refuses its requests.
-        Ok(_) = leaving.wait_for(|leaving| *leaving) => {
+        // The result holds the channel's lock, so it must not live while the connection drains.
+        true = async { leaving.wait_for(|leaving| *leaving).await.is_ok() } => {
             serving.as_mut().graceful_shutdown();
             serving.await
         }
