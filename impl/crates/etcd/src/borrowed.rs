@@ -88,7 +88,9 @@ impl Etcd {
         }
         // The key would end with others that the user may not delete.
         self.may(asked, first, &Request::Lease(LeaseRequest::MayRevoke { id })).await?;
-        let borrowed = if self.users_version(asked, group, true).await?.provenance.is_some() {
+        let can_borrow = self.users_version(asked, group, true).await?.provenance.is_some()
+            || self.0.is_upgraded(group).await;
+        let borrowed = if can_borrow {
             let borrow = NodeRequest::BorrowLease { id, ttl, lender: first.get() };
             self.0.node_write(asked, group, &borrow).await
         } else {

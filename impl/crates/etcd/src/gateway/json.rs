@@ -2,6 +2,7 @@
 
 use crate::protobuf;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
+use roadstead_base::env::batch_size;
 use serde_json::Value;
 use std::{collections::BTreeMap, io::Write};
 use tonic::codegen::StdError;
@@ -15,7 +16,7 @@ pub(super) fn write(
     of: &MessageDescriptor,
     message: &[u8],
 ) -> Result<(), StdError> {
-    if message.len() <= WHOLE_BYTES {
+    if message.len() <= batch_size(16, WHOLE_BYTES) {
         return Ok(serde_json::to_writer(out, &tree(of, message)?)?);
     }
     let (mut scalars, mut nested) = (Vec::new(), BTreeMap::new());

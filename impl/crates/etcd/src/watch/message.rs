@@ -3,6 +3,7 @@
 use super::super::error;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost_reflect::prost::Message;
+use roadstead_base::env::batch_size;
 use roadstead_proto::{
     etcdserverpb as pb,
     mvccpb::{Event, event::EventType},
@@ -81,11 +82,12 @@ impl Events {
     ) {
         let previous = self.with_previous.as_ref().filter(|_| with_previous);
         let buffer = previous.unwrap_or(&self.plain);
+        let part_max = batch_size(32, error::MESSAGE_BYTES_MAX);
         let (mut start, mut part) = (0, 0..0);
         for mark in &self.marks {
             let end = if previous.is_some() { mark.with_previous_end } else { mark.plain_end };
             let is_wanted = wants(mark);
-            if !part.is_empty() && (!is_wanted || end - part.start > error::MESSAGE_BYTES_MAX) {
+            if !part.is_empty() && (!is_wanted || end - part.start > part_max) {
                 parts.push(buffer.slice(part.clone()));
                 part = end..end;
             }

@@ -174,7 +174,7 @@ impl Stream {
         let ranges = [(&wanted.key, &wanted.range_end)];
         let group = self.etcd.0.group_of_read(&self.asked, &ranges, true).await?;
         let permitted = self.etcd.0.feeds.users(group);
-        self.may_begin(group, &wanted).await?;
+        let acknowledged = self.may_begin(group, &wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
         // Not the feed's revision, which may be behind: a client has seen its own writes. A member
         // that lags answers without them, and it may begin or cease to lag during the read.
@@ -183,6 +183,8 @@ impl Stream {
         let (revision, from) =
             retry(&self.asked, || self.etcd.0.revision(&self.asked, group, is_current())).await?;
         self.etcd.0.applies(group)?;
+        // A replica that has just lost its detour lacks the writes that took it.
+        let revision = revision.max(acknowledged);
         *now = (from, revision);
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
@@ -228,17 +230,24 @@ impl Stream {
     /// Where users are on, the newest ones decide: this member may be behind. Where it knows of
     /// none, it needs no leader; it shows nothing that was written after they were turned on
     /// without [asking again](Watch::may_go_on).
-    async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<(), Status> {
+    ///
+    /// Returns the revision of that read, which includes all writes that this node has acknowledged.
+    async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<i64, Status> {
         let request = may_read(wanted);
         let answered =
             retry(&self.asked, || self.etcd.0.query(&self.asked, group, &request, true)).await?;
-        if matches!(answered.response(), Ok(kv::Response::Auth(users)) if !users.enabled) {
-            return Ok(());
+        if let Ok(kv::Response::Auth(users)) = answered.response()
+            && !users.enabled
+        {
+            return Ok(users.revision);
         }
         let answered = self.etcd.0.query(&self.asked, group, &request, false).await;
         // Whatever keeps the group from answering, the client is to try again.
         let answered = answered.map_err(|why| Status::unavailable(why.message()))?;
-        answered.response().map(drop).map_err(refused)
+        match answered.response().map_err(refused)? {
+            kv::Response::Auth(users) => Ok(users.revision),
+            _ => Err(answered.foreign()),
+        }
     }
 
     /// 0 leaves the choice to us.
@@ -464,7 +473,7 @@ fn first_part(events: &mut Vec<Bytes>) -> Option<Vec<Bytes>> {
     let mut bytes = 0;
     let fits = |part: &&Bytes| {
         bytes += part.len();
-        bytes <= error::MESSAGE_BYTES_MAX
+        bytes <= batch_size(32, error::MESSAGE_BYTES_MAX)
     };
     let count = events.iter().take_while(fits).count().max(1);
     (count < events.len()).then(|| {
