@@ -98,6 +98,9 @@ impl Mix {
             plan.add_aims();
         }
         plan.add_habits();
+        if mix.etcd {
+            plan.adapt_to_etcd();
+        }
         if mix.members {
             plan.add_changes();
         }

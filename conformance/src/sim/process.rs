@@ -55,6 +55,7 @@ pub(super) fn main(
     options.groups.retain(|it| it.members.contains(&node));
     let mut extras = Extras::default();
     extras.etcd.bcrypt_cost = Some(4);
+    etcd::configure_extras(plan, node, &mut extras);
     let (listen, replaces, has_program) = (options.listen, origin.replaces, plan.has_programs);
     let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
     let builder = Launcher::builder(options)

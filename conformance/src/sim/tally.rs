@@ -61,6 +61,18 @@ pub enum Check {
     EtcdCompaction,
     /// A user has exactly the permissions that were granted.
     EtcdPermission,
+    /// An error is one that the model predicts, or that a fault explains.
+    EtcdError,
+    /// A lock or an election is held by the oldest key in its queue.
+    EtcdLock,
+    /// An alarm blocks exactly the requests that it should.
+    EtcdAlarm,
+    /// Status, health, members, hashes and snapshots are reported correctly.
+    EtcdStatus,
+    /// All nodes serve a key from the group that has it.
+    EtcdRoute,
+    /// Requests cause no work in groups that they do not touch.
+    EtcdCost,
     /// A library's write takes effect once, in real-time order, unless it is rejected.
     ListWrite,
     /// A library's read is not stale.

@@ -31,6 +31,7 @@ impl Cluster {
             }
         }
         self.note_frames(life, outputs);
+        self.count_bystander_jobs(id, outputs);
         if let Some(input) = self.spoiler.outputs((id, life), Bug::is_due(self.events()), outputs) {
             self.running(id).observed.injected.push(input);
             self.wake(id);

@@ -33,6 +33,7 @@ pub(super) struct Workloads {
     pub(super) doomed: std::collections::BTreeSet<(NodeId, GroupId)>,
     /// What each one that has not ended is waiting for.
     running: std::collections::BTreeMap<&'static str, String>,
+    bystander_jobs: etcd::Jobs,
     library: library::Shared,
 }
 

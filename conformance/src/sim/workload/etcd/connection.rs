@@ -1,99 +1,203 @@
-//! A gRPC connection: tonic's generated clients over hyper, on a simulated socket.
+//! A client's session. It reconnects after a failure, and judges every error.
 
-use crate::sim::{workload::any_node, world};
-use hyper::{Request, Response, body::Incoming, client::conn::http2, header::HeaderValue};
-use hyper_util::rt::TokioIo;
+use super::{
+    Etcd, chance, conditions,
+    error::{Error, PRECONDITION},
+    pick,
+    transport::{Channel, Encoding},
+    users::{PASSWORD, ROOT},
+};
+use crate::sim::{
+    plan::{FaultKind, Micros, SECOND},
+    tally::Check,
+    workload::{any_node, check, draw, now},
+};
+use futures_util::future::LocalBoxFuture;
+use hyper::header::HeaderValue;
 use roadstead_proto::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
-use roadstead_rt::{tcp::TcpStream, time::timeout};
+use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
-use std::{
-    task::{Context, Poll},
-    time::Duration,
-};
-use tonic::{
-    Code, Status,
-    body::Body,
-    codegen::{BoxFuture, Service},
-};
+use std::{collections::BTreeMap, time::Duration};
+use tonic::Status;
 
-pub(super) const PASSWORD: &str = "secret";
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
-#[derive(Clone)]
-pub(super) struct Channel {
-    sender: http2::SendRequest<Body>,
-    token: Option<HeaderValue>,
+/// `rpc!(session, KvClient::put(request), errors...)`; see [`Session::call`].
+macro_rules! rpc {
+    ($session:expr, $client:ident::$method:ident($request:expr) $(, $error:expr)* $(,)?) => {
+        $session.call(stringify!($method), &[$($error),*], async |channel| {
+            $client::new(channel).$method($request).await
+        })
+    };
 }
-
-impl Service<Request<Body>> for Channel {
-    type Response = Response<Incoming>;
-    type Error = hyper::Error;
-    type Future = BoxFuture<Self::Response, Self::Error>;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<hyper::Result<()>> {
-        self.sender.poll_ready(cx)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        *request.uri_mut() = format!("http://cluster{}", request.uri()).parse().expect("a path");
-        self.token.clone().map(|it| request.headers_mut().insert("token", it));
-        Box::pin(self.sender.send_request(request))
-    }
-}
+pub(super) use rpc;
 
 #[derive(Clone)]
-struct Spawn;
-
-impl<F: Future + 'static> hyper::rt::Executor<F> for Spawn {
-    fn execute(&self, task: F) {
-        roadstead_rt::spawn_local(task);
-    }
+pub(super) enum User {
+    /// Logs in whenever that is necessary.
+    Root,
+    /// Keeps its token, if it has one. The caller judges whether it is refused.
+    Guest(Option<HeaderValue>),
 }
 
-/// A user's connection. After a failure it connects and logs in again.
-pub(super) struct Session {
-    user: &'static str,
-    /// `None`: any node.
-    node: Option<NodeId>,
+pub(super) struct Session<'a> {
+    pub(super) etcd: &'a Etcd,
+    pub(super) user: User,
+    /// Where the next call goes.
+    pub(super) node: NodeId,
+    is_pinned: bool,
+    /// For the metadata `roadstead-group`.
+    pub(super) group: Option<i32>,
+    pub(super) patience: Duration,
+    /// Whether some calls require a leader, or have a short deadline.
+    pub(super) is_hasty: bool,
+    /// Each group's last write on this connection, which stale reads must show.
+    pub(super) written: BTreeMap<i32, i64>,
     channel: Option<Channel>,
 }
 
-impl Session {
-    pub(super) const fn new(user: &'static str, node: Option<NodeId>) -> Self {
-        Self { user, node, channel: None }
+/// Prefers nodes that are cut off or have just restarted: their replicas lag.
+pub(super) fn choose_node() -> NodeId {
+    let mut faults = conditions::faults();
+    faults.retain(|it| now() < it.at + it.lasts + SECOND / 2);
+    match (!faults.is_empty() && chance(2)).then(|| pick(&faults)).map(|it| (it.kind, it.node)) {
+        Some((FaultKind::Partition { other }, node)) => pick(&[node, other]),
+        Some((FaultKind::Kill | FaultKind::Restart | FaultKind::SlowDisk { .. }, node)) => node,
+        _ => any_node(),
+    }
+}
+
+impl Etcd {
+    pub(super) fn session(&self) -> Session<'_> {
+        Session { is_pinned: false, ..self.session_at(choose_node()) }
     }
 
+    pub(super) fn session_at(&self, node: NodeId) -> Session<'_> {
+        Session {
+            etcd: self,
+            user: User::Root,
+            node,
+            is_pinned: true,
+            group: None,
+            patience: PATIENCE,
+            is_hasty: false,
+            written: BTreeMap::new(),
+            channel: None,
+        }
+    }
+}
+
+impl Session<'_> {
+    pub(super) fn in_group(self, group: i32) -> Self {
+        Self { group: Some(group), ..self }
+    }
+
+    pub(super) fn with_user(self, user: &User) -> Self {
+        Self { user: user.clone(), ..self }
+    }
+
+    /// Makes a call. An error is a violation unless it is `expected`, or a fault explains it.
     pub(super) async fn call<T>(
         &mut self,
+        what: &str,
+        expected: &[Error],
         call: impl AsyncFnOnce(Channel) -> tonic::Result<tonic::Response<T>>,
-    ) -> tonic::Result<T> {
-        let attempt = async {
-            let channel = match self.channel.take() {
-                Some(channel) => channel,
-                None => self.connect().await.ok_or_else(|| Status::aborted("not connected"))?,
-            };
-            let response = call(channel.clone()).await?.into_inner();
-            self.channel = Some(channel);
-            Ok(response)
+    ) -> Result<T, Error> {
+        let begun = now();
+        let result = match self.channel().await {
+            Some(channel) => timeout(self.patience, Box::pin(call(channel))).await.ok(),
+            None => Some(Err(Status::unavailable("not connected"))),
         };
-        let result = timeout(PATIENCE, attempt).await;
-        let result = result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
-        result.inspect_err(|status| tracing::debug!(user = self.user, %status, "a call has failed"))
+        let result = result.unwrap_or_else(|| Err(Status::deadline_exceeded("no response")));
+        result.map(tonic::Response::into_inner).map_err(|status| {
+            self.failed(Error::of(&status), expected, begun, &format!("{what}: {status}"))
+        })
+    }
+
+    pub(super) fn failed(
+        &mut self,
+        error: Error,
+        expected: &[Error],
+        begun: Micros,
+        what: &str,
+    ) -> Error {
+        let (etcd, node, is_root) = (self.etcd, self.node, matches!(self.user, User::Root));
+        tracing::debug!(%node, what, "a call has failed");
+        let is_explained = match error {
+            Error::Unknown | Error::Unserved => !etcd.is_calm(begun),
+            Error::NoSpace => etcd.had_alarm.get() || conditions::disk_was_full(),
+            Error::Corrupt => etcd.had_alarm.get(),
+            Error::Unauthenticated => etcd.swarm.authentication,
+            Error::Denied => !is_root,
+            _ => false,
+        };
+        check(Check::EtcdError, is_explained || expected.contains(&error), || {
+            format!("nothing explains {error:?} from node {node} ({what})")
+        });
+        if error == Error::Unauthenticated && is_root {
+            etcd.token.take();
+        }
+        if matches!(error, Error::Unknown | Error::Unserved | Error::Unauthenticated) {
+            self.disconnect();
+        }
+        error
+    }
+
+    pub(super) fn disconnect(&mut self) {
+        self.channel = None;
+        self.written.clear();
+        if !self.is_pinned {
+            self.node = choose_node();
+        }
+    }
+
+    /// The connection, with the metadata of the next call.
+    fn channel(&mut self) -> LocalBoxFuture<'_, Option<Channel>> {
+        Box::pin(async {
+            if self.channel.is_none() {
+                self.channel = timeout(PATIENCE, self.connect()).await.ok()?;
+            }
+            let mut channel = self.channel.clone()?;
+            let timeout = (self.is_hasty && !self.etcd.is_calm(now()) && chance(8))
+                .then(|| format!("{}m", draw(1..300)).parse().expect("it is ASCII"));
+            let leader = (self.is_hasty && chance(4)).then(|| HeaderValue::from_static("true"));
+            let group = self.group.map(HeaderValue::from);
+            for (name, value) in
+                [("grpc-timeout", timeout), ("hasleader", leader), ("roadstead-group", group)]
+            {
+                value.map(|it| channel.metadata.insert(name, it));
+            }
+            Some(channel)
+        })
     }
 
     async fn connect(&self) -> Option<Channel> {
-        let node = self.node.unwrap_or_else(any_node);
-        let stream = TcpStream::connect(world::network(|it| it.address_of(node))).await.ok()?;
-        let (sender, connection) = http2::handshake(Spawn, TokioIo::new(stream)).await.ok()?;
-        roadstead_rt::spawn_local(connection);
-        let mut channel = Channel { sender, token: None };
-        let login = AuthenticateRequest { name: self.user.into(), password: PASSWORD.into() };
-        match AuthClient::new(channel.clone()).authenticate(login).await {
-            Ok(response) => channel.token = response.into_inner().token.parse().ok(),
-            // Authentication is not enabled.
-            Err(status) if status.code() == Code::FailedPrecondition => {}
-            Err(_) => return None,
-        }
+        let encoding = match draw(0..12) {
+            0 => Encoding::Gzip,
+            1 | 2 => Encoding::Json,
+            _ => Encoding::Plain,
+        };
+        let mut channel = Channel::connect(self.node, encoding).await?;
+        let token = match &self.user {
+            User::Guest(token) => token.clone(),
+            User::Root => self.log_in(&channel).await.ok()?,
+        };
+        token.map(|it| channel.metadata.insert("token", it));
         Some(channel)
+    }
+
+    /// Most sessions share a token, and so keep working while the default group is down.
+    async fn log_in(&self, channel: &Channel) -> tonic::Result<Option<HeaderValue>> {
+        let Etcd { token, swarm, .. } = self.etcd;
+        if swarm.authentication && (token.borrow().is_none() || chance(8)) {
+            let login = AuthenticateRequest { name: ROOT.into(), password: PASSWORD.into() };
+            match AuthClient::new(channel.clone()).authenticate(login).await {
+                Ok(response) => *token.borrow_mut() = response.into_inner().token.parse().ok(),
+                // Authentication is not enabled.
+                Err(status) if Error::of(&status) == PRECONDITION => {}
+                Err(status) => return Err(status),
+            }
+        }
+        Ok(token.borrow().clone())
     }
 }

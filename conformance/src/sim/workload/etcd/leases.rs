@@ -1,67 +1,219 @@
-//! Grants one lease after the other, renews each for a while, and then revokes or abandons it.
+//! Grants leases, attaches keys in both groups, renews them for a while, and then revokes or
+//! abandons them.
 
-use super::{Etcd, ROOT, connection::Session};
+use super::{
+    Etcd, Space, chance,
+    conditions::is_steady,
+    connection::{Session, choose_node, rpc},
+    error::{Error, PRECONDITION},
+    pause, pick,
+    requests::{below, only, read},
+};
 use crate::sim::{
-    plan::SECOND,
+    plan::{MILLI, Micros, SECOND},
     tally::Check,
     workload::{check, draw, now, think},
 };
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, future::join, stream};
 use roadstead_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
+use std::cell::Cell;
 
-const TTL: i64 = 2;
+const TTL_MIN: i64 = 2;
+
+/// How late a lease may expire without faults: the documented second, and one for the requests.
+const LATE: Micros = 2 * SECOND;
+
+/// A group that serves every read this fast is in reach. A node gives up on it after 500 ms.
+const PROMPT: Micros = 200 * MILLI;
+
+impl Session<'_> {
+    pub(super) async fn grant(&mut self) -> Option<i64> {
+        let id = if chance(2) { 0 } else { self.etcd.unique() };
+        let (begun, request) = (now(), pb::LeaseGrantRequest { id, ttl: draw(1..=3) });
+        let lease = rpc!(self, LeaseClient::lease_grant(request)).await.ok()?;
+        let holds =
+            lease.id > 0 && [0, lease.id].contains(&id) && lease.ttl == request.ttl.max(TTL_MIN);
+        check(Check::EtcdLease, holds, || format!("{request:?} gets {lease:?}"));
+        self.etcd.leases.granted(lease.id, lease.ttl, begun);
+        Some(lease.id)
+    }
+
+    /// Renews several leases on one stream.
+    pub(super) async fn renew(&mut self, ids: &[i64]) -> Result<(), Error> {
+        let (begun, leases) = (now(), &self.etcd.leases);
+        ids.iter().for_each(|id| leases.renewing(*id));
+        let requests = Vec::from_iter(ids.iter().map(|&id| pb::LeaseKeepAliveRequest { id }));
+        let renew = async |channel| {
+            let responses =
+                LeaseClient::new(channel).lease_keep_alive(stream::iter(requests)).await?;
+            responses.into_inner().take(ids.len()).try_collect().await.map(tonic::Response::new)
+        };
+        let responses: Vec<_> = self.call("lease_keep_alive", &[], renew).await?;
+        check(Check::EtcdLease, responses.iter().map(|it| &it.id).eq(ids), || {
+            format!("the renewals of {ids:?} get {responses:?}")
+        });
+        for response in responses {
+            leases.observe(response.id, response.ttl, begun);
+            if response.ttl > 0 {
+                leases.renewed(response.id, begun);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn revoke(&mut self, id: i64) -> Result<(), Error> {
+        let (begun, request) = (now(), pb::LeaseRevokeRequest { id });
+        self.etcd.leases.revoking(id);
+        rpc!(self, LeaseClient::lease_revoke(request), Error::LeaseNotFound).await?;
+        self.etcd.leases.observe(id, 0, begun);
+        Ok(())
+    }
+
+    /// Returns the keys of a lease. Those of the default group must be exactly the model's.
+    pub(super) async fn time_to_live(&mut self, id: i64) -> Result<Vec<Bytes>, Error> {
+        let (begun, request) = (now(), pb::LeaseTimeToLiveRequest { id, keys: true });
+        let lease = rpc!(self, LeaseClient::lease_time_to_live(request)).await?;
+        self.etcd.leases.observe(id, lease.granted_ttl, begun);
+        let left = if lease.granted_ttl == 0 { -1..=-1 } else { 0..=lease.granted_ttl };
+        let (home, mut keys, what) =
+            (&self.etcd.spaces[0], lease.keys.clone(), format!("{lease:?}"));
+        keys.retain(|it| it.starts_with(home.prefix.as_bytes()));
+        home.claim_at(
+            lease.header.unwrap_or_default().revision,
+            Check::EtcdLease,
+            what,
+            move |store| {
+                left.contains(&lease.ttl)
+                    && store.values().filter(|it| it.lease == id).map(|it| &it.key).eq(&keys)
+            },
+        );
+        Ok(lease.keys)
+    }
+}
 
 impl Etcd {
     pub(super) async fn hold_leases(&self) {
-        let mut session = Session::new(ROOT, None);
-        let expiry = || (now() + TTL as u64 * SECOND).saturating_sub(self.jumps);
+        let mut session = self.session();
         while think(300).await {
-            let (id, until) = (self.unique(), expiry());
-            let grant = pb::LeaseGrantRequest { id, ttl: TTL };
-            if session.call(async |it| LeaseClient::new(it).lease_grant(grant).await).await.is_err()
-            {
+            let mut ids = Vec::new();
+            for _ in 0..draw(1..=3) {
+                ids.extend(session.grant().await);
+            }
+            while !ids.is_empty() && think(600).await && !chance(6) {
+                let (id, space) = (pick(&ids), self.any_space());
+                self.shared_lease.set(id);
+                let _ = match draw(0..8) {
+                    0 => session.revoke(id).await,
+                    1 => session.time_to_live(id).await.map(drop),
+                    2 | 3 => {
+                        session.put(space, &space.key(format!("lease/{id}")), id).await.map(drop)
+                    }
+                    _ => session.renew(&ids).await,
+                };
+            }
+        }
+    }
+
+    /// Lists the leases often enough to see when each one ends.
+    pub(super) async fn list_leases(&self) {
+        let mut session = self.session();
+        while think(400).await {
+            let (begun, request) = (now(), pb::LeaseLeasesRequest {});
+            let Ok(list) = rpc!(session, LeaseClient::lease_leases(request)).await else {
                 continue;
-            }
-            self.leases.borrow_mut().insert(id, until);
-            while think(900).await && draw(0..6) > 0 {
-                let until = expiry();
-                match renew(&mut session, id).await {
-                    Some(1..) => self.leases.borrow_mut().extend([(id, until)]),
-                    Some(_) => self.check_ended(id),
-                    None => {}
-                }
-            }
-            if draw(0..2) == 0 {
-                self.leases.borrow_mut().entry(id).and_modify(|until| *until = now().min(*until));
-                let revoke = pb::LeaseRevokeRequest { id };
-                if session
-                    .call(async |it| LeaseClient::new(it).lease_revoke(revoke).await)
-                    .await
-                    .is_ok()
-                    && let Some(ttl) = renew(&mut session, id).await
-                {
-                    check(Check::EtcdLease, ttl <= 0, || {
-                        format!("lease {id} is renewed after its revocation")
+            };
+            for (id, lease) in self.leases.all().into_iter().filter(|it| it.1.granted < begun) {
+                let is_listed = list.leases.contains(&pb::LeaseStatus { id });
+                self.leases.observe(id, if is_listed { lease.ttl } else { 0 }, begun);
+                if is_listed && self.is_calm(lease.renewing) {
+                    let due = lease.renewing + lease.ttl as Micros * SECOND + LATE;
+                    check(Check::EtcdLease, begun < due, || {
+                        format!("lease {id} is overdue: {lease:?}")
                     });
                 }
             }
         }
     }
 
-    /// A response says that the lease does not exist.
-    pub(super) fn check_ended(&self, id: i64) {
-        let until = self.leases.borrow().get(&id).copied();
-        let holds = until.is_some_and(|it| it <= now());
-        check(Check::EtcdLease, holds, || format!("lease {id} is gone before {until:?}"));
+    /// Attaches a key in the routed group, and at once uses the lease through another node.
+    pub(super) async fn share_leases(&self) {
+        let (mut writer, space) = (self.session(), &self.spaces[1]);
+        while think(200).await {
+            let Some(id) = writer.grant().await else { continue };
+            let (key, node) = (space.key(format!("lease/{id}")), choose_node());
+            if writer.put(space, &key, id).await.is_err() {
+                continue;
+            }
+            let (mut session, mut witness) = (self.session_at(node), self.session_at(node));
+            if chance(3) {
+                if in_reach(&mut witness, space, session.revoke(id)).await == Some(Ok(()))
+                    && let Ok((_, left)) = writer.send(space, read(only(&key))).await
+                {
+                    check(Check::EtcdLease, left.kvs().is_empty(), || {
+                        format!("{key:?} outlives the revocation through node {node}")
+                    });
+                }
+            } else if let Some(Ok(keys)) =
+                in_reach(&mut witness, space, session.time_to_live(id)).await
+                && self.leases.must_live(id, now())
+            {
+                check(Check::EtcdLease, keys == [key], || {
+                    format!("node {node} lists {keys:?} for lease {id}")
+                });
+            }
+        }
+    }
+
+    /// Grants an id again as soon as its lease has expired. The old keys must not pass to the new
+    /// lease, although the routed group deletes them later than the default group.
+    pub(super) async fn reuse_lease_id(&self) {
+        self.await_start().await;
+        let (mut session, space, begun) = (self.session(), &self.spaces[1], now());
+        let request = pb::LeaseGrantRequest { id: self.unique(), ttl: TTL_MIN };
+        let keys = format!("{}reused/", space.prefix);
+        while self.is_calm(begun) && think(100).await {
+            if rpc!(session, LeaseClient::lease_grant(request), PRECONDITION).await.is_err() {
+                continue;
+            }
+            if let Ok((_, left)) = session.send(space, read(below(&keys))).await
+                && self.is_calm(begun)
+            {
+                check(Check::EtcdLease, left.kvs().is_empty(), || {
+                    format!("a new lease inherits {left:?}")
+                });
+            }
+            let _ = session.put(space, &keys.clone().into(), request.id).await;
+            pause(1_800).await;
+        }
     }
 }
 
-/// The new TTL, if there is a response.
-async fn renew(session: &mut Session, id: i64) -> Option<i64> {
-    let renewal = session.call(async |channel| {
-        let requests = futures_util::stream::iter([pb::LeaseKeepAliveRequest { id }]);
-        let mut responses =
-            LeaseClient::new(channel).lease_keep_alive(requests).await?.into_inner();
-        responses.message().await.map(tonic::Response::new)
-    });
-    Some(renewal.await.ok()??.ttl)
+/// The result of a call, if the witness's node had the group in reach all the time: it served reads
+/// promptly and in one term before, during and after the call.
+async fn in_reach<T>(
+    witness: &mut Session<'_>,
+    space: &Space,
+    call: impl Future<Output = T>,
+) -> Option<T> {
+    let mut term = async || {
+        let begun = now();
+        let (header, _) = witness.send(space, read(only(&space.key("none")))).await.ok()?;
+        (now() < begun + PROMPT).then_some(header.raft_term)
+    };
+    let (begun, first, is_done) = (now(), term().await, Cell::new(false));
+    let call = async {
+        let result = call.await;
+        is_done.set(true);
+        result
+    };
+    let reads = async {
+        while !is_done.get() {
+            term().await.filter(|it| Some(*it) == first)?;
+            pause(20).await;
+        }
+        term().await.filter(|it| Some(*it) == first)
+    };
+    let (result, last) = join(call, reads).await;
+    (last.is_some() && is_steady(begun)).then_some(result)
 }

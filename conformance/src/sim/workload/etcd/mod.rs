@@ -1,55 +1,127 @@
-//! Clients of etcd's gRPC API, with a default group and a routed one. Some nodes lack a replica, and
-//! forward. In half of the runs, authentication is enabled while the clients are at work.
+//! Clients of etcd's API, with a default group and a routed one. Some nodes lack a replica, and
+//! forward. Each seed draws [which activities run](swarm).
 
+mod alarms;
+mod bystanders;
+mod compaction;
+mod conditions;
 mod connection;
+mod error;
+mod guests;
 mod history;
 mod keys;
 mod leases;
+mod lifetimes;
+mod locks;
+mod maintenance;
+mod members;
 mod model;
+mod requests;
+mod routes;
+mod swarm;
+mod transport;
 mod users;
+mod watch_stream;
 mod watches;
 
-use super::{awaits, draw, expect, group_id, retry};
-use crate::sim::{
-    plan::{FaultKind, MILLI, Micros, Plan},
-    tally::Check,
+pub(super) use bystanders::Jobs;
+pub(in crate::sim) use swarm::{configure, configure_extras};
+
+use super::{awaits, draw, expect, now, retry};
+use crate::sim::{plan::Plan, tally::Check};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{LocalBoxFuture, join, join_all, select},
+    stream::FuturesUnordered,
 };
-use connection::Session;
-use futures_util::future::{join_all, join4};
 use history::History;
-use model::Reply;
-use roadstead::{NodeOptions, config::Route};
+use hyper::header::HeaderValue;
+use lifetimes::Lifetimes;
+use requests::{below, read};
+use roadstead_spec::NodeId;
 use std::{
     cell::{Cell, RefCell},
-    collections::BTreeMap,
-    rc::Rc,
+    ops::RangeInclusive,
+    time::Duration,
 };
+use swarm::Swarm;
 
 pub(super) const NAME: &str = "the etcd workload";
-const ROOT: &str = "root";
-const CLIENTS: usize = 4;
 
-/// Until when each lease is certain to live.
-type Leases = BTreeMap<i64, Micros>;
+/// The default group and the routed one, with the prefixes of their keys.
+const GROUPS: [(i32, &str); 2] = [(10, "/a/"), (11, "/b/")];
 
 /// The keys of one group.
 struct Space {
     group: i32,
     prefix: &'static str,
+    hosts: RangeInclusive<u32>,
     history: RefCell<History>,
 }
 
-const GROUPS: [(i32, &str); 2] = [(10, "/a/"), (11, "/b/")];
-
 struct Etcd {
+    swarm: Swarm,
     spaces: [Space; 2],
-    leases: RefCell<Leases>,
-    /// How far monotonic clocks jump in this run. Leases assume that they do not.
-    jumps: Micros,
+    leases: Lifetimes,
+    /// The lease that random puts use.
+    shared_lease: Cell<i64>,
+    /// Whether authentication is known to be enabled.
+    is_protected: Cell<bool>,
+    /// The token of `root`.
+    token: RefCell<Option<HeaderValue>>,
+    had_alarm: Cell<bool>,
     counter: Cell<i64>,
 }
 
+/// True once in so many times.
+fn chance(times: u32) -> bool {
+    draw(0..times) == 0
+}
+
+fn pick<T: Clone>(choices: &[T]) -> T {
+    choices[draw(0..choices.len())].clone()
+}
+
+async fn pause(ms: u64) {
+    roadstead_rt::time::sleep(Duration::from_millis(ms)).await;
+}
+
+pub(super) async fn run(plan: Plan) {
+    expect(&[Check::EtcdWrite, Check::EtcdRead, Check::EtcdWatch, Check::EtcdLease]);
+    expect(&[Check::EtcdCompaction, Check::EtcdPermission, Check::EtcdError]);
+    let etcd = Etcd::new(Swarm::of(&plan));
+    tracing::info!("{:?}", etcd.swarm);
+    let recording =
+        join(join_all(etcd.spaces.iter().map(|it| etcd.record(it))), etcd.follow_outages());
+    let clients = async {
+        etcd.act(&plan).await;
+        etcd.finish(&plan).await;
+    };
+    select(clients.boxed_local(), recording.boxed_local()).await;
+    if etcd.swarm.quota {
+        awaits(NAME, "the quota's alarm to come and go");
+        etcd.exceed_quota().await;
+    }
+}
+
 impl Etcd {
+    fn new(swarm: Swarm) -> Self {
+        let space = |number: usize| {
+            let ((group, prefix), hosts) = (GROUPS[number], swarm.hosts[number].clone());
+            Space { group, prefix, hosts, history: RefCell::default() }
+        };
+        Self {
+            spaces: std::array::from_fn(space),
+            swarm,
+            leases: Lifetimes::default(),
+            shared_lease: Cell::new(0),
+            is_protected: Cell::new(false),
+            token: RefCell::default(),
+            had_alarm: Cell::new(false),
+            counter: Cell::new(1),
+        }
+    }
+
     fn any_space(&self) -> &Space {
         &self.spaces[draw(0..GROUPS.len())]
     }
@@ -57,56 +129,86 @@ impl Etcd {
     fn unique(&self) -> i64 {
         self.counter.replace(self.counter.get() + 1)
     }
-}
 
-pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
-    let [(default, _), (routed, prefix)] = GROUPS;
-    let first = if plan.seed.is_multiple_of(3) { 2 } else { 1 };
-    options.groups.push(plan.workload_group(default, "kv", first..=plan.nodes));
-    options.groups.push(plan.workload_group(routed, "kv", 1..=plan.nodes - 1));
-    options.etcd.default_group = Some(group_id(default));
-    options.etcd.routes.push(Route { prefix: prefix.to_owned(), group: group_id(routed) });
-    options.etcd.progress = Some(watches::PROGRESS);
-}
-
-pub(super) async fn run(plan: Plan) {
-    expect(&[Check::EtcdWrite, Check::EtcdRead, Check::EtcdWatch, Check::EtcdLease]);
-    expect(&[Check::EtcdCompaction, Check::EtcdPermission]);
-    let jumps = plan.faults.iter().map(|fault| match fault.kind {
-        FaultKind::ClockJump { by_ms } => by_ms * MILLI,
-        _ => 0,
-    });
-    let etcd = Rc::new(Etcd {
-        spaces: GROUPS.map(|(group, prefix)| Space { group, prefix, history: RefCell::default() }),
-        leases: RefCell::default(),
-        jumps: jumps.sum(),
-        counter: Cell::new(1),
-    });
-    let shared = Rc::clone(&etcd);
-    let recording = roadstead_rt::spawn_local(async move {
-        join_all(shared.spaces.iter().map(Space::record)).await
-    });
-    let clients = join_all((0..CLIENTS).map(|_| etcd.use_keys()));
-    let watchers = join_all(etcd.spaces.iter().map(Space::watch_at_random));
-    join4(clients, watchers, etcd.hold_leases(), etcd.administer()).await;
-    for space in &etcd.spaces {
-        for node in plan.members() {
-            awaits(NAME, format!("node {node} to serve {}, without expired keys", space.prefix));
-            let mut session = Session::new(ROOT, Some(node));
-            retry(async || etcd.send(&mut session, space, etcd.put(space.key(0), 0)).await.ok())
-                .await;
-            let is_clean = |it: &Reply| matches!(it, Reply::Keys(all, _) if all.iter().all(|it| it.lease == 0));
-            retry(async || {
-                etcd.send(&mut session, space, space.read_all()).await.ok().filter(is_clean)
-            })
-            .await;
+    /// Waits until the cluster has started, and has authentication if it is to.
+    async fn await_start(&self) {
+        while now() < conditions::STARTED || self.swarm.authentication != self.is_protected.get() {
+            pause(100).await;
         }
-        awaits(NAME, format!("a watch to deliver all of {}", space.prefix));
-        retry(async || {
-            Some(space.history.borrow()).filter(|it| it.recorded() >= it.highest).map(drop)
-        })
-        .await;
-        space.history.borrow_mut().judge(&etcd.leases.borrow());
     }
-    recording.abort_handle().abort();
+
+    /// Runs the seed's activities until the faults are over.
+    async fn act<'a>(&'a self, plan: &Plan) {
+        let (swarm, queue) = (&self.swarm, self.any_space());
+        let (mut names, mut running) = (Vec::new(), FuturesUnordered::new());
+        let mut start = |is_on: bool, check: Check, activity: LocalBoxFuture<'a, ()>| {
+            if is_on {
+                expect(&[check]);
+                names.push(check);
+                running.push(activity.map(move |()| check));
+            }
+        };
+        for _ in 0..3 {
+            start(true, Check::EtcdWrite, Box::pin(self.use_keys()));
+            start(swarm.locks, Check::EtcdLock, Box::pin(self.contend(queue)));
+        }
+        // The first and the last node may lack a replica.
+        for node in [1, plan.nodes].map(NodeId) {
+            let idle = self.watch_idle_keys(self.session_at(node));
+            start(swarm.calm && swarm.compaction, Check::EtcdWatch, Box::pin(idle));
+            start(swarm.watches, Check::EtcdWatch, Box::pin(self.watch_at_random()));
+        }
+        start(swarm.locks, Check::EtcdLock, Box::pin(self.observe(queue)));
+        start(swarm.compaction, Check::EtcdCompaction, Box::pin(self.compact()));
+        start(swarm.leases, Check::EtcdLease, Box::pin(self.hold_leases()));
+        start(swarm.leases, Check::EtcdLease, Box::pin(self.list_leases()));
+        start(swarm.leases, Check::EtcdLease, Box::pin(self.share_leases()));
+        start(swarm.leases && swarm.calm, Check::EtcdLease, Box::pin(self.reuse_lease_id()));
+        start(swarm.authentication, Check::EtcdPermission, Box::pin(self.enable_authentication()));
+        start(swarm.guests, Check::EtcdPermission, Box::pin(self.host_guests()));
+        start(swarm.alarms, Check::EtcdAlarm, Box::pin(self.raise_alarms()));
+        start(swarm.maintenance, Check::EtcdStatus, Box::pin(self.maintain()));
+        start(swarm.members, Check::EtcdStatus, Box::pin(self.change_members()));
+        start(swarm.new_route, Check::EtcdRoute, Box::pin(self.add_route()));
+        start(swarm.bystanders, Check::EtcdCost, Box::pin(self.measure_bystanders()));
+        while let Some(ended) = running.next().await {
+            names.remove(names.iter().position(|it| *it == ended).expect("it was started"));
+            awaits(NAME, format!("the clients of {names:?}"));
+        }
+    }
+
+    /// Everything must work again. Then the histories are judged.
+    async fn finish(&self, plan: &Plan) {
+        if self.swarm.authentication {
+            awaits(NAME, "authentication to be disabled");
+            self.disable_authentication().await;
+        }
+        for space in &self.spaces {
+            for node in plan.members() {
+                awaits(
+                    NAME,
+                    format!("node {node} to serve {}, without expired keys", space.prefix),
+                );
+                let mut session = self.session_at(node);
+                retry(async || {
+                    session.disarm().await?;
+                    session.put(space, &space.key(0), 0).await.ok()
+                })
+                .await;
+                retry(async || {
+                    let (_, all) = session.send(space, read(below(space.prefix))).await.ok()?;
+                    all.kvs().iter().all(|it| it.lease == 0).then_some(())
+                })
+                .await;
+            }
+            if self.swarm.auto_compaction {
+                awaits(NAME, format!("the auto-compaction of {}", space.prefix));
+                self.await_auto_compaction(space).await;
+            }
+            awaits(NAME, format!("a watch to deliver all of {}", space.prefix));
+            let is_complete = |it: &History| it.is_truncated || it.recorded() >= it.highest;
+            retry(async || is_complete(&space.history.borrow()).then_some(())).await;
+            space.history.borrow_mut().judge(&self.leases);
+        }
+    }
 }

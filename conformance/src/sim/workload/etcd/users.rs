@@ -1,85 +1,72 @@
-//! Enables authentication, and then grants and revokes a guest's access to one key after the other.
+//! Enables authentication while the clients are at work, and disables it in the end.
 
 use super::{
-    Etcd, ROOT, Space,
-    connection::{Channel, PASSWORD, Session},
+    Etcd,
+    connection::{Session, User, rpc},
+    error::{Error, PRECONDITION},
+    requests::{only, read},
 };
 use crate::sim::{
     tally::Check,
-    workload::{check, draw, retry, think},
+    workload::{check, retry},
 };
-use bytes::Bytes;
-use roadstead_proto::{
-    authpb::{Permission, permission::Type},
-    etcdserverpb::{self as pb, auth_client::AuthClient, request_op::Request},
-};
-use tonic::Code;
+use roadstead_proto::etcdserverpb::{self as pb, auth_client::AuthClient};
 
-const GUEST: &str = "guest";
+pub(super) const ROOT: &str = "root";
+pub(super) const PASSWORD: &str = "secret";
 
-/// Repeats a change until it has taken effect.
-async fn ensure<T>(
-    root: &mut Session,
-    change: impl AsyncFn(AuthClient<Channel>) -> tonic::Result<tonic::Response<T>>,
-) {
-    retry(async || {
-        let error = root.call(async |it| change(AuthClient::new(it)).await).await.err();
-        // What an earlier attempt has added exists already.
-        error.is_none_or(|it| it.code() == Code::FailedPrecondition).then_some(())
-    })
-    .await;
+impl Session<'_> {
+    pub(super) async fn add_user(&mut self, name: &str) -> Result<(), Error> {
+        let user = pb::AuthUserAddRequest {
+            name: name.into(),
+            password: PASSWORD.into(),
+            ..Default::default()
+        };
+        // It exists if an earlier attempt has added it.
+        match rpc!(self, AuthClient::user_add(user), PRECONDITION).await {
+            Ok(_) | Err(PRECONDITION) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Grants a user the role of the same name.
+    pub(super) async fn grant_role(&mut self, name: &str) -> Result<(), Error> {
+        let grant = pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() };
+        rpc!(self, AuthClient::user_grant_role(grant)).await.map(drop)
+    }
 }
 
 impl Etcd {
-    pub(super) async fn administer(&self) {
-        if draw(0..2) == 0 {
-            return;
-        }
-        let root = &mut Session::new(ROOT, None);
-        for name in [ROOT, GUEST] {
-            let user = pb::AuthUserAddRequest {
-                name: name.into(),
-                password: PASSWORD.into(),
-                ..Default::default()
-            };
-            let grant = pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() };
-            ensure(root, async |mut it| it.user_add(user.clone()).await).await;
-            ensure(root, async |mut it| {
-                it.role_add(pb::AuthRoleAddRequest { name: name.into() }).await
-            })
+    pub(super) async fn enable_authentication(&self) {
+        let mut root = self.session();
+        retry(async || root.add_user(ROOT).await.ok()).await;
+        retry(async || root.grant_role(ROOT).await.ok()).await;
+        retry(async || rpc!(root, AuthClient::auth_enable(pb::AuthEnableRequest {})).await.ok())
             .await;
-            ensure(root, async |mut it| it.user_grant_role(grant.clone()).await).await;
-        }
-        ensure(root, async |mut it| it.auth_enable(pb::AuthEnableRequest {}).await).await;
-        while think(500).await {
-            // After a change with an unknown outcome, nothing can be expected of its key.
-            let _ = self.grant_and_revoke(root, self.any_space()).await;
-        }
+        self.is_protected.set(true);
+        self.check_anonymous(true).await;
     }
 
-    async fn grant_and_revoke(&self, root: &mut Session, space: &Space) -> tonic::Result<()> {
-        let (guest, key) = (&mut Session::new(GUEST, None), space.key(900_000 + self.unique()));
-        let (perm_type, range_end) = (Type::Readwrite.into(), Bytes::new());
-        let perm = Some(Permission { perm_type, key: key.clone(), range_end: Bytes::new() });
-        let grant = pb::AuthRoleGrantPermissionRequest { name: GUEST.into(), perm };
-        let revoke =
-            pb::AuthRoleRevokePermissionRequest { role: GUEST.into(), key: key.clone(), range_end };
-        self.visit(guest, space, &key, Code::Ok).await;
-        root.call(async |it| AuthClient::new(it).role_grant_permission(grant).await).await?;
-        self.visit(guest, space, &key, Code::PermissionDenied).await;
-        root.call(async |it| AuthClient::new(it).role_revoke_permission(revoke).await).await?;
-        self.visit(guest, space, &key, Code::Ok).await;
-        Ok(())
+    pub(super) async fn disable_authentication(&self) {
+        let mut root = self.session();
+        self.check_anonymous(true).await;
+        retry(async || rpc!(root, AuthClient::auth_disable(pb::AuthDisableRequest {})).await.ok())
+            .await;
+        self.check_anonymous(false).await;
     }
 
-    async fn visit(&self, guest: &mut Session, space: &Space, key: &Bytes, wrong: Code) {
-        let read =
-            Request::RequestRange(pb::RangeRequest { key: key.clone(), ..Default::default() });
-        let request = if draw(0..2) == 0 { read } else { self.put(key.clone(), 0) };
-        let code = self.send(guest, space, request.clone()).await.err().unwrap_or(Code::Ok);
-        if matches!(code, Code::Ok | Code::PermissionDenied) {
-            check(Check::EtcdPermission, code != wrong, || {
-                format!("{code:?} for a guest's {request:?}")
+    async fn check_anonymous(&self, is_enabled: bool) {
+        if let Ok(status) =
+            rpc!(self.session(), AuthClient::auth_status(pb::AuthStatusRequest {})).await
+        {
+            check(Check::EtcdPermission, status.enabled == is_enabled, || format!("{status:?}"));
+        }
+        for space in &self.spaces {
+            let mut session = self.session().with_user(&User::Guest(None));
+            let error = session.send(space, read(only(&space.key(0)))).await.err();
+            let wrong = if is_enabled { None } else { Some(Error::Unauthenticated) };
+            check(Check::EtcdPermission, error != wrong, || {
+                format!("an anonymous read of {} ends with {error:?}", space.prefix)
             });
         }
     }

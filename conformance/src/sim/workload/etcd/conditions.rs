@@ -1,0 +1,61 @@
+//! What the faults of a run permit. It is derived from the plan, never from the product.
+
+use super::Etcd;
+use crate::sim::{
+    plan::{Fault, FaultKind, MILLI, Micros},
+    workload::{now, with_cluster},
+};
+use roadstead_spec::NodeId;
+use std::ops::RangeInclusive;
+
+/// By then, a new cluster without faults has its leaders, routes and users.
+pub(super) const STARTED: Micros = 2_500 * MILLI;
+
+/// The faults that have begun, except those that concern only other groups.
+pub(super) fn faults() -> Vec<Fault> {
+    with_cluster(|cluster| {
+        let begun = cluster.plan.faults.iter().filter(|it| it.at <= cluster.now).copied();
+        begun.filter(|it| !matches!(it.kind, FaultKind::Members | FaultKind::Grow)).collect()
+    })
+}
+
+/// How far monotonic clocks jump in this period. Timers assume that they do not.
+pub(super) fn jumps(period: RangeInclusive<Micros>) -> Micros {
+    let jump = |fault: &Fault| match fault.kind {
+        FaultKind::ClockJump { by_ms } if period.contains(&fault.at) => by_ms * MILLI,
+        _ => 0,
+    };
+    with_cluster(|it| it.plan.faults.iter().map(jump).sum())
+}
+
+pub(super) fn disk_was_full() -> bool {
+    faults().iter().any(|it| it.kind == FaultKind::DiskFull)
+}
+
+/// Whether a connection to a node that was opened then may have died silently.
+pub(super) fn may_be_dead(node: NodeId, opened: Micros) -> bool {
+    let has_restarted =
+        with_cluster(|it| it.peek(node).life.as_ref().and_then(|it| it.listens_since))
+            .is_none_or(|since| since >= opened);
+    has_restarted
+        || faults()
+            .iter()
+            .any(|it| it.node == node && it.kind == FaultKind::Forgotten && it.at >= opened)
+}
+
+/// Whether nothing has been slow since then, and the same nodes and links have been down.
+pub(super) fn is_steady(since: Micros) -> bool {
+    use FaultKind::{Deaf, Isolated, Kill, Moved, Mute, Partition, Pause};
+    faults().iter().all(|&Fault { at, lasts, kind, .. }| {
+        let is_down =
+            matches!(kind, Kill | Moved | Pause | Partition { .. } | Isolated | Mute | Deaf);
+        at + lasts < since || (is_down && at < since && now() < at + lasts)
+    })
+}
+
+impl Etcd {
+    /// Whether everything since then must have succeeded promptly.
+    pub(super) fn is_calm(&self, since: Micros) -> bool {
+        self.swarm.calm && since >= STARTED && faults().is_empty()
+    }
+}

@@ -1,0 +1,130 @@
+//! What a seed draws for this workload. Each run has only some activities, so that these are intense
+//! (Groce et al., "Swarm Testing", 2012).
+
+use super::{GROUPS, alarms, bystanders, compaction, routes, watches};
+use crate::sim::{
+    plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
+    workload::group_id,
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead::{
+    NodeOptions,
+    config::{Extras, Route},
+    service::kv::Published,
+};
+use roadstead_spec::NodeId;
+use std::ops::RangeInclusive;
+
+/// When the faults of a calm run begin.
+const CALM_UNTIL: Micros = 8 * SECOND;
+
+#[derive(Debug)]
+pub(super) struct Swarm {
+    /// The run begins without faults, and nothing may fail meanwhile.
+    pub(super) calm: bool,
+    pub(super) bystanders: bool,
+    /// The founders of each of [`GROUPS`].
+    pub(super) hosts: [RangeInclusive<u32>; 2],
+    pub(super) think_ms: u64,
+    pub(super) large_values: bool,
+    pub(super) watches: bool,
+    pub(super) leases: bool,
+    pub(super) locks: bool,
+    pub(super) compaction: bool,
+    pub(super) auto_compaction: bool,
+    pub(super) authentication: bool,
+    pub(super) guests: bool,
+    pub(super) alarms: bool,
+    pub(super) quota: bool,
+    pub(super) maintenance: bool,
+    pub(super) members: bool,
+    pub(super) new_route: bool,
+}
+
+impl Swarm {
+    pub(super) fn of(plan: &Plan) -> Self {
+        let mut rng = StdRng::seed_from_u64(plan.seed ^ 0x6574_6364);
+        let (last, think_ms) = (plan.nodes, [60, 200, 500][rng.random_range(0..3)]);
+        let first = [1, 1, 2, 2, last][rng.random_range(0..5)];
+        let mut on = |percent| rng.random_ratio(percent, 100);
+        let (calm, authentication) = (on(35), on(45));
+        let (bystanders, large_values) = (calm && on(30), !calm && on(20));
+        Self {
+            calm,
+            bystanders,
+            hosts: [first..=last, 1..=last - 1],
+            think_ms,
+            large_values,
+            watches: on(50),
+            leases: on(55) || bystanders,
+            locks: on(35),
+            compaction: on(60),
+            authentication,
+            quota: !large_values && on(15),
+            members: !calm && authentication && on(40),
+            new_route: !calm && on(20),
+            // These concern all routed groups.
+            auto_compaction: !bystanders && on(15),
+            guests: !bystanders && authentication && on(80),
+            alarms: !bystanders && on(15),
+            maintenance: !bystanders && on(35),
+        }
+    }
+}
+
+impl Plan {
+    /// Delays the faults of a calm run. Other runs get a series of one fault that matters to the
+    /// router or to leases.
+    pub(in crate::sim) fn adapt_to_etcd(&mut self) {
+        if Swarm::of(self).calm {
+            return self.faults.retain(|it| it.at >= CALM_UNTIL);
+        }
+        let mut rng = StdRng::seed_from_u64(self.seed ^ 0x7365_7269);
+        let series = rng.random_range(0..6);
+        if series < 4 {
+            self.faults
+                .retain(|it| matches!(it.kind, FaultKind::Aimed(_)) || rng.random_ratio(1, 3));
+        }
+        let mut at = 2 * SECOND;
+        while at < self.faults_until - 2 * SECOND {
+            let node = NodeId(rng.random_range(1..=self.nodes));
+            let other = NodeId(node.0 % (self.nodes - 1) + 1);
+            let (nodes, kind, lasts, pause) = match series {
+                0 | 1 => (vec![node], FaultKind::Partition { other }, 2 * SECOND, 100 * MILLI),
+                2 => (vec![node], FaultKind::Reset, 0, 300 * MILLI),
+                3 => (self.members(), FaultKind::Pause, SECOND, 2 * SECOND),
+                _ => return,
+            };
+            self.faults.extend(nodes.into_iter().map(|node| Fault { at, lasts, node, kind }));
+            at += lasts + rng.random_range(pause..2 * pause);
+        }
+    }
+}
+
+pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
+    let (swarm, [(default, _), (routed, prefix)]) = (Swarm::of(plan), GROUPS);
+    for ((group, _), hosts) in GROUPS.into_iter().zip(swarm.hosts) {
+        options.groups.push(plan.workload_group(group, "kv", hosts));
+    }
+    let mut route = |prefix, id| options.etcd.routes.push(Route { prefix, group: group_id(id) });
+    route(prefix.to_owned(), routed);
+    if swarm.new_route && routes::is_configured() {
+        route(routes::PREFIX.to_owned(), routed);
+    }
+    for group in bystanders::GROUPS.filter(|_| swarm.bystanders) {
+        options.groups.push(plan.workload_group(group, "kv", 1..=1));
+        route(bystanders::prefix(group), group);
+    }
+    options.etcd.default_group = Some(group_id(default));
+    options.etcd.progress = Some(watches::PROGRESS);
+    options.etcd.history = swarm.auto_compaction.then_some(compaction::RETENTION);
+}
+
+/// The settings that only etcd's flags have.
+pub(in crate::sim) fn configure_extras(plan: &Plan, node: NodeId, extras: &mut Extras) {
+    if plan.has_etcd_clients && Swarm::of(plan).quota {
+        let client_urls = vec![super::members::url(node.0.into())];
+        extras.etcd.member = Some(Published { name: format!("node-{node}"), client_urls });
+        extras.etcd.quota_bytes = Some(alarms::QUOTA_BYTES as u64);
+    }
+}
