@@ -16,7 +16,9 @@ impl Shard {
             Input::Linked(linked) => {
                 // What the peer sent on the connection before this one may be lost.
                 self.ctx.peers.nodes.liveness.doubt(linked.peer);
-                self.ctx.peers.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
+                let boot = linked.boot.map(|boot| (linked.peer, boot));
+                self.ctx.peers.boots.extend(boot);
+                self.ctx.peers.sending_boots.extend(boot.filter(|_| !linked.dialled));
                 self.ctx.records.linked(linked);
             }
             Input::Introduced { peer, features } => {
