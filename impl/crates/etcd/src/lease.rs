@@ -156,7 +156,12 @@ impl Etcd {
             let (own, holders) = (&asked.by_node(), self.holders(asked, home, &[id], false).await);
             if !holders.is_empty() {
                 // From here on this member knows whether the earlier one has ended.
-                self.read_leases(asked, home, LeaseRequest::Get { id, keys: false }).await?;
+                let get = LeaseRequest::Get { id, keys: false };
+                let (_, earlier) = self.read_leases(asked, home, get).await?;
+                // It could expire just before the grant, which would then inherit its keys.
+                if earlier.ttl != 0 {
+                    return Err(error::of_service(kv::KvError::LeaseExists));
+                }
             }
             for (group, held) in holders {
                 self.return_ended(own, group, &held).await?;

@@ -26,7 +26,7 @@ impl Etcd {
     /// Compacts right after some writes, which other watches may not have read yet.
     pub(super) async fn compact(&self) {
         let mut session = self.session();
-        while think(800).await {
+        while think(400).await {
             // A watch that is up to date is protected from only one compaction at a time.
             pause(400).await;
             let space = self.any_space();

@@ -157,12 +157,13 @@ impl Etcd {
             let idle = self.watch_idle_keys(self.session_at(node));
             start(swarm.calm && swarm.compaction, Check::EtcdWatch, Box::pin(idle));
             start(swarm.watches, Check::EtcdWatch, Box::pin(self.watch_at_random()));
+            start(swarm.leases, Check::EtcdLease, Box::pin(self.share_leases()));
         }
         start(swarm.locks, Check::EtcdLock, Box::pin(self.observe(queue)));
         start(swarm.compaction, Check::EtcdCompaction, Box::pin(self.compact()));
         start(swarm.leases, Check::EtcdLease, Box::pin(self.hold_leases()));
         start(swarm.leases, Check::EtcdLease, Box::pin(self.list_leases()));
-        start(swarm.leases, Check::EtcdLease, Box::pin(self.share_leases()));
+
         start(swarm.leases && swarm.calm, Check::EtcdLease, Box::pin(self.reuse_lease_id()));
         start(swarm.authentication, Check::EtcdPermission, Box::pin(self.enable_authentication()));
         start(swarm.guests, Check::EtcdPermission, Box::pin(self.host_guests()));
