@@ -124,7 +124,12 @@ impl Etcd {
         let mut others = self.0.groups_with(asked, &tags, serializable).await;
         others.retain(|group| *group != home);
         let held = async |group| {
-            let held = match self.held(asked, group, ids, serializable).await {
+            // A replica that is cut off needs a moment to find a detour, and lacks the newest leases.
+            let waits =
+                !serializable && asked.left() >= SHORT_WAIT && self.0.handle.is_cut_off(group);
+            let timeout = if waits { SHORT_WAIT * 3 / 4 } else { asked.timeout };
+            let first = &Asked { require_leader: !waits, timeout, ..asked.clone() };
+            let held = match self.held(first, group, ids, serializable).await {
                 Err(why) if !serializable && !error::is_absent(&why) => {
                     self.held(asked, group, ids, true).await
                 }
