@@ -3,20 +3,22 @@
 
 use super::{
     Etcd, Space, chance,
-    conditions::is_steady,
-    connection::{Session, choose_node, rpc},
+    conditions::{faults, is_steady},
+    connection::{Session, User, choose_node, rpc},
     error::{Error, PRECONDITION},
     pause, pick,
     requests::{below, only, read},
 };
 use crate::sim::{
-    plan::{MILLI, Micros, SECOND},
+    aims::Thread,
+    plan::{FaultKind, MILLI, Micros, SECOND},
     tally::Check,
-    workload::{check, draw, now, think},
+    workload::{check, draw, group_id, now, think, with_cluster},
 };
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, future::join, stream};
 use roadstead_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
+use roadstead_spec::NodeId;
 use std::cell::Cell;
 
 const TTL_MIN: i64 = 2;
@@ -68,6 +70,14 @@ impl Session<'_> {
         rpc!(self, LeaseClient::lease_revoke(request), Error::LeaseNotFound).await?;
         self.etcd.leases.observe(id, 0, begun);
         Ok(())
+    }
+
+    async fn check_revoked(&mut self, space: &Space, key: &Bytes) {
+        if let Ok((_, left)) = self.send(space, read(only(key))).await {
+            check(Check::EtcdLease, left.kvs().is_empty(), || {
+                format!("{key:?} outlives its revocation")
+            });
+        }
     }
 
     /// Returns the keys of a lease. Those of the default group must be exactly the model's.
@@ -147,12 +157,8 @@ impl Etcd {
             }
             let (mut session, mut witness) = (self.session_at(node), self.session_at(node));
             if chance(3) {
-                if in_reach(&mut witness, space, session.revoke(id)).await == Some(Ok(()))
-                    && let Ok((_, left)) = writer.send(space, read(only(&key))).await
-                {
-                    check(Check::EtcdLease, left.kvs().is_empty(), || {
-                        format!("{key:?} outlives the revocation through node {node}")
-                    });
+                if in_reach(&mut witness, space, session.revoke(id)).await == Some(Ok(())) {
+                    writer.check_revoked(space, &key).await;
                 }
             } else if let Some(Ok(keys)) =
                 in_reach(&mut witness, space, session.time_to_live(id)).await
@@ -163,6 +169,27 @@ impl Etcd {
                 });
             }
         }
+    }
+
+    /// Ends the calm: revokes a lease through a follower that has not applied its key yet, and
+    /// that a node outside the group does not answer. The group still responds within a second.
+    pub(super) async fn revoke_through_laggard(&self) -> Option<()> {
+        const LAG: Micros = 850 * MILLI;
+        pause(6_700).await;
+        let (space, last) = (&self.spaces[1], *self.spaces[1].hosts.end());
+        let leader = with_cluster(|it| it.status(NodeId(1), group_id(space.group)))?.leader?;
+        let (mut writer, node) = (self.session_at(NodeId(leader)), NodeId(leader % last + 1));
+        let id = writer.grant().await.filter(|_| self.is_calm(now()))?;
+        let own =
+            [FaultKind::Stalled(Thread::Applier), FaultKind::Partition { other: NodeId(last + 1) }];
+        with_cluster(|it| own.into_iter().for_each(|kind| it.inflict(0, LAG, node, kind)));
+        let key = space.key(format!("lease/{id}"));
+        writer.put(space, &key, id).await.ok()?;
+        let mut session =
+            self.session_at(node).with_user(&User::Guest(self.token.borrow().clone()));
+        session.revoke(id).await.ok().filter(|()| faults().len() == own.len())?;
+        writer.check_revoked(space, &key).await;
+        Some(())
     }
 
     /// Grants an id again as soon as its lease has expired. The old keys must not pass to the new

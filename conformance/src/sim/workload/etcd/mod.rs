@@ -165,6 +165,8 @@ impl Etcd {
         start(swarm.leases, Check::EtcdLease, Box::pin(self.list_leases()));
 
         start(swarm.leases && swarm.calm, Check::EtcdLease, Box::pin(self.reuse_lease_id()));
+        let laggard = self.revoke_through_laggard().map(drop);
+        start(swarm.leases && swarm.calm, Check::EtcdLease, Box::pin(laggard));
         start(swarm.authentication, Check::EtcdPermission, Box::pin(self.enable_authentication()));
         start(swarm.guests, Check::EtcdPermission, Box::pin(self.host_guests()));
         start(swarm.alarms, Check::EtcdAlarm, Box::pin(self.raise_alarms()));
