@@ -88,7 +88,9 @@ impl Etcd {
         }
         // The key would end with others that the user may not delete.
         self.may(asked, first, &Request::Lease(LeaseRequest::MayRevoke { id })).await?;
-        let borrowed = if self.users_version(asked, group, true).await?.provenance.is_some() {
+        let can_borrow = self.users_version(asked, group, true).await?.provenance.is_some()
+            || self.0.is_upgraded(group).await;
+        let borrowed = if can_borrow {
             let borrow = NodeRequest::BorrowLease { id, ttl, lender: first.get() };
             self.0.node_write(asked, group, &borrow).await
         } else {
@@ -122,7 +124,12 @@ impl Etcd {
         let mut others = self.0.groups_with(asked, &tags, serializable).await;
         others.retain(|group| *group != home);
         let held = async |group| {
-            let held = match self.held(asked, group, ids, serializable).await {
+            // A replica that is cut off needs a moment to find a detour, and lacks the newest leases.
+            let waits =
+                !serializable && asked.left() >= SHORT_WAIT && self.0.handle.is_cut_off(group);
+            let timeout = if waits { SHORT_WAIT * 3 / 4 } else { asked.timeout };
+            let first = &Asked { require_leader: !waits, timeout, ..asked.clone() };
+            let held = match self.held(first, group, ids, serializable).await {
                 Err(why) if !serializable && !error::is_absent(&why) => {
                     self.held(asked, group, ids, true).await
                 }

@@ -18,6 +18,9 @@ impl Shard {
                 self.ctx.peers.nodes.liveness.doubt(linked.peer);
                 self.ctx.peers.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
                 self.ctx.leadership.priorities.linked.insert(linked.peer, self.ctx.now);
+                let boot = linked.boot.map(|boot| (linked.peer, boot));
+                self.ctx.peers.boots.extend(boot);
+                self.ctx.peers.sending_boots.extend(boot.filter(|_| !linked.dialled));
                 self.ctx.records.linked(linked);
             }
             Input::Introduced { peer, features } => {
