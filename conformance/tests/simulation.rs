@@ -88,9 +88,13 @@ fn a_founder_that_forgot_is_fenced() {
     }
 }
 
+fn with_losses() -> Mix {
+    Mix { vary: true, lose: Forgetting::value_variants().to_vec(), ..Mix::default() }
+}
+
 /// Runs a seed of `--vary` in which a founder starts on a copy, and leads alone, unaware of it.
 fn no_member_stops(seed: u64) {
-    let report = sim::run(&Mix { vary: true, ..Mix::default() }.plan(seed), None);
+    let report = sim::run(&with_losses().plan(seed), None);
     assert!(report.violation.is_none() && report.lost > 0, "{report:#?}");
 }
 
@@ -110,7 +114,7 @@ fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
 #[test]
 #[ignore = "step sim-tests"]
 fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
-    let plan = Mix { vary: true, ..Mix::default() }.plan(33_815_089_134_910);
+    let plan = with_losses().plan(33_815_089_134_910);
     let report = sim::run(&plan.with_only(&[1, 2, 3, 5]), None);
     assert!(report.violation.is_none() && report.excused, "{report:#?}");
 }

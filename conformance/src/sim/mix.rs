@@ -35,7 +35,7 @@ pub struct Mix {
     pub library: bool,
     /// An operator inspects and moves groups, and runs drills with time bounds afterwards
     #[arg(long, conflicts_with_all = EXCUSED)]
-    #[arg(conflicts_with_all = ["etcd", "library", "members", "founder"])]
+    #[arg(conflicts_with_all = ["etcd", "library", "members", "founder", "bounds"])]
     pub admin: bool,
     /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
     #[arg(long)]
@@ -101,7 +101,9 @@ impl Mix {
         if mix.aimed {
             plan.add_aims();
         }
-        plan.add_habits();
+        if !mix.bounds {
+            plan.add_habits();
+        }
         if mix.etcd {
             plan.adapt_to_etcd();
         }
@@ -139,19 +141,25 @@ impl Mix {
                 let protocol = (kind < 4).then_some(Protocol::Pbft);
                 return Self { bounds: true, protocol, ..Self::default() };
             }
+            _ if !self.liveness && rng.random_bool(0.6) => return Self::workload(&mut rng),
             0 => return Self { twins: true, epochs: aimed, ..base },
-            1 | 2 => return Self { protocol: Some(Protocol::Pbft), aimed, ..base },
-            19 => {
+            1..4 => return Self { protocol: Some(Protocol::Pbft), aimed, ..base },
+            18.. => {
                 let lose = if rng.random() { Forgetting::value_variants() } else { &[] };
                 return Self { epochs: true, aimed, lose: lose.to_vec(), ..base };
             }
-            3..10 => Forgetting::value_variants().to_vec(),
+            4..11 => Forgetting::value_variants().to_vec(),
             _ => Vec::new(),
         };
         let [members, founder, beside_pbft] = [0.3, 0.3, 0.2].map(|part| rng.random_bool(part));
-        let is_reliable = lose.is_empty() && !base.liveness;
-        let [etcd, library] = [10..14, 13..17].map(|it| is_reliable && it.contains(&kind));
-        Self { members, founder, beside_pbft, etcd, library, aimed, lose, ..base }
+        Self { members, founder, beside_pbft, aimed, lose, ..base }
+    }
+
+    fn workload(rng: &mut StdRng) -> Self {
+        let kind = rng.random_range(0..10);
+        let [etcd, library, admin] = [0..4, 4..8, 8..10].map(|it| it.contains(&kind));
+        let [beside_pbft, aimed] = [0.2, 0.2].map(|part| rng.random_bool(part));
+        Self { etcd, library, admin, beside_pbft, aimed, ..Self::default() }
     }
 }
 
