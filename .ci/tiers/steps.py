@@ -68,6 +68,9 @@ SIMULATIONS = {
     "--liveness": 100,
     "--etcd": 100,
     "--library": 100,
+    "--admin": 100,
+    "--admin --beside-pbft": 50,
+    "--bounds": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }
 FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
@@ -198,7 +201,7 @@ ALWAYS = [
         "sim-short",
         "some seeds of the simulation",
         f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}; "
-        f"{simulate(DEBUG, '--etcd --library', 1, 2)}",
+        + "; ".join(simulate(DEBUG, it, 1, 1) for it in ("--etcd", "--library", "--admin")),
         10,
         BUILT,
         beside=True,

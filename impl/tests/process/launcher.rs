@@ -17,6 +17,10 @@ use std::{
     },
     time::Duration,
 };
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
 const THREADS: usize = 8;
 const ROUNDS: usize = 25;
@@ -122,4 +126,27 @@ fn the_same_id_added_and_removed_from_many_threads_at_once() {
     let put = Request::Put(PutRequest::new("key", "value")).encode();
     assert!(matches!(block_on(fresh.write(put)), Response::Committed { .. }));
     block_on(launcher.shutdown(Duration::from_secs(5))).unwrap();
+}
+
+#[tokio::test]
+async fn a_second_shutdown_ends_a_node_while_a_connection_drains() {
+    const LONG: Duration = Duration::from_secs(60);
+    let (data, any) = (tempfile::tempdir().unwrap(), "127.0.0.1:0".parse().unwrap());
+    let mut node = NodeOptions::new(NodeId(1), any, data.path());
+    node.groups.push(options(1));
+    node.etcd.default_group = Some(options(1).group);
+    let launcher = Launcher::bind(any, node).await.unwrap();
+    let begin = async |line: &str, headers: &str| {
+        let mut stream = TcpStream::connect(launcher.local_addr()).await.unwrap();
+        let head = format!("{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        stream.read_u8().await.unwrap();
+        stream
+    };
+    let _draining = begin("POST /v3/kv/put", "Expect: 100-continue\r\nContent-Length: 9\r\n").await;
+    let mut idle = begin("GET /livez", "").await;
+    launcher.handle().shutdown_soon(LONG);
+    idle.read_to_end(&mut Vec::new()).await.unwrap();
+    let ended = tokio::time::timeout(LONG, launcher.shutdown(Duration::from_secs(10))).await;
+    assert!(matches!(ended, Ok(Ok(()))), "{ended:?}");
 }

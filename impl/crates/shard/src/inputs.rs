@@ -16,7 +16,6 @@ impl Shard {
             Input::Linked(linked) => {
                 // What the peer sent on the connection before this one may be lost.
                 self.ctx.peers.nodes.liveness.doubt(linked.peer);
-                self.ctx.peers.boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
                 self.ctx.leadership.priorities.linked.insert(linked.peer, self.ctx.now);
                 let boot = linked.boot.map(|boot| (linked.peer, boot));
                 self.ctx.peers.boots.extend(boot);
