@@ -99,8 +99,6 @@ pub enum Check {
     Refusal,
     /// The library's watches and events follow a node's status.
     MemberWatch,
-    /// A replica's log and digest match the model.
-    Inspection,
     /// Groups and members that are added or removed stay so.
     Lifecycle,
     /// Scheduled backups are valid, and only obsolete ones are deleted.
