@@ -107,6 +107,11 @@ impl Cluster {
                 && self.peek(id).kept_down == 0
                 && report(id).is_some_and(|it| it.leader.is_some() && it.trouble.is_none())
         };
+        // A joint configuration also needs a quorum of the old voters, who may be fewer.
+        let is_joint = |id| self.status(id, group).is_some_and(|it| !it.is_settled());
+        leader
+            .leader
+            .filter(|id| self.plan.pbft_groups.contains(&group) || !is_joint(NodeId(*id)))?;
         let voters = leader.voters.len();
         (leader.voters.iter().copied().map(NodeId).all(is_well))
             .then(|| voters - self.plan.protocol_of(group).quorum(voters))

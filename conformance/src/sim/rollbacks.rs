@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Who knows better than a copy that is not restored yet.
 #[derive(Debug, Default)]
 pub(super) struct Knowledge {
+    /// A round has begun since the copy, which may hold all of the round before.
+    lacks_round: bool,
     is_outdated: bool,
     /// The control frames of the node's last turn, by which their connections are recognized.
     frames: Vec<Vec<u8>>,
@@ -27,10 +29,15 @@ impl Cluster {
         self.losses.knowledge.range_mut((life, 0)..(life + 1, 0)).map(|(_, it)| it)
     }
 
-    /// A node has synced a write, which the copies of this life lack.
+    pub(super) fn write_past_copies(&mut self, id: NodeId) {
+        let life = self.running(id).number;
+        self.copies_of(life).for_each(|it| it.lacks_round = true);
+    }
+
+    /// A node has synced a round.
     pub(super) fn outdate_copies(&mut self, id: NodeId) {
         let life = self.running(id).number;
-        self.copies_of(life).for_each(|it| it.is_outdated = true);
+        self.copies_of(life).for_each(|it| it.is_outdated = it.lacks_round);
     }
 
     pub(super) fn note_frames(&mut self, life: Pid, outputs: &Outputs) {

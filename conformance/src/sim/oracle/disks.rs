@@ -113,6 +113,14 @@ impl Disks {
         self.logs.id(self.of(node).log)
     }
 
+    /// Whether only a lost disk held a node's removal. It may have been told, and then never campaigns.
+    fn missed_its_removal(&self, node: NodeId) -> bool {
+        self.lost.iter().any(|(_, it)| {
+            self.replicas.keys().all(|id| self.last(*id) < self.logs.id(it.log))
+                && self.logs.config(it.log).part(node).is_none()
+        })
+    }
+
     /// Whether the disks of the `available` nodes, out of so many, leave the group to an operator.
     pub(in crate::sim) fn need_operator(&self, available: &[NodeId], nodes: usize) -> bool {
         let has_lost = |id| self.lost.iter().any(|(of, _)| *of == id);
@@ -140,7 +148,11 @@ impl Disks {
         let wins = |&&candidate: &&NodeId| {
             let votes = |id| available.contains(&id) && demands(id) <= self.last(candidate);
             let (config, is_intact) = (config(candidate), !self.must_recover(candidate));
-            is_intact && config.is_voter(candidate) && votes(candidate) && config.is_quorum(votes)
+            is_intact
+                && !self.missed_its_removal(candidate)
+                && config.is_voter(candidate)
+                && votes(candidate)
+                && config.is_quorum(votes)
         };
         available.iter().filter(wins).max_by_key(|it| self.last(**it)).map(|it| config(*it))
     }

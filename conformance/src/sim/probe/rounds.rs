@@ -9,6 +9,7 @@ impl Cluster {
         let omitted = self.spoiler.round(Bug::is_due(self.events()), round);
         self.aim_at_round(id, round);
         self.node(id).past.begins_round();
+        self.write_past_copies(id);
         let groups = Vec::from_iter(round.iter().map(|it| (self.group_at(id, it.local), it)));
         let written = self.oracle.write(id, groups.into_iter());
         let observed = &mut self.running(id).observed;

@@ -5,7 +5,7 @@
 
 use super::{Etcd, asked::Asked, error, monitor::Monitor, shared::Answered};
 use futures_util::future::{join, join_all};
-use roadstead_base::env::{batch_size, random};
+use roadstead_base::env::random;
 use roadstead_kv as kv;
 use roadstead_kv::{HeldLease, LeaseRequest, LeaseResponse, NodeRequest, Request};
 use roadstead_node::router::Retry;
