@@ -81,6 +81,9 @@ pub(super) struct Clients {
     numbers: bool,
     /// By client: such a write that waits for its next attempt.
     unanswered: BTreeMap<usize, Pending>,
+    /// Where each group last reported an expired session. A client that is new must name a later
+    /// entry than those that the group has forgotten.
+    session_floors: BTreeMap<GroupId, Index>,
     /// A node that lies.
     liar: Option<NodeId>,
     /// An injected bug.
@@ -118,6 +121,7 @@ impl Clients {
             loyalty: if plan.seed % 3 == 1 { 0.2 } else { 0.8 },
             numbers: matches!(plan.seed % 5, 2 | 3) && plan.bug.is_none(),
             unanswered: BTreeMap::new(),
+            session_floors: BTreeMap::new(),
             repeated: 0,
             liar: plan.liar,
             bug: plan.bug,
@@ -217,7 +221,8 @@ impl Clients {
             && !matches!(change, Change::Read | Change::Count);
         let numbered = is_numbered.then(|| {
             let (client, asked) = (Client::Drawn(client as u64), self.encode(place.1, change));
-            let stamp = Stamp { client, slot: 0, number: operation.call, floor: Index(0) };
+            let floor = self.session_floors.get(&place.0).copied().unwrap_or_default();
+            let stamp = Stamp { client, slot: 0, number: operation.call, floor };
             Numbered { stamp, signature: None, command: asked.payload() }.to_bytes().into()
         });
         self.attempt(Pending {
@@ -320,7 +325,11 @@ impl Clients {
                         let answer = receipt.slice_ref(answer);
                         self.note(pending, &shard::Response::Committed { index, term, answer })?;
                     }
-                    Receipt::Digest(..) | Receipt::Expired => self.note_unknown(&pending),
+                    Receipt::Digest(..) => self.note_unknown(&pending),
+                    Receipt::Expired => {
+                        self.session_floors.insert(pending.place.0, *entry);
+                        self.note_unknown(&pending);
+                    }
                 }
             }
             _ => self.no_answer(pending),

@@ -9,7 +9,7 @@ use crate::sim::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
     NodeOptions,
-    config::{Extras, Route},
+    config::{Extras, Limits, Route},
     service::kv::Published,
 };
 use roadstead_spec::NodeId;
@@ -114,6 +114,10 @@ pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
     for group in bystanders::GROUPS.filter(|_| swarm.bystanders) {
         options.groups.push(plan.workload_group(group, "kv", 1..=1));
         route(bystanders::prefix(group), group);
+    }
+    if swarm.calm {
+        // A few large values fill a lowered queue, and the node then rightly rejects writes.
+        options.limits.apply_queue_bytes = Limits::default().apply_queue_bytes;
     }
     options.etcd.default_group = Some(group_id(default));
     options.etcd.progress = Some(watches::PROGRESS);
