@@ -121,6 +121,8 @@ impl Applier {
         let is_possible = request.from.len() <= KEY_BYTES_MAX + 1;
         let group = self.running(key, JobName::Digest).ok();
         let group = group.filter(|group| is_possible && group.applied.index == request.at);
+        // A staged image may hold remains of an earlier one, depending on how entries were batched.
+        let group = group.filter(|group| !group.has_database() || group.is_in_database());
         let Some(epoch) = group.map(|group| group.epoch) else {
             self.answer(key, Outcome::Digested { round: request.round, digest: None });
             return Ok(());

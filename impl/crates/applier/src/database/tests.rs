@@ -10,7 +10,9 @@ use roadstead_base::{
     nuraft::{Action, Answer, Step},
     restore::Message,
 };
-use roadstead_spec::{EntryId, Incarnation, Index, NodeId, Term, nuraft::Position};
+use roadstead_spec::{
+    EntryId, Incarnation, Index, NodeId, Term, nuraft::Position, wire::body::DigestRequest,
+};
 use roadstead_store::{
     Entry, EntryKind, GroupRecord, Local, Protocol, memory::MemoryEngine, prefix,
 };
@@ -290,6 +292,15 @@ fn step(index: u64, number: u64, action: Action) -> Work {
     let position =
         Position { needs_snapshot: matches!(action, Action::Piece(..)), ..Position::default() };
     apply(index, Message::NuRaft(Step { number, position, action }).encode())
+}
+
+#[test]
+fn a_staged_image_is_not_compared_between_members() {
+    let mut host = Host::new();
+    host.run(step(1, 0, Action::Piece(1, "xy".into())));
+    let request = DigestRequest { round: 1, at: Index(1), from: Vec::new(), members: Vec::new() };
+    let outcomes = host.run(Work::Digest(request));
+    assert!(matches!(outcomes[..], [Outcome::Digested { digest: None, .. }]), "{outcomes:?}");
 }
 
 #[test]
