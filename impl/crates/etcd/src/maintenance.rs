@@ -157,11 +157,11 @@ impl Etcd {
         send(writer.begin()).await?;
         for group in groups {
             let asked = &self.0.without_detour(asked, group);
-            // From here on this member has everything that was acknowledged before.
-            self.0.revision(asked, group, false).await?;
             let mut next = ExportRequest::default();
             loop {
-                let answered = self.0.query(asked, group, &Request::Export(next), true).await?;
+                // Every page is linearizable. The leader serves such reads for a member that lags,
+                // so one of them does not bring this member up to date for the next.
+                let answered = self.0.query(asked, group, &Request::Export(next), false).await?;
                 let kv::Response::Export(page) = answered.response()? else {
                     return Err(answered.foreign());
                 };

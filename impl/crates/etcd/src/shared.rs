@@ -280,7 +280,7 @@ impl Shared {
         self.answered(asked, group, outcome)
     }
 
-    /// For reads that must bring the local replica up to date, if there is one.
+    /// For reads that must fail while the local replica, if there is one, is cut off.
     pub(super) fn without_detour(&self, asked: &Asked, group: GroupId) -> Asked {
         let scope = if self.member(group).is_some() { Scope::Replica } else { asked.scope };
         Asked { scope, ..asked.clone() }
