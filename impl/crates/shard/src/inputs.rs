@@ -17,9 +17,12 @@ impl Shard {
                 // What the peer sent on the connection before this one may be lost.
                 self.ctx.peers.nodes.liveness.doubt(linked.peer);
                 self.ctx.leadership.priorities.linked.insert(linked.peer, self.ctx.now);
-                let boot = linked.boot.map(|boot| (linked.peer, boot));
-                self.ctx.peers.boots.extend(boot);
-                self.ctx.peers.sending_boots.extend(boot.filter(|_| !linked.dialled));
+                // A handshake that this node began with the peer's previous boot can complete late.
+                // The peer's messages arrive on the connections that it opens, so those always count.
+                let boots = &mut self.ctx.peers.boots;
+                if !linked.dialled || linked.boot > boots.get(&linked.peer).copied() {
+                    boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
+                }
                 self.ctx.records.linked(linked);
             }
             Input::Introduced { peer, features } => {

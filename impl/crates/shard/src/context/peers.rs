@@ -16,8 +16,6 @@ pub(crate) struct PeerNodes {
     pub(crate) links: BTreeSet<NodeId>,
     /// The start that each peer introduced itself with last.
     pub(crate) boots: BTreeMap<NodeId, u64>,
-    /// The same for the connections that each peer has opened, which carry its messages.
-    pub(crate) sending_boots: BTreeMap<NodeId, u64>,
     /// Members of groups here that tolerate liars.
     pub(crate) may_lie: BTreeSet<NodeId>,
     /// The data folders of other nodes, for invitations.
@@ -36,7 +34,6 @@ impl PeerNodes {
         Self {
             links: BTreeSet::new(),
             boots: BTreeMap::new(),
-            sending_boots: BTreeMap::new(),
             may_lie: BTreeSet::new(),
             stores: BTreeMap::new(),
             counted: BTreeSet::new(),

@@ -29,13 +29,6 @@ fn peer(peers: &PeerNodes, id: NodeId) -> Peer {
     Peer { id, boot: peers.boots.get(&id).copied(), sends_history }
 }
 
-/// A peer as the sender of a message. A handshake that this node began with its previous boot can
-/// complete late, and a leader that is recorded with that boot stays distrusted for its whole term.
-fn sender(peers: &PeerNodes, id: NodeId) -> Peer {
-    let last = peer(peers, id);
-    Peer { boot: last.boot.map(|it| peers.sending_boots.get(&id).copied().unwrap_or(it)), ..last }
-}
-
 impl Histories {
     pub(super) fn new(own: History) -> Self {
         Self { trust: Trust::new(own) }
@@ -71,8 +64,8 @@ impl Histories {
         message: &Message,
         summary: Option<&Summary>,
     ) -> Check {
-        let sender = sender(&ctx.peers, from);
-        let check = self.trust.check(&core.params, &core.state, sender, message, summary);
+        let check =
+            self.trust.check(&core.params, &core.state, peer(&ctx.peers, from), message, summary);
         if matches!(check, Check::Diverged(_)) && ctx.peers.links.contains(&from) {
             let own = self.trust.own.summary(&core.params, &core.state, from);
             encoded(own.encode(&core.route(from), ctx.out.peer(from, Lane::Control)));
