@@ -127,7 +127,7 @@ impl Cluster {
                 }
             }
             FaultKind::SlowNetwork { .. } => drop(network(|it| it.slow.remove(&node))),
-            FaultKind::Throttled { .. } => drop(network(|it| it.throttled.remove(&node))),
+            FaultKind::Throttled { .. } => world::with(|it| it.unthrottle(node)),
             FaultKind::WrongDate { .. } => machine(node, |it| it.wall_offset_ms = 0),
             FaultKind::SlowDisk { .. } => machine(node, |it| it.disk_slow = 0),
             FaultKind::DiskFull => machine(node, |it| it.taken_bytes = 0),

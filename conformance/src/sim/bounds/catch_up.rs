@@ -6,7 +6,7 @@ use crate::sim::{
     plan::{FaultKind, MILLI, Micros, SECOND},
     progress::POLL,
     tally::Check,
-    world::network,
+    world::{self, network},
 };
 use rand::{RngExt, seq::IndexedRandom};
 use roadstead::{api::types::GroupState, port::Frame};
@@ -116,7 +116,7 @@ impl Cluster {
         if cause.ends_process() {
             nodes.iter().for_each(|id| self.check_traffic(*id, attempts));
         }
-        network(|it| it.throttled.clear());
+        world::with(|it| nodes.iter().for_each(|id| it.unthrottle(*id)));
     }
 
     /// Within `time`, breaks a node's connections, or kills it with work that it has not stored.
