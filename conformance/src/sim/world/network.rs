@@ -158,8 +158,7 @@ impl World {
     /// Restores a link's full speed, also for the bytes that are still queued.
     pub(in crate::sim) fn unthrottle(&mut self, machine: NodeId) {
         let now = self.now();
-        let Some((_, busy_until)) = self.network.throttled.remove(&machine) else { return };
-        tracing::info!(%machine, queued_us = busy_until.saturating_sub(now), "the link is fast again");
+        self.network.throttled.remove(&machine);
         for end in self.network.ends.values_mut().filter(|it| it.machine == machine) {
             let latest = now.max(end.held_until) + self.network.delay_max;
             end.incoming.iter_mut().for_each(|it| it.arrives = it.arrives.min(latest));
