@@ -10,6 +10,7 @@
 //! - [`pbft`]: agreement among members of which some lie, Castro & Liskov 1999, over one log.
 //! - [`outbox`]: the one interpreter of durability gates.
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
+//! - [`cluster`]: where replicas should be, and the steps that get them there.
 //! - [`balance`]: who should lead which group.
 //! - [`priority`]: which voters should lead, and which should not.
 //! - [`reach`]: which voter should lead during a partial partition.
@@ -33,6 +34,7 @@ extern crate alloc;
 pub mod balance;
 pub mod census;
 pub mod clock;
+pub mod cluster;
 pub mod corruption;
 pub mod database;
 pub mod dispatch;

@@ -1,0 +1,112 @@
+//! What the controller decides.
+
+use super::Record;
+use crate::{GroupId, Incarnation, Index, NodeId, raft::Goal};
+use alloc::{collections::BTreeMap, vec::Vec};
+use serde::{Deserialize, Serialize};
+
+/// The next steps towards the intent. They are independent, and any of them may be lost.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Plan {
+    /// To be committed, unless the intent has changed since.
+    pub records: Vec<Record>,
+    /// To be sent to nodes.
+    pub actions: Vec<Action>,
+    /// The first node of each pair is to drop the second from its peers.
+    pub forget: Vec<(NodeId, NodeId)>,
+    /// The groups that differ from the intent.
+    pub waits: BTreeMap<GroupId, Wait>,
+}
+
+/// Something that one node is to do to one incarnation of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Action {
+    /// Who does it.
+    pub node: NodeId,
+    /// The group.
+    pub group: GroupId,
+    /// The incarnation that it was planned for.
+    pub incarnation: Incarnation,
+    /// What is done.
+    pub operation: Operation,
+}
+
+/// See [`Action`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Operation {
+    /// Create a founder's replica, as the group's record describes it.
+    Create,
+    /// Delete the replica with its data.
+    Delete,
+    /// Start a membership change. The group adds before it removes.
+    Change {
+        /// The index of the configuration that it was planned on.
+        on: Index,
+        /// The new members.
+        goal: Goal,
+    },
+    /// Transfer the leadership to this node.
+    Lead(NodeId),
+}
+
+/// What a group that differs from the intent is waiting for.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    thiserror::Error,
+)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum Wait {
+    #[error("its next step is being recorded")]
+    Recording,
+    #[error("its replicas are being created")]
+    Creating,
+    #[error("its replicas are being deleted")]
+    Deleting,
+    #[error("its members are changing")]
+    Moving,
+    #[error("its leadership is being transferred")]
+    Transferring,
+    #[error("it has no leader; `roadstead status` says why")]
+    NoLeader,
+    #[error("too few of its voters run to keep a quorum through a move; start them")]
+    NoQuorum,
+    #[error("no node can take another replica of it; add a node, or lower its replica count")]
+    NoNode,
+    #[error("moves are paused; run `roadstead cluster resume`")]
+    Paused,
+    #[error(
+        "more than a third of the nodes are down, so it is not repaired; start them, or run \
+         `roadstead node remove` for those that are lost"
+    )]
+    TooManyDown,
+    #[error(
+        "a PBFT group changes only with its members' approval; repeat the command that asked for \
+         the change, or run `roadstead node remove` for a dead member"
+    )]
+    Approval,
+    #[error("the catalog does not list it; run `roadstead cluster adopt --yes`")]
+    Unlisted,
+}
+
+impl Wait {
+    /// Whether the controller is working on it, rather than blocked.
+    pub const fn is_progress(self) -> bool {
+        use Wait::{Creating, Deleting, Moving, Recording, Transferring};
+        matches!(self, Recording | Creating | Deleting | Moving | Transferring)
+    }
+}

@@ -1,0 +1,40 @@
+//! The controller: brings a cluster from what is [observed](Observed) to what is [intended](Intent).
+//!
+//! ```text
+//!   Request ──decide──▶ records ──▶ Intent ──┐
+//!                          ▲                 ├──reconcile──▶ actions ──▶ nodes
+//!                          └─────────────────┤                             │
+//!                                 Observed ──┘◀────────── reports ─────────┘
+//! ```
+//!
+//! A move is first recorded as a group's target, and then carried out, so any later controller can
+//! finish it. Observations may be stale, and two controllers may run at once. A node therefore
+//! [checks](Rules::accepts) each action against its own replica and its own copy of the intent.
+
+mod action;
+mod controller;
+mod intent;
+mod leaders;
+mod observed;
+mod placement;
+mod rebalance;
+mod reconcile;
+mod refusal;
+mod request;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub use action::{Action, Operation, Plan, Wait};
+pub use controller::{Controller, Task};
+pub use intent::{
+    AUDIT_MAX, AuditEntry, CATALOG, Group, GroupState, Intent, Node, NodeState, Operator, Record,
+    Settings,
+};
+pub use observed::{NodeReport, Observed, Presence, Replica, ReplicaState};
+pub use placement::catalog_founders;
+pub use rebalance::rebalance;
+pub use reconcile::{has_too_many_down, reconcile};
+pub use refusal::Refusal;
+pub use request::{GROUPS_MAX, NewGroups, Request, decide};
+pub use rules::{Production, Rules};

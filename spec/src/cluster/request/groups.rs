@@ -1,0 +1,203 @@
+//! Requests about groups.
+
+use super::{Cluster, Decision, GROUPS_MAX, NewGroups};
+use crate::{
+    GroupId, Incarnation,
+    cluster::{
+        Group, GroupState, Production, Record, Refusal, leaders,
+        placement::{Draft, Planner},
+    },
+    pbft,
+    raft::{Goal, VOTERS_MAX},
+};
+use alloc::{format, string::ToString, vec::Vec};
+
+const GENESIS_BYTES_MAX: usize = 64 << 20;
+/// A replica of an older incarnation is reported instead of deleted.
+const TOMBSTONES_MAX: usize = 16;
+
+fn ids((first, last): (GroupId, GroupId)) -> Result<Vec<GroupId>, Refusal> {
+    if !(0..GROUPS_MAX).contains(&(last.get() - first.get())) {
+        return Err(Refusal::Range);
+    }
+    Ok((first.get()..=last.get()).filter_map(GroupId::new).collect())
+}
+
+fn check_replicas(id: GroupId, is_pbft: bool, replicas: usize) -> Result<(), Refusal> {
+    let (least, most) = (if is_pbft { pbft::MEMBERS_MIN } else { 1 }, VOTERS_MAX);
+    if (least..=most).contains(&replicas) {
+        Ok(())
+    } else {
+        Err(Refusal::Replicas { id, least, most })
+    }
+}
+
+impl Cluster<'_> {
+    /// The record of a group that exists, even if it is not listed yet.
+    fn existing(self, id: GroupId) -> Option<Group> {
+        let record = self.intent.groups().get(&id);
+        let replica = self.observed.newest(id, record).map(|it| it.1);
+        let is_current = |it: &&Group| {
+            it.state != GroupState::Deleted
+                && replica.is_none_or(|replica| replica.generation == it.generation)
+        };
+        record.filter(is_current).cloned().or_else(|| Some(Group::adopted(replica?, record)))
+    }
+
+    /// Groups from before the catalog stay as open as they were.
+    pub(super) fn adopt_groups(self) -> Vec<Record> {
+        let is_public = self.intent.nodes().is_empty();
+        let unlisted = self.observed.groups().into_iter().filter_map(|id| {
+            let group = self
+                .existing(id)
+                .filter(|it| it.is_listed() && Some(it) != self.intent.groups().get(&id))?;
+            Some(Record::Group(id, Group { is_public, ..group }))
+        });
+        unlisted.collect()
+    }
+
+    pub(super) fn add_groups(self, new: &NewGroups) -> Decision {
+        let (ids, is_pinned) = (ids((new.first, new.last))?, !new.members.is_empty());
+        let replicas = if is_pinned { new.members.len() } else { new.replicas };
+        check_replicas(new.first, new.is_pbft, replicas)?;
+        new.members.iter().try_for_each(|node| self.check_up(node))?;
+        if self.intent.settings().is_restored {
+            return Err(Refusal::Restored);
+        } else if ids.len().saturating_mul(new.genesis.len()) > GENESIS_BYTES_MAX {
+            return Err(Refusal::TooLarge);
+        }
+        let mut planner = Planner::new::<Production>(self.intent, self.observed);
+        let (founders, mut groups) = (planner.founders(new.is_pbft), Vec::new());
+        let mut records = Vec::new();
+        for id in ids {
+            if let Some(group) = self.existing(id) {
+                records.extend(self.complete(id, group, new)?);
+                continue;
+            }
+            let before = self.intent.groups().get(&id);
+            if let Some(before) = before.filter(|it| it.generation >= new.generation) {
+                return Err(Refusal::Deleted { id, generation: before.generation });
+            }
+            let goal = Goal { voters: new.members.clone(), ..Goal::default() };
+            let mut draft = Draft { id, goal, allowed: founders.clone() };
+            if !planner.grow(&mut draft, replicas) {
+                return Err(Refusal::TooFewNodes { replicas, nodes: founders.len() });
+            }
+            let group = Group {
+                state: GroupState::Creating,
+                generation: new.generation,
+                incarnation: incarnation(id, new, &draft.goal),
+                service: new.service.clone(),
+                is_pbft: new.is_pbft,
+                genesis: Some(new.genesis.clone()),
+                replicas,
+                is_pinned,
+                is_public: new.is_public,
+                members: draft.goal,
+                tombstones: before.map(|it| it.tombstones.clone()).unwrap_or_default(),
+                ..Group::default()
+            };
+            groups.push((id, group));
+        }
+        let mut load = self.observed.leaders.clone();
+        founders.iter().for_each(|it| load.add([*it], self.intent.next_leaders.of(*it)));
+        let choices =
+            groups.iter().map(|(id, it)| leaders::candidates(self.observed, *id, it, None));
+        let leaders = leaders::balance(load, &Vec::from_iter(choices));
+        for ((id, group), next_leader) in groups.into_iter().zip(leaders) {
+            records.push(Record::Group(id, Group { next_leader, ..group }));
+        }
+        Ok(records)
+    }
+
+    /// A group that exists counts as added if it is as requested. Founders may still lack it.
+    fn complete(self, id: GroupId, it: Group, new: &NewGroups) -> Result<Option<Record>, Refusal> {
+        let voters = &it.members.voters;
+        let has_members = if new.members.is_empty() {
+            it.replicas == new.replicas
+        } else {
+            *voters == new.members
+        };
+        let has_founders = it.index.0 == 0 && it.incarnation == incarnation(id, new, &it.members);
+        let has_other_genesis = it.index.0 == 0 && !has_founders && !new.genesis.is_empty();
+        if !has_members
+            || has_other_genesis
+            || (it.generation, &it.service, it.is_pbft)
+                != (new.generation, &new.service, new.is_pbft)
+        {
+            let settings = format!(
+                "{} on {} with the members {} in generation {}{}",
+                it.service,
+                if it.is_pbft { "pbft" } else { "raft" },
+                Vec::from_iter(voters.iter().map(|it| it.to_string())).join(", "),
+                it.generation,
+                if has_members && has_other_genesis { ", with another genesis" } else { "" },
+            );
+            return Err(Refusal::Exists { id, settings });
+        }
+        let present =
+            voters.iter().filter(|node| self.observed.replica(id, *node).is_some()).count();
+        let is_partial = has_founders && (1..voters.len()).contains(&present);
+        let (state, genesis) = (GroupState::Creating, Some(new.genesis.clone()));
+        Ok(is_partial.then_some(Record::Group(id, Group { state, genesis, ..it })))
+    }
+
+    fn listed(self, range: (GroupId, GroupId)) -> Result<Vec<(GroupId, Group)>, Refusal> {
+        let listed = |id| Some((id, self.existing(id).filter(Group::is_listed)?));
+        Ok(ids(range)?.into_iter().filter_map(listed).collect())
+    }
+
+    pub(super) fn set_groups(
+        self,
+        range: (GroupId, GroupId),
+        replicas: Option<usize>,
+        is_pinned: Option<bool>,
+        is_public: Option<bool>,
+    ) -> Decision {
+        let nodes = self.intent.nodes().keys().filter(|it| !self.intent.is_leaving(**it)).count();
+        let set = |(id, mut group): (GroupId, Group)| {
+            if let Some(replicas) = replicas {
+                check_replicas(id, group.is_pbft, replicas)?;
+                if replicas > nodes {
+                    return Err(Refusal::TooFewNodes { replicas, nodes });
+                }
+                (group.replicas, group.is_pinned) = (replicas, false);
+            }
+            if is_pinned == Some(true) {
+                group.replicas = group.planned().voters.len();
+            }
+            group.is_pinned = is_pinned.unwrap_or(group.is_pinned);
+            group.is_public = is_public.unwrap_or(group.is_public);
+            Ok(Record::Group(id, group))
+        };
+        let groups = Some(self.listed(range)?).filter(|it| !it.is_empty());
+        groups.ok_or(Refusal::NoSuchGroup)?.into_iter().map(set).collect()
+    }
+
+    pub(super) fn remove_groups(
+        self,
+        range: (GroupId, GroupId),
+        only: Option<Incarnation>,
+    ) -> Decision {
+        let remove = |(id, group): (GroupId, Group)| {
+            let mut tombstones = group.tombstones.clone();
+            let seen = self.observed.replicas(id).map(|(_, it)| it.incarnation);
+            for incarnation in seen.filter(|_| only.is_none()).chain([group.incarnation]) {
+                tombstones.retain(|it| *it != incarnation);
+                tombstones.push(incarnation);
+            }
+            tombstones.drain(..tombstones.len().saturating_sub(TOMBSTONES_MAX));
+            let (state, genesis, target, next_leader) = (GroupState::Deleted, None, None, None);
+            Record::Group(id, Group { state, genesis, target, next_leader, tombstones, ..group })
+        };
+        let listed = self.listed(range)?.into_iter();
+        Ok(listed
+            .filter(|(_, it)| only.is_none_or(|only| only == it.incarnation))
+            .map(remove)
+            .collect())
+    }
+}
+
+fn incarnation(id: GroupId, new: &NewGroups, founders: &Goal) -> Incarnation {
+    Incarnation::of(new.salt, id, new.generation, &Vec::from_iter(founders.voters.iter()))
+}

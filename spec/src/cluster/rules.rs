@@ -1,0 +1,75 @@
+//! The decisions that the controller's safety rests on. The model's mutants override one each.
+
+use super::{Action, Group, GroupState, Intent, Observed, Operation, Presence, Replica};
+use crate::{
+    GroupId, Index, NodeId,
+    raft::{Goal, NodeSet},
+};
+
+/// The rules that production uses.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Production;
+
+impl Rules for Production {}
+
+/// See the [module](super).
+pub trait Rules {
+    /// Only a tombstone deletes a replica. A missing record may be that of a restored catalog.
+    fn deletes(record: Option<&Group>, replica: &Replica) -> bool {
+        record.is_some_and(|it| it.tombstones.contains(&replica.incarnation))
+    }
+
+    /// Whether founders that lack the group may create it. Once it has served, only a leader can
+    /// show that they would join the existing group, rather than start an empty one.
+    fn creates(record: &Group, leader: Option<&Replica>) -> bool {
+        let has_founders =
+            |it: &Replica| it.incarnation == record.incarnation && it.index == Index(0);
+        record.genesis.is_some()
+            && leader.map_or(record.state == GroupState::Creating, has_founders)
+    }
+
+    /// The goal of the change that leads to `target`. It is one change, so that the new voters have
+    /// caught up before the old ones lose their votes.
+    fn next_goal(_leader: &Replica, target: &Goal) -> Goal {
+        target.clone()
+    }
+
+    /// Whether the current voters and those of `goal` both have a quorum that runs.
+    fn keeps_quorum(observed: &Observed, group: GroupId, leader: &Replica, goal: &Goal) -> bool {
+        let counts = |node: &NodeId| {
+            observed.runs(group, leader.incarnation, *node)
+                || (!leader.voters.contains(*node) && observed.presence(*node) == Presence::Up)
+        };
+        let has_quorum =
+            |voters: &NodeSet| voters.iter().filter(counts).count() >= leader.quorum(voters.len());
+        has_quorum(&leader.voters) && has_quorum(&goal.voters)
+    }
+
+    /// A node's zone. It keeps that while it is down.
+    fn zone<'a>(intent: &'a Intent, _observed: &'a Observed, node: NodeId) -> Option<&'a str> {
+        intent.nodes().get(&node)?.zone.as_deref()
+    }
+
+    /// Whether a node executes an action, given its own copy of the group's record and its own
+    /// replica. It also never creates an incarnation that it has hosted before.
+    ///
+    /// A Byzantine node can forge the catalog, so that neither changes nor deletes a PBFT group.
+    fn accepts(record: Option<&Group>, replica: Option<&Replica>, action: &Action) -> bool {
+        let Some(replica) = replica else {
+            let founds = |it: &Group| {
+                it.incarnation == action.incarnation
+                    && it.genesis.is_some()
+                    && it.members.voters.contains(action.node)
+            };
+            return action.operation == Operation::Create && record.is_some_and(founds);
+        };
+        replica.incarnation == action.incarnation
+            && match &action.operation {
+                Operation::Create => false,
+                Operation::Delete => !replica.is_pbft && Self::deletes(record, replica),
+                Operation::Change { on, .. } => !replica.is_pbft && *on == replica.index,
+                Operation::Lead(_) => replica.leads,
+            }
+    }
+}
