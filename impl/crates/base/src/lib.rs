@@ -13,6 +13,7 @@
 pub mod answer_limit;
 pub mod api_types;
 pub mod call;
+pub mod catalog;
 pub mod close;
 pub mod engine;
 pub mod env;

@@ -6,6 +6,7 @@
 
 mod backup;
 mod browsers;
+mod catalog;
 mod environment;
 mod etcd;
 mod genesis;
@@ -33,17 +34,18 @@ use roadstead_base::{
 };
 use roadstead_net::{port::Listeners, tls::TlsOptions};
 
-#[allow(deprecated, reason = "programs of release 0.1 name it")]
 pub use self::service::Service;
 pub use self::{
     backup::BackupSchedule,
     browsers::{BadName, HostName, Origin},
+    catalog::CatalogOptions,
     etcd::{EtcdConfig, Route},
     genesis::{GENESIS_BYTES_MAX, genesis_sha256},
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, Protocol},
 };
 #[doc(hidden)]
 pub use self::{browsers::Browsers, etcd::EtcdExtras, genesis::read_genesis};
+#[allow(deprecated, reason = "programs of release 0.1 name it")]
 use roadstead_base::settings::section::{Section, Source};
 pub use roadstead_base::settings::{
     ClusterId, ConfigError, HEARTBEATS_PER_ELECTION_TIMEOUT, HostPort, Invalid, Limits,
@@ -100,6 +102,8 @@ pub struct Extras {
     pub store: Option<u128>,
     /// When the node saves its groups.
     pub backup: Option<BackupSchedule>,
+    /// Its settings for the catalog.
+    pub catalog: CatalogOptions,
     /// The failure domain that the node is in.
     pub zone: Option<String>,
     /// Its priorities in Raft groups.

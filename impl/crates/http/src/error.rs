@@ -42,6 +42,12 @@ impl fmt::Display for ApiError {
     }
 }
 
+impl From<ErrorBody> for ApiError {
+    fn from(body: ErrorBody) -> Self {
+        Self(body)
+    }
+}
+
 impl From<GroupError> for ApiError {
     fn from(error: GroupError) -> Self {
         let code = match &error {

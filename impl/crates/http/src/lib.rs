@@ -12,6 +12,7 @@
 )]
 
 mod backup;
+pub mod catalog;
 mod cluster;
 mod console;
 pub mod error;

@@ -2,12 +2,12 @@
 //! [the access table](roadstead_net::access), which says who may call it.
 
 use super::{
-    backup, cluster, console, error::ApiError, health, members, memory, metrics, nuraft,
+    backup, catalog, cluster, console, error::ApiError, health, members, memory, metrics, nuraft,
     old_commands,
 };
 use crate::refusal::Refusal;
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     extract::{DefaultBodyLimit, Path, Query, Request, State, rejection::JsonRejection},
     http::HeaderMap,
     middleware::{self, Next},
@@ -71,6 +71,9 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/members", post(members::change))
         .route("/v1/groups/{id}/approvals", get(members::approvals).post(members::approve))
         .route("/v1/groups/{id}/recover", post(members::recover))
+        .route("/v1/catalog", get(catalog::list).post(catalog::change))
+        .route("/v1/catalog/progress", get(catalog::progress))
+        .route("/v1/catalog/rebuild", post(catalog::rebuild))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))
         .route("/v1/alarms/clear", post(clear_alarms))
@@ -159,9 +162,14 @@ async fn add_group(
     Ok(Json(changed(id, incarnation)))
 }
 
-async fn remove_group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<GroupChanged> {
+async fn remove_group(
+    State(admin): State<Admin>,
+    Extension(caller): Extension<catalog::Caller>,
+    Path(id): Path<String>,
+) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
     let incarnation = admin.handle.remove_group(id).await?;
+    roadstead_rt::spawn(catalog::record_deletion(admin.handle, caller, id, incarnation));
     Ok(Json(changed(id, incarnation)))
 }
 

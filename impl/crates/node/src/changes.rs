@@ -154,6 +154,7 @@ impl Handle {
     /// False if the node ends, or has no room for one more.
     pub async fn set_address(&self, node: NodeId, address: Option<HostPort>) -> bool {
         let address = address.map(|address| address.to_string());
+        Box::pin(self.record_address(node, address.clone())).await;
         self.ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)
     }
 }

@@ -8,7 +8,7 @@ use super::{
 use roadstead_base::api_types::NamedAlarm;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Millis, Shard, Trouble};
-use roadstead_spec::{GroupId, NodeId};
+use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
 use roadstead_store::Registry;
 use std::{
     collections::BTreeMap,
@@ -180,6 +180,7 @@ pub(crate) struct ConditionHandler<'a> {
     pub(crate) surveyed: &'a mut Surveyed,
     pub(crate) callers: &'a mut Callers,
     pub(crate) not_applying: &'a mut NotApplying,
+    pub(crate) controllers: &'a mut crate::cluster::Controllers,
 }
 
 impl ConditionHandler<'_> {
@@ -192,6 +193,14 @@ impl ConditionHandler<'_> {
         let mut published = self.conditions.lock();
         for (group, condition) in changed {
             self.router.condition_changed(group, condition);
+            self.router.handle().cluster.journal.note(Some(group));
+            let is_catalog = self.registry.group(group).is_some_and(|it| it.service == CATALOG);
+            let leads = condition.is_some_and(|it| it.leader == Some(self.options.node));
+            self.controllers.set(self.router.handle(), group, is_catalog && leads);
+            // Clients never wait for the catalog, so it has no bearing on readiness.
+            if is_catalog {
+                continue;
+            }
             self.callers.listeners.changed(self.shard, self.options.node, group);
             let condition = condition
                 .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });

@@ -86,6 +86,7 @@ impl EventLoop {
                 self.callers.follow(group, reply);
             }
             Command::Relay(command) => self.relay(command),
+            Command::Cluster(command) => self.cluster_command(command),
             Command::Census(command) => self.fence_handler().take_census(command),
             Command::Survey { question, reply } => {
                 drop(reply.send(self.status_view().answer(question)))

@@ -113,6 +113,7 @@ pub struct EventLoop {
     /// What other nodes have said of this node's folder.
     pub(super) told: Told,
     pub(super) census: Census,
+    pub(super) controllers: crate::cluster::Controllers,
     /// Of a node that follows a NuRaft cluster.
     pub(super) nuraft: Option<Link>,
 }

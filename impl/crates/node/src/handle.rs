@@ -165,6 +165,7 @@ pub(crate) enum Command {
     },
     Relay(super::relay::RelayCommand),
     NuRaft(super::nuraft::LinkCommand),
+    Cluster(super::cluster::ClusterCommand),
     Census(super::census::CensusCommand),
     Survey {
         question: super::survey::Question,
@@ -207,6 +208,7 @@ pub struct Handle {
     pub(super) routes: Arc<super::RouteBoard>,
     pub(super) directory: Arc<Directory>,
     pub(super) allowance: Allowance,
+    pub(super) cluster: Arc<crate::cluster::Shared>,
     pub(super) duplicates: Arc<crate::duplicates::Settings>,
 }
 
@@ -220,6 +222,7 @@ impl Handle {
             routes: Arc::default(),
             directory: Arc::default(),
             allowance: Allowance::default(),
+            cluster: Arc::default(),
             duplicates: Arc::default(),
         }
     }

@@ -21,6 +21,7 @@ mod callers;
 mod calls;
 mod census;
 mod changes;
+mod cluster;
 mod conditions;
 mod control;
 mod data_dir;

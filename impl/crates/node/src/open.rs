@@ -74,6 +74,8 @@ pub struct Resources {
     pub zone: Option<String>,
     /// Its priorities in Raft groups.
     pub priorities: roadstead_spec::priority::Priorities,
+    /// Its settings for the catalog.
+    pub catalog: roadstead_config::CatalogOptions,
 }
 
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop. `serve`
@@ -120,12 +122,14 @@ pub async fn open_probed(
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
     let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
-    let planned = plan::plan_groups(&options, &mut store.registry)?;
+    let cluster = Arc::new(crate::cluster::Shared::open(&options, resources.catalog));
+    let planned = plan::plan_groups(&options, cluster.founded_group(), &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
-    let handle = Handle { duplicates: Arc::new(duplicates), ..Handle::new(commands_sender) };
+    let handle =
+        Handle { cluster, duplicates: Arc::new(duplicates), ..Handle::new(commands_sender) };
     surveyed.routes = handle.routes.clone();
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
@@ -231,6 +235,7 @@ pub async fn open_probed(
         not_applying: Default::default(),
         told: Default::default(),
         census: Default::default(),
+        controllers: Default::default(),
         nuraft: None,
     };
     node.peer_handler().use_addresses();
@@ -249,6 +254,7 @@ pub async fn open_probed(
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
     roadstead_rt::spawn_local(census::run(handle.clone(), node.options.node, due));
+    roadstead_rt::spawn_local(crate::cluster::keep_saved(Arc::clone(&handle.cluster)));
     Ok((node, handle))
 }
 

@@ -15,10 +15,9 @@ use roadstead_net::{
 };
 use roadstead_services as service;
 use roadstead_shard::{NotChanged, NotPassedOn};
-use roadstead_spec::{GroupId, Incarnation, NodeId};
+use roadstead_spec::{GroupId, Incarnation, NodeId, cluster::CATALOG};
 use roadstead_store::{OpenError, RegistryError, open::Engines, space::SpaceError};
 use std::{collections::BTreeMap, fmt, net::SocketAddr, path::PathBuf, sync::Arc};
-use xxhash_rust::xxh3::xxh3_128;
 
 /// Makes a state machine of a service, once per group and start.
 pub type Factory = Box<dyn Fn() -> Box<dyn StateMachine> + Send>;
@@ -45,12 +44,15 @@ impl Services {
 
     /// A new state machine of this service.
     pub(crate) fn make(&self, name: &str) -> Option<Box<dyn StateMachine>> {
+        if name == CATALOG {
+            return Some(Box::new(crate::cluster::Machine));
+        }
         self.0.get(name).map(|factory| factory())
     }
 
     /// Whether there is a service of this name.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
+        name == CATALOG || self.0.contains_key(name)
     }
 
     /// The names, for error messages.
@@ -105,8 +107,7 @@ pub(super) fn founding(
     founders: &[NodeId],
     genesis: &str,
 ) -> Incarnation {
-    let genesis = if genesis.is_empty() { 0 } else { xxh3_128(genesis.as_bytes()) };
-    Incarnation::of(cluster ^ genesis, group, generation, founders)
+    Incarnation::of(roadstead_store::salt(cluster, genesis), group, generation, founders)
 }
 
 impl GroupOptions {

@@ -10,10 +10,16 @@ use roadstead_store::{Change, GroupRecord, NewGroup, Registry};
 /// choice. Returns the groups that are not here yet.
 pub(super) fn plan_groups(
     options: &NodeOptions,
+    catalog: Option<GroupOptions>,
     registry: &mut Registry,
 ) -> Result<Vec<(GroupRecord, Change)>, StartError> {
     let mut planned = Vec::new();
-    for group in &options.groups {
+    // It may have moved, or been restored as another generation.
+    let catalog = catalog.filter(|it| {
+        registry.group(it.group).is_none()
+            && !registry.is_removed(it.group, it.incarnation(options.cluster))
+    });
+    for group in options.groups.iter().chain(&catalog) {
         // Also after this node has left the group and joined again, or has recovered it.
         if registry.group(group.group).is_some_and(|record| compare(group, record).is_ok()) {
             continue;

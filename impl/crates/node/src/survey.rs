@@ -41,11 +41,18 @@ const SYNC_WINDOW_MS: u64 = 30_000;
 pub(crate) enum Question {
     Ping,
     Node,
-    Groups { from: i32 },
+    Groups {
+        from: i32,
+    },
     Group(i32),
     Routes,
     Transfers,
-    Census { founder: NodeId, from: i32 },
+    Census {
+        founder: NodeId,
+        from: i32,
+    },
+    /// A message of [`crate::cluster`] follows.
+    Cluster,
 }
 
 /// What a node says of itself.
@@ -202,6 +209,7 @@ impl EventLoop {
     /// After each turn. Returns whether it has answered a peer, which takes another turn.
     pub(super) fn serve_surveys(&mut self, now: Millis) -> bool {
         for (group, members) in self.shard.take_changed_members() {
+            self.router.handle().cluster.journal.note(Some(group));
             let text = || format!("changed the members of group {group} to {members}");
             self.surveyed.events.note_group(now, super::events::Kind::Members, group, text);
         }
@@ -210,8 +218,14 @@ impl EventLoop {
         }
         let surveys = self.shard.take_surveys();
         for (reply, question) in &surveys {
-            let answer =
-                postcard::from_bytes(question).ok().and_then(|it| self.status_view().answer(it));
+            let answer = match postcard::take_from_bytes(question) {
+                Ok((Question::Cluster, rest))
+                    if crate::cluster::serve(self.router.handle(), *reply, rest) =>
+                {
+                    continue;
+                }
+                decoded => decoded.ok().and_then(|it| self.status_view().answer(it.0)),
+            };
             self.shard.answer_survey(*reply, answer);
         }
         !surveys.is_empty()
@@ -234,6 +248,7 @@ impl StatusView<'_> {
     pub(super) fn answer(&self, question: Question) -> Option<Bytes> {
         let shard = self.shard;
         match question {
+            Question::Cluster => None,
             Question::Ping => encode(&()),
             Question::Routes => Some(self.surveyed.routes.report()),
             Question::Node => encode(&self.report()),

@@ -331,6 +331,11 @@ impl Visited {
         claim: Option<&Claim>,
     ) -> Answering {
         let call = self.front.node.begin_call();
+        if claim.is_some() {
+            request
+                .extensions_mut()
+                .insert(roadstead_http::catalog::Caller::from(self.remote.address.to_string()));
+        }
         if let Some(client) = &self.remote.proof.client {
             request.extensions_mut().insert(client.clone());
         }

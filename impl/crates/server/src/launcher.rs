@@ -15,7 +15,7 @@ use roadstead_node::{
     GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft, probe::Probe,
 };
 use roadstead_rt::worker::Executor;
-use roadstead_spec::{GroupId, Incarnation};
+use roadstead_spec::{GroupId, Incarnation, NodeId};
 use std::{
     net::SocketAddr, num::NonZero, sync::Arc, thread::available_parallelism, time::Duration,
 };
@@ -232,6 +232,20 @@ impl LauncherBuilder {
         self
     }
 
+    /// Gives a new cluster a catalog, which these nodes create at their first start. All nodes must
+    /// name the same ones. A running cluster uses [`Handle::adopt_cluster`] instead.
+    pub fn catalog(mut self, founders: impl IntoIterator<Item = NodeId>) -> Self {
+        self.extras.catalog.founders = founders.into_iter().collect();
+        self
+    }
+
+    /// With a catalog, rebuilds the replicas of a node that has been down for so long. The default is
+    /// ten minutes.
+    pub fn replace_after(mut self, time: Duration) -> Self {
+        self.extras.catalog.replace_after = time;
+        self
+    }
+
     /// Sets the node's priority in its Raft groups; the default is 1. A group goes to its voter of
     /// the highest priority, and one of priority 0 leads only while no other can.
     /// [`Handle::set_priority`] changes it later, also for one group.
@@ -347,7 +361,8 @@ async fn open(
     });
     let copy_bytes_per_second = extras.copy_bytes_per_second.unwrap_or(COPY_BYTES_PER_SECOND);
     let (zone, priorities) = (extras.zone.clone(), std::mem::take(&mut extras.priorities));
-    let resources = node::Resources { threads, copy_bytes_per_second, zone, priorities };
+    let catalog = extras.catalog.clone();
+    let resources = node::Resources { threads, copy_bytes_per_second, zone, priorities, catalog };
     #[cfg(feature = "http")]
     let serve =
         |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));

@@ -5,7 +5,14 @@ use super::{
     slot::{Phase, Slot},
 };
 use roadstead_base::api_types::{GroupCounts, GroupState, GroupStatus, Queues, Role};
-use roadstead_spec::GroupId;
+use roadstead_spec::{GroupId, cluster::CATALOG};
+
+impl Slot {
+    /// Whether it counts among the user's groups.
+    pub(super) fn is_listed(&self) -> bool {
+        !self.is_removed() && self.record.service != CATALOG
+    }
+}
 
 impl Shard {
     /// The groups of this shard, ascending.
@@ -24,7 +31,7 @@ impl Shard {
             .registry
             .groups()
             .filter_map(|(_, _, local)| self.slots.get(local.0 as usize)?.as_ref());
-        slots.filter(|slot| !slot.is_removed()).map(|slot| self.slot_status(slot)).collect()
+        slots.filter(|slot| slot.is_listed()).map(|slot| self.slot_status(slot)).collect()
     }
 
     /// The groups of a service that this node leads, each with a mark that changes when its data
@@ -41,7 +48,7 @@ impl Shard {
     /// How many groups are in which state.
     pub fn counts(&self) -> GroupCounts {
         let mut counts = GroupCounts::default();
-        for slot in self.slots.iter().flatten().filter(|slot| !slot.is_removed()) {
+        for slot in self.slots.iter().flatten().filter(|slot| slot.is_listed()) {
             counts.total += 1;
             match &slot.phase {
                 Phase::Running(running) => {

@@ -87,7 +87,8 @@ impl Shard {
     pub fn summaries(&self, from: GroupId) -> (Vec<Summary>, Option<GroupId>) {
         let mut groups = self.registry.groups_from(from);
         let slots = groups.by_ref().take(LOOKS_MAX).filter_map(|(_, local)| self.slot_at(*local));
-        let page = slots.filter_map(|slot| self.summarize(slot)).collect();
+        let page =
+            slots.filter(|it| it.is_listed()).filter_map(|slot| self.summarize(slot)).collect();
         (page, groups.next().map(|(group, _)| group))
     }
 

@@ -74,6 +74,7 @@ impl EventLoop {
             surveyed: &mut self.surveyed,
             callers: &mut self.callers,
             not_applying: &mut self.not_applying,
+            controllers: &mut self.controllers,
         }
     }
 

@@ -36,6 +36,10 @@ impl Server {
         Self { handle, has_stale_links: true, routed, early, streams }
     }
 
+    pub(crate) const fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
     /// Sees each event of the port first, and takes out the requests that have come too early.
     pub(crate) fn observe(&mut self, event: &mut PortEvent, introductions: &Introductions) {
         match event {
@@ -79,6 +83,7 @@ impl Server {
         let links = BTreeMap::from_iter(peers.iter().map(|peer| (peer.node, link(peer))));
         let mut state = self.handle.directory.lock();
         if *state.links != links {
+            self.handle.cluster.journal.note(None);
             // The leader may be within reach again.
             state.hosts.retain(|_, host| host.path == Path::Direct);
         }

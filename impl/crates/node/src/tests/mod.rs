@@ -111,6 +111,7 @@ pub(crate) async fn try_open(
         copy_bytes_per_second: NonZero::new(1 << 30).unwrap(),
         zone: Some("west".to_owned()),
         priorities: Default::default(),
+        catalog: Default::default(),
     };
     Box::pin(crate::open(options, &Default::default(), resources, nuraft, |_, _| None)).await
 }

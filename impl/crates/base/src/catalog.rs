@@ -1,0 +1,135 @@
+//! The catalog's versions, and the JSON of `/v1/catalog`. Its content is in [`roadstead_spec::cluster`].
+
+use crate::api_types::{GroupState, GroupStatus, Role};
+use roadstead_spec::{
+    GroupId, Incarnation, Index, NodeId, Term,
+    cluster::{Controller, Intent, Presence, Record, Replica, ReplicaState, Task, Wait},
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+/// How many tasks of each kind a [`Progress`] lists.
+const TASKS_MAX: usize = 100;
+
+/// One history of the catalog. A restore or a rebuild begins a later one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Lineage {
+    /// Orders the lineages; 0 for none.
+    pub epoch: u64,
+    /// The group that stores it.
+    pub group: GroupId,
+    /// That group's incarnation.
+    pub incarnation: Incarnation,
+}
+
+/// A version of the catalog. Later ones compare as greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Head {
+    /// Its history.
+    pub lineage: Lineage,
+    /// Counts the records that were written.
+    pub revision: u64,
+}
+
+/// A node's copy of the catalog.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Catalog {
+    /// Its version.
+    pub head: Head,
+    /// Its content.
+    pub intent: Intent,
+}
+
+/// `GET /v1/catalog`: the settings, nodes and groups in a node's copy.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The copy's version; all zero while a new cluster's first controller has not started.
+    pub head: Head,
+    /// They can be collected into an [`Intent`].
+    pub records: Vec<Record>,
+}
+
+/// A request has been recorded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Applied {
+    /// The version that includes it.
+    pub head: Head,
+    /// The groups whose records it wrote.
+    pub groups: Vec<GroupId>,
+}
+
+impl Applied {
+    /// Without the head.
+    #[doc(hidden)]
+    pub fn of(records: &[Record]) -> Self {
+        let id = |it: &Record| if let Record::Group(id, _) = it { Some(*id) } else { None };
+        Self { groups: records.iter().filter_map(id).collect(), ..Self::default() }
+    }
+}
+
+/// What a controller still has to do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The node that runs it.
+    pub controller: NodeId,
+    /// The version of the catalog that it works on.
+    pub head: Head,
+    /// Its clock, to which the times of tasks refer.
+    pub now_ms: u64,
+    /// The nodes as it sees them.
+    pub nodes: BTreeMap<NodeId, Presence>,
+    /// How many groups wait for what.
+    pub waiting: BTreeMap<Wait, usize>,
+    /// Up to 100 groups for each of those, with the ones that have started first.
+    pub tasks: BTreeMap<GroupId, Task>,
+}
+
+impl Progress {
+    /// Without the node and the head.
+    #[doc(hidden)]
+    pub fn of(controller: &Controller, now_ms: u64, groups: RangeInclusive<GroupId>) -> Self {
+        let observed = controller.observed();
+        let nodes = observed.known_nodes().into_iter().map(|it| (it, observed.presence(it)));
+        let mut progress = Self { now_ms, nodes: nodes.collect(), ..Self::default() };
+        let tasks =
+            controller.tasks().range(groups.start()..).take_while(|it| it.0 <= groups.end());
+        let (started, queued): (Vec<_>, Vec<_>) = tasks.partition(|it| it.1.started_ms.is_some());
+        for (id, task) in started.into_iter().chain(queued) {
+            let count = progress.waiting.entry(task.wait).or_default();
+            *count += 1;
+            if *count <= TASKS_MAX {
+                progress.tasks.insert(*id, task.clone());
+            }
+        }
+        progress
+    }
+}
+
+impl From<&GroupStatus> for Replica {
+    fn from(status: &GroupStatus) -> Self {
+        let mut it = Self::default();
+        it.generation = status.generation;
+        it.incarnation = Incarnation(u64::from_str_radix(&status.incarnation, 16).unwrap_or(0));
+        it.service.clone_from(&status.service);
+        it.is_pbft = status.consensus_protocol == "pbft";
+        it.state = match status.state {
+            GroupState::Running => ReplicaState::Running,
+            GroupState::Recovering => ReplicaState::Recovering,
+            GroupState::Failed { .. } | GroupState::Removing => ReplicaState::Failed,
+        };
+        (it.leads, it.term) = (status.role == Role::Leader, Term(status.epoch));
+        it.voters = status.members.iter().copied().map(NodeId).collect();
+        it.goal.voters = it.voters.clone();
+        if let Some(configuration) = &status.configuration {
+            (it.index, it.goal) = (Index(configuration.index), configuration.goal());
+            it.is_changing = !status.is_settled();
+        }
+        it
+    }
+}

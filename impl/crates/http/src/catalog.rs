@@ -1,0 +1,128 @@
+//! Admin API handlers for the catalog.
+
+use super::{
+    error::ApiError,
+    routes::{Admin, Answer},
+};
+use axum::{
+    Extension, Json,
+    extract::{
+        Query, State,
+        rejection::{JsonRejection, QueryRejection},
+    },
+};
+use futures_util::future::join_all;
+use roadstead_base::{
+    api_types::ErrorCode,
+    catalog::{Applied, Listing, Progress},
+};
+use roadstead_node::Handle;
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    cluster::{Record, Request},
+};
+use serde::Deserialize;
+use std::{ops::RangeInclusive, time::Duration};
+
+/// Covers the election of a new controller.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Who makes a request that takes an operator, for the audit log.
+#[derive(Clone, Debug)]
+pub struct Caller(String);
+
+impl From<String> for Caller {
+    fn from(name: String) -> Self {
+        Self(name)
+    }
+}
+
+impl std::ops::Deref for Caller {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Restricts a response to some groups.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Ids {
+    first: Option<GroupId>,
+    last: Option<GroupId>,
+}
+
+fn bad(why: String) -> ApiError {
+    ApiError::new(ErrorCode::BadRequest, why)
+}
+
+fn range(ids: Result<Query<Ids>, QueryRejection>) -> Result<RangeInclusive<GroupId>, ApiError> {
+    let Query(Ids { first, last }) = ids.map_err(|it| bad(it.body_text()))?;
+    let range = first.unwrap_or_default()..=last.or(GroupId::new(i32::MAX)).unwrap_or_default();
+    if range.is_empty() { Err(bad("`first` must not exceed `last`".to_owned())) } else { Ok(range) }
+}
+
+pub(super) async fn list(
+    State(admin): State<Admin>,
+    ids: Result<Query<Ids>, QueryRejection>,
+) -> Answer<Listing> {
+    let (ids, mut listing) = (range(ids)?, Listing::default());
+    if !admin.handle.has_catalog() {
+        return Err(ApiError::new(ErrorCode::NotFound, "the cluster has no catalog")
+            .with_hint("`roadstead cluster adopt --yes` creates one"));
+    }
+    admin.handle.with_catalog(|catalog| {
+        let (intent, records) = (&catalog.intent, &mut listing.records);
+        records.push(Record::Settings(intent.settings().clone()));
+        records.extend(intent.nodes().iter().map(|(id, it)| Record::Node(*id, it.clone())));
+        records.extend(intent.groups().range(ids).map(|(id, group)| {
+            // Status exposes no data.
+            let mut group = group.clone();
+            group.genesis.iter_mut().for_each(String::clear);
+            Record::Group(*id, group)
+        }));
+        listing.head = catalog.head;
+    });
+    Ok(Json(listing))
+}
+
+pub(super) async fn progress(
+    State(admin): State<Admin>,
+    ids: Result<Query<Ids>, QueryRejection>,
+) -> Answer<Progress> {
+    Ok(Json(admin.handle.cluster_progress(range(ids)?, PROGRESS_TIMEOUT).await?))
+}
+
+pub(super) async fn change(
+    State(admin): State<Admin>,
+    Extension(caller): Extension<Caller>,
+    request: Result<Json<Request>, JsonRejection>,
+) -> Answer<Applied> {
+    Ok(Json(match request.map_err(|it| bad(it.body_text()))?.0 {
+        Request::Adopt => admin.handle.adopt_cluster(&caller, false).await?,
+        request => admin.handle.change_cluster(&caller, request).await?,
+    }))
+}
+
+pub(super) async fn rebuild(
+    State(admin): State<Admin>,
+    Extension(caller): Extension<Caller>,
+) -> Answer<Applied> {
+    Ok(Json(admin.handle.adopt_cluster(&caller, true).await?))
+}
+
+/// A caller may delete a group node by node. After the last replica it is no longer missing.
+pub(super) async fn record_deletion(handle: Handle, caller: Caller, id: GroupId, was: Incarnation) {
+    let record = handle.with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
+    if !record.is_some_and(|it| it.is_listed() && it.incarnation == was) {
+        return;
+    }
+    let Some(status) = handle.status().await else { return };
+    let peers = status.peers.iter().map(|it| handle.member_report(Some(NodeId(it.id)), id));
+    if join_all(peers).await.iter().all(|it| matches!(it, Ok(None))) {
+        let _ = handle
+            .change_cluster(&caller, Request::RemoveIncarnation { id, incarnation: was })
+            .await;
+    }
+}

@@ -1,0 +1,128 @@
+//! Creates a catalog for a running cluster, or rebuilds a lost one from the newest copy.
+
+use super::{
+    FIRST_ID,
+    journal::Cursor,
+    message::{Message, Reply, failure, send, unavailable},
+    poller::fetch,
+    store,
+};
+use crate::{GroupOptions, Handle};
+use roadstead_base::{
+    api_types::{ErrorBody, ErrorCode},
+    catalog::{Applied, Head, Lineage},
+    env::clock::unix_time,
+};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    cluster::{CATALOG, Observed, Presence, Request, catalog_founders, decide},
+};
+use std::{collections::BTreeSet, time::Duration};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The wall clock also puts it behind catalogs that this node has never heard of.
+pub(super) fn next_lineage(known: Head, group: GroupId, incarnation: Incarnation) -> Lineage {
+    let mut lineage = Lineage::default();
+    lineage.epoch = unix_time().as_secs().max(known.lineage.epoch + 1);
+    (lineage.group, lineage.incarnation) = (group, incarnation);
+    lineage
+}
+
+/// Polls every node once. Also returns the newest copy of a catalog, and who has it.
+async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, NodeId), ErrorBody> {
+    let (mut observed, mut asked) = (Observed::default(), BTreeSet::new());
+    let (mut next, mut newest) =
+        (Some(handle.cluster.node), (Head::default(), handle.cluster.node));
+    while let Some(node) = next {
+        match fetch(handle, node, None, Cursor::default()).await {
+            Ok(it) => {
+                if it.head > newest.0 {
+                    newest = (it.head, node);
+                }
+                observed.set_node(node, Some(it.node));
+                it.replicas
+                    .into_iter()
+                    .for_each(|(group, it)| observed.set_replica(group, node, it));
+            }
+            Err(Reply::TooOld) if needs_all => {
+                let error = format!("node {node} runs a release that has no catalog");
+                let hint = "nothing was changed; upgrade all nodes first";
+                return Err(failure(ErrorCode::BadRequest, error, Some(hint)));
+            }
+            Err(_) if needs_all => {
+                let error = format!("node {node} does not answer, so its groups are unknown");
+                let hint = if observed.presence(node) == Presence::Down {
+                    format!("start it, or run `roadstead node remove {node}` if it is lost")
+                } else {
+                    "check that it runs this release, without the legacy header".to_owned()
+                };
+                let hint = format!("nothing was changed; {hint}");
+                return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
+            }
+            Err(_) => {}
+        }
+        asked.insert(node);
+        next = observed.known_nodes().difference(&asked).next().copied();
+    }
+    Ok((observed, newest.0, newest.1))
+}
+
+pub(super) async fn found(
+    handle: &Handle,
+    caller: String,
+    rebuilds: bool,
+) -> Result<Applied, ErrorBody> {
+    let (observed, known, holder) = observe(handle, !rebuilds).await?;
+    if !rebuilds && known != Head::default() {
+        let hint = "try again; if most of its voters are lost, add --rebuild";
+        let error =
+            format!("node {holder} knows a catalog, whose controller has not reached this node");
+        return Err(failure(ErrorCode::Unavailable, error, Some(hint)));
+    }
+    if holder != handle.cluster.node {
+        return match send(handle, holder, Message::Rebuild { caller }, TIMEOUT).await {
+            Reply::Applied(applied) => Ok(applied),
+            Reply::Failed(why) => Err(why),
+            _ => {
+                Err(unavailable(format!("node {holder} has the newest copy, and does not answer")))
+            }
+        };
+    }
+    let mut intent = handle.with_catalog(|it| it.intent.clone()).unwrap_or_default();
+    intent.extend(decide(&intent, &observed, &Request::Adopt).map_err(unavailable)?);
+    if rebuilds {
+        intent.extend(intent.restored());
+    }
+    let change = if rebuilds { "rebuild the catalog" } else { "create the catalog" };
+    intent.extend([intent.next_audit(unix_time().as_secs(), caller, change.to_owned())]);
+
+    let is_free = |id: &GroupId| {
+        !intent.groups().contains_key(id)
+            && observed.replicas(*id).next().is_none()
+            && *id != known.lineage.group
+    };
+    // The first id belongs to a configured catalog, whose founders may be down.
+    let mut ids = (0..FIRST_ID.get()).rev().filter_map(GroupId::new);
+    let group = ids.find(is_free).unwrap_or_default();
+    let founders = Vec::from_iter(catalog_founders(&intent, &observed, group).iter());
+    if founders.is_empty() {
+        return Err(unavailable("no node can host the catalog; `roadstead status` says why"));
+    }
+    for &node in &founders {
+        match send(handle, node, Message::Found { group, founders: founders.clone() }, TIMEOUT)
+            .await
+        {
+            Reply::Acted(_) => {}
+            Reply::Failed(why) => return Err(why),
+            _ => return Err(unavailable(format!("node {node} stopped answering; try again"))),
+        }
+    }
+    let incarnation =
+        GroupOptions::raft(group, CATALOG, &founders).incarnation(handle.cluster.cluster);
+    let (records, lineage) =
+        (Vec::from_iter(intent.records()), next_lineage(known, group, incarnation));
+    let mut applied = Applied::of(&records);
+    applied.head = store::write(handle, Head::default(), lineage, &records).await?;
+    Ok(applied)
+}

@@ -1,0 +1,108 @@
+//! Replies to the [messages](Message) that reach this node.
+
+use super::{
+    adopt,
+    controller::Event,
+    local::ClusterCommand,
+    lock,
+    message::{Call, Controller, Message, Reply, unavailable},
+};
+use crate::{GroupOptions, Handle, handle::Command};
+use futures_util::future::{BoxFuture, join_all};
+use roadstead_base::api_types::ErrorBody;
+use roadstead_rt::time::timeout;
+use roadstead_shard::ReplyTo;
+use roadstead_spec::{
+    NodeId,
+    cluster::{Action, CATALOG},
+};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How long a poll waits for a change.
+pub(super) const HOLD: Duration = Duration::from_secs(1);
+
+/// Begins to serve a peer's message. False if it is malformed.
+pub(crate) fn serve(handle: &Handle, to: ReplyTo, message: &[u8]) -> bool {
+    let (handle, Ok(message)) = (handle.clone(), serde_json::from_slice(message)) else {
+        return false;
+    };
+    roadstead_rt::spawn(async move {
+        let reply = serde_json::to_vec(&reply(&handle, message).await).unwrap_or_default();
+        tell(&handle, ClusterCommand::Reply(to, reply.into())).await;
+    });
+    true
+}
+
+/// Boxed, since a rebuild sends messages to this node too.
+pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
+    Box::pin(async move {
+        let reply = match message {
+            Message::Poll { from, since } => {
+                if let Some(from) = from {
+                    let handle = handle.clone();
+                    roadstead_rt::spawn(async move { follow(&handle, from).await });
+                }
+                let _ = timeout(HOLD, handle.cluster.journal.changed(since)).await;
+                let inventory =
+                    handle.ask(|it| Command::Cluster(ClusterCommand::Inventory(since, it)));
+                Ok(inventory.await.map_or(Reply::Silence, Reply::Inventory))
+            }
+            Message::Act { from, actions, forget } => act(handle, from, actions, forget).await,
+            Message::Found { group, founders } => {
+                let options = GroupOptions::raft(group, CATALOG, &founders);
+                let founded = handle.ask(|it| Command::Cluster(ClusterCommand::Found(options, it)));
+                founded.await.map_or(Ok(Reply::Silence), |it| {
+                    it.map(|_| Reply::Acted(Vec::new())).map_err(unavailable)
+                })
+            }
+            Message::Rebuild { caller } => {
+                adopt::found(handle, caller, true).await.map(Reply::Applied)
+            }
+            Message::Call(it) => Ok(call(handle, it).await.unwrap_or(Reply::NoController)),
+        };
+        reply.unwrap_or_else(Reply::Failed)
+    })
+}
+
+async fn tell(handle: &Handle, command: ClusterCommand) {
+    let _ = handle.commands.send(Command::Cluster(command)).await;
+}
+
+/// Brings the copy up to the controller's version.
+async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
+    let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
+    if from.head.lineage < known.lineage {
+        return Err(unavailable("a newer catalog has replaced the controller's"));
+    }
+    *lock(&shared.leader) = Some(from.node);
+    if from.head > known {
+        let returned = shared.copy.sync(handle, from.head).await?;
+        tell(handle, ClusterCommand::AddPeers { returned }).await;
+    }
+    Ok(())
+}
+
+async fn act(
+    handle: &Handle,
+    from: Controller,
+    actions: Vec<Action>,
+    forget: Vec<NodeId>,
+) -> Result<Reply, ErrorBody> {
+    follow(handle, from).await?;
+    for node in forget {
+        tell(handle, ClusterCommand::Forget(node)).await;
+    }
+    let failures = join_all(actions.into_iter().map(|action| async move {
+        let done = handle.ask(|it| Command::Cluster(ClusterCommand::Act(action.clone(), it))).await;
+        Some((action, done?.err()?.to_string()))
+    }));
+    Ok(Reply::Acted(failures.await.into_iter().flatten().collect()))
+}
+
+async fn call(handle: &Handle, call: Call) -> Option<Reply> {
+    let controller = lock(&handle.cluster.controller).clone()?;
+    let (sender, reply) = oneshot::channel();
+    controller.send(Event::Call(call, sender)).await.ok()?;
+    Some(reply.await.unwrap_or(Reply::Silence))
+}

@@ -1,0 +1,208 @@
+//! The calls by which handlers and programs use the catalog, on any node.
+
+use super::{
+    adopt,
+    local::ClusterCommand,
+    lock,
+    message::{Call, Message, Reply, failure, send, unavailable},
+};
+use crate::{GroupOptions, Handle, handle::Command, router::Retry};
+use roadstead_base::{
+    api_types::{ErrorBody, ErrorCode},
+    catalog::{Applied, Catalog, Progress},
+    settings::HostPort,
+};
+use roadstead_rt::time::{Instant, sleep};
+use roadstead_spec::{
+    GroupId, NodeId,
+    cluster::{CATALOG, Operator, Request},
+};
+use std::{ops::RangeInclusive, time::Duration};
+use tokio::sync::watch;
+
+/// How long a call looks for a controller. It covers an election with the default timers.
+const FAILOVER: Duration = Duration::from_secs(8);
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long the controller may take to notice a node that has just started.
+const DISCOVERY: Duration = Duration::from_secs(3);
+const TEXT_BYTES_MAX: usize = 256;
+
+impl Handle {
+    /// Whether the cluster has a catalog, even if this node has no copy of it yet.
+    pub fn has_catalog(&self) -> bool {
+        !self.cluster.options.founders.is_empty() || self.with_catalog(|_| ()).is_some()
+    }
+
+    /// Reads this node's copy of the catalog, which may be stale. `read` holds up its updates.
+    #[doc(hidden)]
+    pub fn with_catalog<T>(&self, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
+        self.cluster.copy.current.borrow().as_ref().map(read)
+    }
+
+    /// Follows that copy.
+    #[doc(hidden)]
+    pub fn watch_catalog(&self) -> watch::Receiver<Option<Catalog>> {
+        self.cluster.copy.current.subscribe()
+    }
+
+    /// Records an intent in the catalog, with `caller` in the audit log. The controller then carries
+    /// it out; see [`Self::cluster_progress`].
+    ///
+    /// # Errors
+    /// If the request is refused, or the cluster has no catalog with a quorum.
+    pub async fn change_cluster(
+        &self,
+        caller: &str,
+        request: Request,
+    ) -> Result<Applied, ErrorBody> {
+        self.check_request(&request)
+            .await
+            .map_err(|it| failure(ErrorCode::BadRequest, it, None))?;
+        let (caller, change) = (shortened(caller), shortened(&describe(&request)));
+        let (call, begun) =
+            (Call::Change { caller, change, request: Some(request) }, Instant::now());
+        loop {
+            match self.call_controller(call.clone(), FAILOVER).await? {
+                Reply::Applied(applied) => return Ok(applied),
+                Reply::Failed(why) => {
+                    let may_pass = matches!(why.code, ErrorCode::Unavailable | ErrorCode::NotFound);
+                    if !may_pass || begun.elapsed() >= DISCOVERY {
+                        return Err(why);
+                    }
+                }
+                _ => return Err(unavailable("the controller's reply is malformed")),
+            }
+            sleep(DISCOVERY / 20).await;
+        }
+    }
+
+    /// What the controller still has to do for these groups. Waits up to `timeout` for a controller.
+    ///
+    /// # Errors
+    /// If the cluster has no catalog with a quorum.
+    pub async fn cluster_progress(
+        &self,
+        groups: RangeInclusive<GroupId>,
+        timeout: Duration,
+    ) -> Result<Progress, ErrorBody> {
+        let (first, last) = groups.into_inner();
+        match self.call_controller(Call::Progress { first, last }, timeout).await? {
+            Reply::Progress(progress) => Ok(progress),
+            _ => Err(unavailable("the controller's reply is malformed")),
+        }
+    }
+
+    /// Creates the catalog if there is none, and records all groups that it lacks, as pinned. With
+    /// `rebuilds`, replaces a catalog that has lost its quorum by the newest copy on any node.
+    ///
+    /// # Errors
+    /// If a node is down or too old, or if there is no lost catalog to rebuild.
+    pub async fn adopt_cluster(&self, caller: &str, rebuilds: bool) -> Result<Applied, ErrorBody> {
+        let none = GroupId::DEFAULT..=GroupId::DEFAULT;
+        if rebuilds && self.cluster_progress(none, FAILOVER).await.is_ok() {
+            let hint = "nothing was changed; leave out --rebuild";
+            return Err(failure(ErrorCode::BadRequest, "the catalog has a quorum", Some(hint)));
+        }
+        if self.has_catalog() && !rebuilds {
+            return self.change_cluster(caller, Request::Adopt).await;
+        }
+        // A task, so that it finishes even if the caller goes away.
+        let (handle, name) = (self.clone(), shortened(caller));
+        let founding =
+            roadstead_rt::spawn(async move { adopt::found(&handle, name, rebuilds).await });
+        let founded = founding.await.map_err(|_| unavailable("the node is shutting down"))??;
+        self.cluster.copy.sync(self, founded.head).await?;
+        self.change_cluster(caller, Request::Adopt).await.map(|_| founded)
+    }
+
+    /// Adds a change that bypassed the catalog to its audit log, if it has a quorum. Does not wait.
+    #[doc(hidden)]
+    pub fn audit(&self, caller: &str, change: &str) {
+        let (handle, caller, change) = (self.clone(), shortened(caller), shortened(change));
+        let call = Call::Change { caller, change, request: None };
+        roadstead_rt::spawn(async move { handle.call_controller(call, FAILOVER).await });
+    }
+
+    /// Keeps the catalog from undoing what an operator does to a peer directly.
+    pub(crate) async fn record_address(&self, node: NodeId, address: Option<String>) {
+        let is_listed = |it: &Catalog| it.intent.nodes().contains_key(&node);
+        let is_leaving = self.with_catalog(|it| is_listed(it).then(|| it.intent.is_leaving(node)));
+        let request = match (is_leaving.flatten(), address) {
+            (Some(true), Some(address)) => Request::AddNode { node, address },
+            (Some(false), None) => Request::RemoveNode { node, successor: None },
+            _ => return,
+        };
+        let (caller, change) = (format!("node {}", self.cluster.node), describe(&request));
+        let call = Call::Change { caller, change, request: Some(request) };
+        if let Err(why) | Ok(Reply::Failed(why)) = self.call_controller(call, DISCOVERY / 3).await {
+            tracing::warn!(%node, "the catalog has not recorded the change of a peer: {}", why.error);
+        }
+    }
+
+    /// Checks what the pure function cannot know.
+    async fn check_request(&self, request: &Request) -> Result<(), String> {
+        match request {
+            Request::AddGroups(new) if new.service == CATALOG || new.generation == 0 => {
+                Err("a group needs one of the node's services, and a generation from 1".to_owned())
+            }
+            Request::AddGroups(new) => {
+                let mut options = GroupOptions::raft(new.first, &new.service, &[]);
+                options.genesis.clone_from(&new.genesis);
+                let checked = self.ask(|it| Command::Cluster(ClusterCommand::Check(options, it)));
+                checked.await.unwrap_or(Ok(())).map_err(|why| why.to_string())
+            }
+            Request::AddNode { address, .. } => {
+                address.parse::<HostPort>().map(drop).map_err(|why| why.to_string())
+            }
+            Request::SetOperator { name, operator } => {
+                let hash = if let Some(Operator::Password(hash)) = operator { hash } else { name };
+                let is_valid = |it: &str| {
+                    (1..=TEXT_BYTES_MAX).contains(&it.len()) && !it.contains(char::is_control)
+                };
+                (is_valid(name) && is_valid(hash)).then_some(()).ok_or_else(|| {
+                    format!("an operator's name has 1 to {TEXT_BYTES_MAX} bytes, and no control characters")
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn call_controller(&self, call: Call, timeout: Duration) -> Result<Reply, ErrorBody> {
+        if !self.has_catalog() {
+            let hint = "`roadstead cluster adopt --yes` creates one";
+            return Err(failure(ErrorCode::NotFound, "the cluster has no catalog", Some(hint)));
+        }
+        let is_change = matches!(call, Call::Change { .. });
+        let limit = if is_change && timeout >= FAILOVER { CALL_TIMEOUT } else { timeout };
+        let (mut retry, mut code) = (Retry::within(timeout), ErrorCode::Unavailable);
+        loop {
+            let leader = lock(&self.cluster.leader).unwrap_or(self.cluster.node);
+            match send(self, leader, Message::Call(call.clone()), limit).await {
+                Reply::Silence if is_change => code = ErrorCode::OutcomeUnknown,
+                Reply::NoController | Reply::Silence | Reply::NotConnected | Reply::TooOld => {}
+                reply => return Ok(reply),
+            }
+            if !retry.pause().await {
+                let error = "the catalog has no quorum, or this node cannot reach its leader";
+                let hint = "reads and writes are not affected; start its voters and repeat the \
+                            command, or if most are lost, run `roadstead cluster adopt --rebuild`";
+                return Err(failure(code, error, Some(hint)));
+            }
+        }
+    }
+}
+
+/// The request for the audit log, without secrets and bulk.
+fn describe(request: &Request) -> String {
+    let mut request = request.clone();
+    match &mut request {
+        Request::AddGroups(new) => new.genesis.clear(),
+        Request::SetOperator { operator: Some(Operator::Password(hash)), .. } => hash.clear(),
+        _ => {}
+    }
+    serde_json::to_string(&request).unwrap_or_default()
+}
+
+fn shortened(text: &str) -> String {
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
+}

@@ -1,0 +1,61 @@
+//! Which of this node's replicas have changed, in order. A controller fetches only those, so the
+//! cost of watching a node does not grow with its idle groups.
+
+use roadstead_base::env::{batch_size, random};
+use roadstead_spec::GroupId;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::OnceLock};
+use tokio::sync::watch;
+
+const PAGE_GROUPS: usize = 250;
+
+/// How far a reader has got. One from before a restart reads everything again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cursor {
+    pub(super) session: u64,
+    position: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    session: OnceLock<u64>,
+    changes: watch::Sender<Changes>,
+}
+
+#[derive(Debug, Default)]
+struct Changes {
+    last: u64,
+    groups: BTreeMap<u64, GroupId>,
+    positions: BTreeMap<GroupId, u64>,
+}
+
+impl Journal {
+    /// A replica has changed, or with `None` the node itself.
+    pub(crate) fn note(&self, group: Option<GroupId>) {
+        self.changes.send_modify(|it| {
+            it.last += 1;
+            if let Some(group) = group {
+                it.positions.insert(group, it.last).map(|older| it.groups.remove(&older));
+                it.groups.insert(it.last, group);
+            }
+        });
+    }
+
+    fn at(&self, position: u64) -> Cursor {
+        Cursor { session: *self.session.get_or_init(|| random::seed() | 1), position }
+    }
+
+    pub(super) async fn changed(&self, since: Cursor) {
+        let _ = self.changes.subscribe().wait_for(|it| self.at(it.last) != since).await;
+    }
+
+    /// The next groups, the cursor behind them, and whether there are more.
+    pub(super) fn page(&self, since: Cursor) -> (Vec<GroupId>, Cursor, bool) {
+        let changes = self.changes.borrow();
+        let after = if since == self.at(since.position) { since.position } else { 0 };
+        let mut later = changes.groups.range(after.saturating_add(1)..);
+        let page = later.by_ref().take(batch_size(2, PAGE_GROUPS)).map(|it| *it.1).collect();
+        let next = later.next().map(|it| *it.0);
+        (page, self.at(next.map_or(changes.last, |it| it - 1)), next.is_some())
+    }
+}

@@ -1,0 +1,123 @@
+//! What nodes say to each other about the catalog. Messages travel as surveys, in JSON, so that
+//! later releases can add fields.
+
+use super::{agent, journal::Cursor};
+use crate::{Handle, survey::Question};
+use bytes::Bytes;
+use roadstead_base::{
+    api_types::{ErrorBody, ErrorCode},
+    catalog::{Applied, Head, Progress},
+    response::{Rejection, Response},
+};
+use roadstead_shard::{Hop, Operation};
+use roadstead_spec::{
+    GroupId, NodeId,
+    cluster::{Action, NodeReport, Replica, Request},
+    wire::body::{Consistency, Relay, RelayKind},
+};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Message {
+    /// Asks for an [`Inventory`], which is held back briefly if nothing has changed.
+    Poll { from: Option<Controller>, since: Cursor },
+    /// The node first catches up with the sender's catalog.
+    Act { from: Controller, actions: Vec<Action>, forget: Vec<NodeId> },
+    /// Create a replica of a new catalog.
+    Found { group: GroupId, founders: Vec<NodeId> },
+    /// Create a new catalog from your copy.
+    Rebuild { caller: String },
+    /// For the controller.
+    Call(Call),
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Controller {
+    pub(super) node: NodeId,
+    pub(super) head: Head,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Call {
+    /// Without a request it only extends the audit log.
+    Change {
+        caller: String,
+        change: String,
+        request: Option<Request>,
+    },
+    Progress {
+        first: GroupId,
+        last: GroupId,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Reply {
+    Inventory(Box<Inventory>),
+    /// The actions that failed, and why.
+    Acted(Vec<(Action, String)>),
+    Applied(Applied),
+    Progress(Progress),
+    NoController,
+    Failed(ErrorBody),
+    /// Not sent: the peer's release does not know these messages.
+    TooOld,
+    /// Not sent: neither was the message.
+    NotConnected,
+    /// Not sent: no reply has come.
+    Silence,
+}
+
+/// A node, and those of its replicas that have changed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Inventory {
+    /// Of its copy of the catalog.
+    pub(super) head: Head,
+    pub(super) cursor: Cursor,
+    pub(super) has_more: bool,
+    pub(super) node: NodeReport,
+    pub(super) replicas: Vec<(GroupId, Option<Replica>)>,
+}
+
+pub(super) fn failure(code: ErrorCode, error: impl ToString, hint: Option<&str>) -> ErrorBody {
+    ErrorBody { code, error: error.to_string(), hint: hint.map(str::to_owned) }
+}
+
+pub(super) fn unavailable(error: impl ToString) -> ErrorBody {
+    failure(ErrorCode::Unavailable, error, None)
+}
+
+/// Sends a message to a peer or to this node.
+pub(super) async fn send(
+    handle: &Handle,
+    to: NodeId,
+    message: Message,
+    timeout: Duration,
+) -> Reply {
+    if to == handle.cluster.node {
+        let reply = roadstead_rt::time::timeout(timeout, agent::reply(handle, message));
+        return reply.await.unwrap_or(Reply::Silence);
+    }
+    let mut bytes = postcard::to_allocvec(&Question::Cluster).unwrap_or_default();
+    let _ = serde_json::to_writer(&mut bytes, &message);
+    let query = Operation::Query { bytes: Bytes::from(bytes), consistency: Consistency::Stale };
+    let (hop, mut retry) = (Hop::new(to, RelayKind::Survey), crate::router::Retry::within(timeout));
+    loop {
+        return match handle
+            .request_as_node(Some(hop), Relay::USERS, query.clone(), retry.left())
+            .await
+        {
+            Response::Answered { answer, .. } => {
+                serde_json::from_slice(&answer).unwrap_or(Reply::Silence)
+            }
+            Response::Rejected(Rejection::Malformed(_)) => Reply::TooOld,
+            Response::Rejected(Rejection::Busy(_)) if retry.pause().await => continue,
+            Response::Rejected(Rejection::NoSuchGroup) => Reply::NotConnected,
+            _ => Reply::Silence,
+        };
+    }
+}

@@ -1,0 +1,79 @@
+//! The catalog, and the driver of the [controller](roadstead_spec::cluster).
+//!
+//! ```text
+//!   any node                       the catalog's leader                    each node
+//!   client ──Request──▶ controller ──records──▶ store ◀──pages── copy
+//!                           │ ▲                                   ▲
+//!                           │ └── poller ◀──Inventory── agent ────┘
+//!                           └─────────────Act──────────▶  └──▶ local (in the event loop)
+//! ```
+
+mod adopt;
+mod agent;
+mod client;
+mod controller;
+mod copy;
+mod journal;
+mod local;
+mod message;
+mod poller;
+mod store;
+
+pub(crate) use agent::serve;
+pub(crate) use copy::keep_saved;
+pub(crate) use local::{ClusterCommand, Controllers};
+pub(crate) use store::Machine;
+
+use crate::{GroupOptions, NodeOptions};
+use roadstead_config::CatalogOptions;
+use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+use tokio::sync::mpsc;
+
+/// A catalog takes the highest free id from this one down.
+const FIRST_ID: GroupId = GroupId::new(i32::MAX - 1).unwrap();
+
+/// What all handles of a node share.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    node: NodeId,
+    cluster: u128,
+    options: CatalogOptions,
+    entry_bytes_max: usize,
+    copy: copy::LocalCopy,
+    pub(crate) journal: journal::Journal,
+    /// See [`roadstead_spec::cluster::NodeReport::configured`].
+    configured: Mutex<BTreeSet<GroupId>>,
+    /// The node whose controller was heard last.
+    leader: Mutex<Option<NodeId>>,
+    /// The controller that runs here.
+    controller: Mutex<Option<mpsc::Sender<controller::Event>>>,
+}
+
+impl Shared {
+    pub(crate) fn open(node: &NodeOptions, options: CatalogOptions) -> Self {
+        let configured = node.groups.iter().filter(|_| !options.founders.is_empty());
+        Self {
+            node: node.node,
+            cluster: node.cluster,
+            entry_bytes_max: node.limits.max_entry_bytes,
+            copy: copy::LocalCopy::open(&node.data),
+            configured: Mutex::new(configured.map(|it| it.group).collect()),
+            options,
+            ..Self::default()
+        }
+    }
+
+    /// The group of the catalog that this node is configured to found.
+    pub(crate) fn founded_group(&self) -> Option<GroupOptions> {
+        let founders = &self.options.founders;
+        founders.contains(&self.node).then(|| GroupOptions::raft(FIRST_ID, CATALOG, founders))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
