@@ -30,7 +30,8 @@ impl Plan {
     /// Chooses an ending other than [`Ending::Heals`].
     pub(super) fn add_liveness(&mut self) {
         let mut rng = StdRng::seed_from_u64(self.seed ^ 0x6c69_7665);
-        if rng.random_ratio(1, 4) {
+        // The controller's groups have three replicas, and tolerate one fault.
+        if rng.random_ratio(1, 4) && !self.has_controller {
             self.ending = Ending::Failover;
             return;
         }
@@ -42,7 +43,8 @@ impl Plan {
             let flips = |it: &Fault| it.node == *node && it.kind == FaultKind::BitFlip;
             !self.faults.iter().any(flips) && (!self.has_pbft() || self.is_witness(*node))
         });
-        let tolerated = if self.has_pbft() { 1 } else { (nodes.len() - 1) / 2 };
+        let tolerated =
+            if self.has_pbft() || self.has_controller { 1 } else { (nodes.len() - 1) / 2 };
         let (faulty, quorum) = nodes.split_at(rng.random_range(1..=tolerated));
         for &node in faulty {
             // Other faults would undo those that are not counted, so these begin last.

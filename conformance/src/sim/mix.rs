@@ -37,6 +37,10 @@ pub struct Mix {
     #[arg(long, conflicts_with_all = EXCUSED)]
     #[arg(conflicts_with_all = ["etcd", "library", "members", "founder", "bounds"])]
     pub admin: bool,
+    /// Five nodes with a catalog, whose controller must reach what an operator asks for
+    #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "twins", "epochs"])]
+    #[arg(conflicts_with_all = ["etcd", "library", "admin", "bounds", "vary"])]
+    pub controller: bool,
     /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
     #[arg(long)]
     pub aimed: bool,
@@ -94,6 +98,9 @@ impl Mix {
         if mix.admin {
             plan.keep_all_nodes();
             (plan.has_admin, plan.clients) = (true, 2);
+        }
+        if mix.controller {
+            plan.add_controller();
         }
         if mix.beside_pbft {
             plan.add_pbft_group();
@@ -178,6 +185,7 @@ impl fmt::Display for Mix {
             (self.etcd, "etcd"),
             (self.library, "library"),
             (self.admin, "admin"),
+            (self.controller, "controller"),
             (self.aimed, "aimed"),
             (self.liveness, "liveness"),
             (self.bounds, "bounds"),

@@ -187,6 +187,8 @@ pub struct Plan {
     pub has_epochs: bool,
     /// See `workload/admin`.
     pub has_admin: bool,
+    /// See `workload/admin/controller`.
+    pub has_controller: bool,
     /// See `workload/etcd`.
     pub has_etcd_clients: bool,
     /// See `workload/library`.
@@ -256,6 +258,7 @@ impl Plan {
             has_bounds: false,
             has_epochs: false,
             has_admin: false,
+            has_controller: false,
             has_etcd_clients: false,
             has_programs: false,
             liar: None,

@@ -61,6 +61,9 @@ pub(super) fn main(
     let mut extras = Extras::default();
     extras.etcd.bcrypt_cost = Some(4);
     etcd::configure_extras(plan, node, &mut extras);
+    if plan.has_controller {
+        admin::controller::configure(plan, &mut options, &mut extras);
+    }
     let (listen, replaces, has_program) = (options.listen, origin.replaces, plan.has_programs);
     let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
     let builder = Launcher::builder(options)

@@ -65,6 +65,10 @@ pub enum Check {
     Service,
     /// An operator's change has its documented effect.
     Repair,
+    /// The controller gives each group its replicas, on nodes that live, spread over zones and nodes.
+    Converged,
+    /// It then rests, and moves nothing while it is paused, a node flaps, or too many are down.
+    Still,
     /// A revision is what the model of etcd makes of a request, or of an expired lease.
     EtcdWrite,
     /// A response that changes nothing is the model's, and not stale.

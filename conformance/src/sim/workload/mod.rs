@@ -64,6 +64,10 @@ impl Cluster {
         if self.plan.has_admin {
             world::spawn_task(main, run(admin::NAME, Box::pin(admin::run(self.plan.clone()))));
         }
+        if self.plan.has_controller {
+            let operator = admin::controller::run(self.plan.clone());
+            world::spawn_task(main, run(admin::NAME, Box::pin(operator)));
+        }
         if self.plan.has_etcd_clients {
             world::spawn_task(main, run(etcd::NAME, Box::pin(etcd::run(self.plan.clone()))));
         }
@@ -75,7 +79,8 @@ impl Cluster {
     /// Once the faults are over.
     pub(super) fn finish_workloads(&mut self) {
         // Each step of a drill has a bound of its own.
-        let deadline = self.now + if self.plan.has_admin { 6 * BOUND } else { BOUND };
+        let has_drills = self.plan.has_admin || self.plan.has_controller;
+        let deadline = self.now + if has_drills { 6 * BOUND } else { BOUND };
         while let Some((name, what)) = self.workloads.running.first_key_value()
             && self.evidence.broken.is_none()
         {

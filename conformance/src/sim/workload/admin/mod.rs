@@ -4,6 +4,7 @@
 //! Under random faults any request may fail and any alarm may be right. A drill has one known fault
 //! or none, so it can require that requests succeed in time, and that status tells the truth.
 
+pub(in crate::sim) mod controller;
 mod keys;
 mod outages;
 mod repairs;
