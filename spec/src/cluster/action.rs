@@ -85,7 +85,10 @@ pub enum Wait {
     NoLeader,
     #[error("too few of its voters run to keep a quorum through a move; start them")]
     NoQuorum,
-    #[error("no node can take another replica of it; add a node, or lower its replica count")]
+    #[error(
+        "no node can take another replica of it; add a node, lower its replica count, or replace a \
+         superseded replica with `roadstead group members ID add NODE`"
+    )]
     NoNode,
     #[error("moves are paused; run `roadstead cluster resume`")]
     Paused,

@@ -3,7 +3,7 @@
 
 use super::{
     Action, CATALOG, Group, Intent, NodeReport, Observed, Operation, Plan, Presence, Production,
-    Record, Replica, Wait, has_too_many_down, rebalance, reconcile,
+    Record, Replica, ReplicaState, Wait, has_too_many_down, rebalance, reconcile,
 };
 use crate::{GroupId, NodeId};
 use alloc::{
@@ -203,6 +203,14 @@ impl Controller {
     fn give_up(&mut self, now: u64, intent: &Intent) -> Vec<Record> {
         let mut records = Vec::new();
         for (&id, task) in &self.tasks {
+            // A command awaits its own requests, so it has none to make outdated by an equal goal.
+            if self.replace_after_ms.is_none()
+                && let Some(group) = intent.groups().get(&id)
+                && group.target.as_ref() == Some(&group.members)
+                && self.observed.newest(id, Some(group)).is_some_and(|it| !it.1.is_changing)
+            {
+                records.push(Record::Group(id, Group { target: None, ..group.clone() }));
+            }
             let is_late = task.started_ms.is_some_and(|it| now - it >= GIVE_UP_MS);
             let Some(group) = is_late.then(|| intent.groups().get(&id)).flatten() else { continue };
             if task.wait == Wait::Transferring && group.next_leader.is_some() {
@@ -212,7 +220,9 @@ impl Controller {
                 let replica = self.observed.replica(id, node);
                 if task.wait == Wait::Moving
                     && !group.members.voters.contains(node)
-                    && replica.is_none_or(|it| it.incarnation != group.incarnation)
+                    && replica.is_none_or(|it| {
+                        it.incarnation != group.incarnation || it.state == ReplicaState::Failed
+                    })
                     && self.observed.refused.insert((id, node))
                 {
                     self.refused_since.insert((id, node), now);
@@ -250,8 +260,9 @@ impl Controller {
             _ => CREATIONS,
         };
         let mut running = BTreeMap::<Wait, usize>::new();
-        for task in self.tasks.values().filter(|it| it.error.is_none()) {
-            let holds_slot = task.started_ms.is_some_and(|it| now - it < SLOT_MS);
+        for task in self.tasks.values() {
+            let time = if task.error.is_some() { RETRY_MAX_MS } else { SLOT_MS };
+            let holds_slot = task.started_ms.is_some_and(|it| now - it < time);
             *running.entry(task.wait).or_default() += usize::from(holds_slot);
         }
         let (observed, may_approve) = (&self.observed, self.replace_after_ms.is_none());

@@ -176,15 +176,17 @@ pub struct AuditEntry {
 }
 
 impl Group {
-    /// The pinned record of a group that exists already.
+    /// The record of a group that exists already. It is pinned, unless it succeeds one that was not.
     pub(super) fn adopted(replica: &Replica, before: Option<&Self>) -> Self {
+        let listed = before.filter(|it| it.is_listed());
         Self {
             generation: replica.generation,
             incarnation: replica.incarnation,
             service: replica.service.clone(),
             is_pbft: replica.is_pbft,
             replicas: replica.goal.voters.len(),
-            is_pinned: replica.service != CATALOG,
+            is_pinned: listed.map_or(replica.service != CATALOG, |it| it.is_pinned),
+            is_public: listed.is_some_and(|it| it.is_public && it.generation == replica.generation),
             members: replica.goal.clone(),
             index: if replica.is_changing { Index(0) } else { replica.index },
             tombstones: before.map(|it| it.tombstones.clone()).unwrap_or_default(),

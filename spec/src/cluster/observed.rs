@@ -27,6 +27,8 @@ pub struct NodeReport {
     pub connected: NodeSet,
     /// It has no capacity for another replica.
     pub is_full: bool,
+    /// Its disk is full or stalled, so a replica that is joining will not catch up.
+    pub has_bad_disk: bool,
     /// It has lost data, and cannot yet tell a new group from a forgotten one.
     pub awaits_census: bool,
     /// The nodes whose signing keys it knows, including itself if it has one.
@@ -215,13 +217,14 @@ impl Observed {
         let rank = |(_, it): &(NodeId, &Replica)| {
             // Any single PBFT member may lie.
             let agrees = |(_, other): &(NodeId, &Replica)| {
-                (other.incarnation, other.index, &other.voters)
-                    == (it.incarnation, it.index, &it.voters)
+                (other.generation, other.incarnation, other.index, &other.voters)
+                    == (it.generation, it.incarnation, it.index, &it.voters)
             };
             let backing = if it.is_pbft { self.replicas(group).filter(agrees).count() } else { 0 };
             let is_recorded = record.is_some_and(|record| record.incarnation == it.incarnation);
             let is_alive = it.state != ReplicaState::Failed;
-            (it.generation, backing, is_alive, it.leads, is_recorded, it.term, it.index)
+            let is_backed = backing > 1 && record.is_none_or(|record| record.is_pbft);
+            (is_backed, it.generation, backing, is_alive, it.leads, is_recorded, it.term, it.index)
         };
         self.replicas(group).filter(counts).max_by_key(rank)
     }

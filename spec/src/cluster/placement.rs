@@ -64,7 +64,7 @@ impl<'a> Planner<'a> {
         let nodes = || intent.nodes().keys().copied();
         let is_target = |node: &NodeId| {
             !intent.is_leaving(*node)
-                && observed.nodes().get(node).is_some_and(|it| !it.is_full)
+                && observed.nodes().get(node).is_some_and(|it| !it.is_full && !it.has_bad_disk)
                 && 2 * observed.links_to(*node) + 1 >= observed.nodes().len()
         };
         Self {

@@ -16,7 +16,7 @@ pub fn reconcile<R: Rules>(
     groups: impl IntoIterator<Item = GroupId>,
 ) -> Plan {
     let mut plan = Plan { records: node_records(intent, observed), ..Plan::default() };
-    for (node, report) in observed.nodes() {
+    for (node, report) in observed.nodes().iter().filter(|_| !intent.settings().is_restored) {
         let is_removed =
             |it| intent.nodes().get(it).is_some_and(|it| it.state == NodeState::Removed);
         plan.forget.extend(report.peers.keys().filter(|it| is_removed(*it)).map(|it| (*node, *it)));
@@ -25,7 +25,8 @@ pub fn reconcile<R: Rules>(
     let may_repair = !has_too_many_down(intent, observed);
     let mut pass = Pass::<R> { intent, observed, planner, may_repair, plan, rules: PhantomData };
     for id in groups {
-        let (deletion, wait) = (pass.delete(id), pass.group(id));
+        let wait = pass.group(id);
+        let deletion = pass.delete(id, wait.is_some_and(Wait::is_progress));
         pass.plan.waits.extend(deletion.or(wait).map(|it| (id, it)));
     }
     pass.plan
@@ -51,7 +52,9 @@ pub(super) fn node_records(intent: &Intent, observed: &Observed) -> Vec<Record> 
         if let Some(report) = observed.nodes().get(&id) {
             node.zone.clone_from(&report.zone);
         }
-        if let Some(address) = observed.address(id) {
+        if let Some(address) = observed.address(id)
+            && (node.address.is_empty() || observed.links_to(id) > 0)
+        {
             node.address.clone_from(address);
         }
         node.is_dead = observed.presence(id) == Presence::Down
@@ -92,9 +95,14 @@ impl<R: Rules> Pass<'_, R> {
         Some(Wait::Recording)
     }
 
-    fn delete(&mut self, id: GroupId) -> Option<Wait> {
+    /// Waiting for an approval must not hold up a later incarnation that `is_busy`.
+    fn delete(&mut self, id: GroupId, is_busy: bool) -> Option<Wait> {
         let (record, mut wait) = (self.intent.groups().get(&id), None);
-        for (node, replica) in self.observed.replicas(id).filter(|it| R::deletes(record, it.1)) {
+        for (node, replica) in self
+            .observed
+            .replicas(id)
+            .filter(|it| R::deletes(record, it.1) && !(is_busy && it.1.is_pbft))
+        {
             self.act(node, (id, replica.incarnation), Operation::Delete);
             wait = Some(if replica.is_pbft { Wait::Approval } else { Wait::Deleting });
         }
@@ -110,9 +118,14 @@ impl<R: Rules> Pass<'_, R> {
         };
         let Some(record) = before.filter(is_same) else { return self.adopt(id, leader?, before) };
 
+        let has_rolled_back = || {
+            record.members.voters.iter().all(|it| observed.presence(it) == Presence::Up)
+                && observed.replicas(id).all(|it| it.1.index < record.index)
+        };
         // A deposed leader may not know the members that are already recorded.
-        let leader = leader
-            .filter(|(_, it)| it.incarnation != record.incarnation || it.index >= record.index);
+        let leader = leader.filter(|(_, it)| {
+            it.incarnation != record.incarnation || it.index >= record.index || has_rolled_back()
+        });
         if let Some((node, leader)) = leader {
             let followed = self.follow(id, record, node, leader);
             if followed != *record {
@@ -142,7 +155,9 @@ impl<R: Rules> Pass<'_, R> {
         (node, leader): (NodeId, &Replica),
         before: Option<&Group>,
     ) -> Option<Wait> {
-        if self.intent.settings().is_restored && leader.service != CATALOG {
+        // The lost members of a group that was recovered and then deleted have no tombstone.
+        let is_stray = before.is_some_and(|it| leader.generation <= it.generation);
+        if (self.intent.settings().is_restored || is_stray) && leader.service != CATALOG {
             return Some(Wait::Unlisted);
         }
         let mut group = Group::adopted(leader, before);
@@ -157,10 +172,9 @@ impl<R: Rules> Pass<'_, R> {
         let (had, has) = (record.members.voters.len(), leader.goal.voters.len());
         if leader.incarnation != record.incarnation {
             // After a forced recovery it should have as many replicas as before.
-            let Group { replicas, is_pinned, is_public, .. } = *record;
-            next = Group { replicas, is_pinned, is_public, ..Group::adopted(leader, Some(record)) };
+            next = Group { replicas: record.replicas, ..Group::adopted(leader, Some(record)) };
         } else if !leader.is_changing
-            && (leader.index > record.index || leader.goal != next.members)
+            && (leader.index != record.index || leader.goal != next.members)
         {
             // An operator who adds or removes a voter by hand means to change the count.
             if record.target.is_none() && (had == record.replicas || has > had.max(next.replicas)) {
@@ -174,7 +188,9 @@ impl<R: Rules> Pass<'_, R> {
         if next.index > Index(0) || next.members.voters.iter().all(has_replica) {
             next.genesis = None;
         }
-        if !leader.is_changing {
+        // A cancelled change may still arrive. So a Raft group's target ends only with a new
+        // configuration, even an equal one, which makes that change outdated.
+        if record.is_pbft && !leader.is_changing {
             next.target.take_if(|it| *it == leader.goal);
         }
         if next.target.is_none() {
@@ -206,7 +222,7 @@ impl<R: Rules> Pass<'_, R> {
             return self.record(id, Group { target: Some(target), ..record.clone() });
         }
         // One member's approval already shows as a PBFT group's goal.
-        if !is_there || (record.is_pbft && record.target.is_some()) {
+        if !is_there || (record.target.is_some() && (record.is_pbft || !leader.is_changing)) {
             let goal = R::next_goal(leader, &target);
             if !R::keeps_quorum(self.observed, id, leader, &goal) {
                 return Some(Wait::NoQuorum);
@@ -238,8 +254,9 @@ impl<R: Rules> Pass<'_, R> {
             !record.is_pinned && is_recorded && observed.presence(node) == Presence::Down
         };
         let cannot_join = |node| {
-            let has_failed =
-                observed.presence(node) == Presence::Down || observed.refused.contains(&(id, node));
+            let has_failed = observed.presence(node) == Presence::Down
+                || observed.refused.contains(&(id, node))
+                || observed.nodes().get(&node).is_some_and(|it| it.has_bad_disk);
             // An operator may add a member before starting it.
             intent.is_leaving(node) || is_dead(node) || (record.target.is_some() && has_failed)
         };
@@ -252,7 +269,9 @@ impl<R: Rules> Pass<'_, R> {
         let stays = |it: &NodeId| !intent.is_leaving(*it) && !goal.voters.contains(*it);
         goal.learners = goal.learners.iter().filter(stays).collect();
 
-        let count = if record.is_pinned { goal.voters.len() } else { record.replicas.max(1) };
+        // A joint configuration lists more voters than the group should keep.
+        let pinned = if goal.voters == planned.voters { &goal } else { &record.members };
+        let count = if record.is_pinned { pinned.voters.len() } else { record.replicas.max(1) };
         let (mut draft, mut obstacle) = (self.planner.draft(id, record, goal), None);
         let unfitness = |it| (intent.is_leaving(it), !observed.runs(id, leader.incarnation, it));
         self.planner.shrink(&mut draft, count, unfitness);

@@ -68,7 +68,12 @@ pub trait Rules {
             && match &action.operation {
                 Operation::Create => false,
                 Operation::Delete => !replica.is_pbft && Self::deletes(record, replica),
-                Operation::Change { on, .. } => !replica.is_pbft && *on == replica.index,
+                Operation::Change { on, goal } => {
+                    let target = record.and_then(|it| it.target.as_ref());
+                    !replica.is_pbft
+                        && *on == replica.index
+                        && target.is_some_and(|it| Self::next_goal(replica, it) == *goal)
+                }
                 Operation::Lead(_) => replica.leads,
             }
     }

@@ -105,6 +105,7 @@ impl Cluster<'_> {
             groups.iter().map(|(id, it)| leaders::candidates(self.observed, *id, it, None));
         let leaders = leaders::balance(load, &Vec::from_iter(choices));
         for ((id, group), next_leader) in groups.into_iter().zip(leaders) {
+            let next_leader = next_leader.filter(|_| !self.intent.settings().is_paused);
             records.push(Record::Group(id, Group { next_leader, ..group }));
         }
         Ok(records)
@@ -135,10 +136,14 @@ impl Cluster<'_> {
             );
             return Err(Refusal::Exists { id, settings });
         }
-        let present =
-            voters.iter().filter(|node| self.observed.replica(id, *node).is_some()).count();
-        let is_partial = has_founders && (1..voters.len()).contains(&present);
-        let (state, genesis) = (GroupState::Creating, Some(new.genesis.clone()));
+        let present = || {
+            self.observed.replicas(id).filter(|(_, replica)| replica.incarnation == it.incarnation)
+        };
+        let is_partial = has_founders && (1..voters.len()).contains(&present().count());
+        // If it has ever had a leader, the missing founders may have lost its data.
+        let is_unused = it.is_pbft || present().all(|(_, replica)| replica.term.0 == 0);
+        let state = if is_unused { GroupState::Creating } else { it.state };
+        let genesis = Some(new.genesis.clone());
         Ok(is_partial.then_some(Record::Group(id, Group { state, genesis, ..it })))
     }
 

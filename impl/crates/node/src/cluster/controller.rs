@@ -19,7 +19,8 @@ use roadstead_rt::{
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
-        Action, CATALOG, Controller, Intent, NodeState, Record, Refusal, Replica, Request, decide,
+        Action, CATALOG, Controller, Group, GroupState, Intent, NodeState, Record, Refusal,
+        Replica, Request, decide,
     },
 };
 use std::{
@@ -86,13 +87,26 @@ async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Intent), ErrorBo
              `roadstead cluster resume`"
         );
         lineage.epoch = lineage.epoch.max(head.lineage.epoch + 1);
-        intent.restored()
+        [intent.restored(), deletions(handle, &intent)].concat()
     } else {
         return check_current(head, known).map(|()| (head, intent));
     };
     let head = store::write(handle, head, lineage, &records).await?;
     intent.extend(records);
     Ok((head, intent))
+}
+
+/// What was deleted after the backup stays deleted, as far as this node's copy knows of it.
+fn deletions(handle: &Handle, restored: &Intent) -> Vec<Record> {
+    let is_later = |(id, it): &(&GroupId, &Group)| {
+        it.state == GroupState::Deleted
+            && restored.groups().get(id).is_none_or(|old| old.generation <= it.generation)
+    };
+    let records = handle.with_catalog(|copy| {
+        let deleted = copy.intent.groups().iter().filter(is_later);
+        deleted.map(|(id, it)| Record::Group(*id, it.clone())).collect()
+    });
+    records.unwrap_or_default()
 }
 
 fn check_current(own: Head, copy: Head) -> Result<(), ErrorBody> {
