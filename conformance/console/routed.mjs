@@ -10,6 +10,9 @@ export async function hostileTextStaysText() {
   const shown = "<img src=x onerror=alert(1)> \\u{1b}[31m \\u{202e}";
   const cluster = await overview();
   cluster.problems = [{ critical: true, text, advice: text, groups: [1] }];
+  cluster.notices = [{ critical: false, text, advice: text, groups: [] }];
+  cluster.waiting = [{ text, blocked: true, groups: 2 }];
+  cluster.evacuations = [{ node: 3, groups: 2 }];
   cluster.events = [{ age_seconds: 1, node: 1, kind: text, text, groups: [1] }];
   const node = { ...cluster.nodes[2], state: "down", reason: text, zone: text, version: text };
   cluster.nodes.splice(2, 1, { ...node, addr: text }, { ...node, id: 4, addr: `user@${addresses[2]}/path` });
@@ -26,6 +29,8 @@ export async function hostileTextStaysText() {
       assert.equal(await page.locator("img, b").count(), 0);
     }
     await showsAsText("#problems .badge", "#problems p", "#nodes .name", "#nodes .prose", "#events");
+    await showsAsText("#problems li.unknown", "#repairs");
+    await sees(page, "#repairs", /Node 3 is dead.*Blocked/);
     await page.locator("#problems a").click();
     await showsAsText("#group-facts", "#members", "#group-problems", "#group-events");
     await page.route(`${origin}/v1/cluster`, (route) => route.fulfill({ status: 503, json: { error: text } }));

@@ -223,9 +223,9 @@ def check_healthy(cluster: Cluster) -> None:
     rules = cluster.rules()
     broken = {rule["name"]: rule.get("lastError") for rule in rules if rule["health"] != "ok"}
     require(not broken, f"Prometheus cannot evaluate {broken}")
-    # A rule that reads a misspelt name is silent, too. These two have no series until something has happened.
+    # A rule that reads a misspelt name is silent, too. These have no series until something has happened.
     read = {name for rule in rules for name in METRIC.findall(rule["query"])}
-    read -= {"roadstead_group_equivocation", "roadstead_connections_closed_total"}
+    read -= {"roadstead_group_equivocation", "roadstead_connections_closed_total", "roadstead_cluster_problems"}
     unknown = read - set(cluster.ask("label/__name__/values"))
     require(not unknown, f"rules read metrics that no node exports: {unknown}")
     print(f"none of {len(rules)} rules fires on the healthy cluster, and their metrics exist")
@@ -244,7 +244,7 @@ def check_faults(cluster: Cluster, has_etcd_rules: bool) -> None:
     cluster.kill("node-3")
     down = alerts({"RoadsteadNodeDown", "RoadsteadPeerUnreachable"}, {"etcdMembersDown"})
     cluster.await_alerts("a lost node", down)
-    leaderless = alerts({"RoadsteadNoLeader"}, {"etcdNoLeader", "etcdInsufficientMembers"})
+    leaderless = alerts({"RoadsteadNoLeader", "RoadsteadGroupsUnavailable"}, {"etcdNoLeader", "etcdInsufficientMembers"})
     early = [it for it in cluster.query('ALERTS{alertstate="firing"}') if it["alertname"] in leaderless]
     require(not early, f"two nodes are a quorum, and yet these fire: {early}")
 

@@ -502,3 +502,118 @@ tests:
     alert_rule_test:
       - {alertname: RoadsteadBackupOld, eval_time: 2m, exp_alerts: []}
       - {alertname: RoadsteadBackupOld, eval_time: 4m, exp_alerts: []}
+
+  - name: the verdict unavailable lasts
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_groups{job="roadstead", instance="a", health="unavailable"}
+        values: 3x2
+    alert_rule_test:
+      - alertname: RoadsteadGroupsUnavailable
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: roadstead}
+            exp_annotations:
+              summary: 3 groups of roadstead do not accept writes.
+              runbook: docs/operate/alerts.md#roadsteadgroupsunavailable
+
+  - name: the verdict unavailable ends in time
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_groups{job="roadstead", instance="a", health="unavailable"}
+        values: 3x1 stale
+    alert_rule_test:
+      - {alertname: RoadsteadGroupsUnavailable, eval_time: 1m, exp_alerts: []}
+      - {alertname: RoadsteadGroupsUnavailable, eval_time: 2m, exp_alerts: []}
+
+  - name: the verdict route_without_group lasts
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="route_without_group"}
+        values: 3x2
+    alert_rule_test:
+      - alertname: RoadsteadRouteWithoutGroup
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: roadstead}
+            exp_annotations:
+              summary: roadstead routes keys to 3 groups that do not exist.
+              runbook: docs/operate/alerts.md#roadsteadroutewithoutgroup
+
+  - name: the verdict route_without_group ends in time
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="route_without_group"}
+        values: 3x1 stale
+    alert_rule_test:
+      - {alertname: RoadsteadRouteWithoutGroup, eval_time: 1m, exp_alerts: []}
+      - {alertname: RoadsteadRouteWithoutGroup, eval_time: 2m, exp_alerts: []}
+
+  - name: the verdict quorum_in_one_zone lasts
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="quorum_in_one_zone"}
+        values: 3x15
+    alert_rule_test:
+      - alertname: RoadsteadRedundancyLow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, cause: quorum_in_one_zone}
+            exp_annotations:
+              summary: 3 groups of roadstead tolerate too few faults (quorum_in_one_zone).
+              runbook: docs/operate/alerts.md#roadsteadredundancylow
+
+  - name: the verdict quorum_in_one_zone ends in time
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="quorum_in_one_zone"}
+        values: 3x14 stale
+    alert_rule_test:
+      - {alertname: RoadsteadRedundancyLow, eval_time: 14m, exp_alerts: []}
+      - {alertname: RoadsteadRedundancyLow, eval_time: 15m, exp_alerts: []}
+
+  - name: the verdict blocked lasts
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="blocked"}
+        values: 3x5
+    alert_rule_test:
+      - alertname: RoadsteadRepairBlocked
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, cause: blocked}
+            exp_annotations:
+              summary: Changes in 3 groups of roadstead need an operator (blocked).
+              runbook: docs/operate/alerts.md#roadsteadrepairblocked
+
+  - name: the verdict blocked ends in time
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="blocked"}
+        values: 3x4 stale
+    alert_rule_test:
+      - {alertname: RoadsteadRepairBlocked, eval_time: 4m, exp_alerts: []}
+      - {alertname: RoadsteadRepairBlocked, eval_time: 5m, exp_alerts: []}
+
+  - name: the verdict catalog_unavailable lasts
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="catalog_unavailable"}
+        values: 3x5
+    alert_rule_test:
+      - alertname: RoadsteadCatalogUnhealthy
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, cause: catalog_unavailable}
+            exp_annotations:
+              summary: The catalog of roadstead needs attention (catalog_unavailable).
+              runbook: docs/operate/alerts.md#roadsteadcatalogunhealthy
+
+  - name: the verdict catalog_unavailable ends in time
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="catalog_unavailable"}
+        values: 3x4 stale
+    alert_rule_test:
+      - {alertname: RoadsteadCatalogUnhealthy, eval_time: 4m, exp_alerts: []}
+      - {alertname: RoadsteadCatalogUnhealthy, eval_time: 5m, exp_alerts: []}

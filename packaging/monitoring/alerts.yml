@@ -24,6 +24,23 @@ groups:
           summary: "A node of {{ $labels.job }} knows no leader for {{ $value }} of its groups."
           runbook: docs/operate/alerts.md#roadsteadnoleader
 
+      # The minimum, since a node that is cut off finds all groups unavailable.
+      - alert: RoadsteadGroupsUnavailable
+        expr: min by (job) (roadstead_cluster_groups{health="unavailable"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} groups of {{ $labels.job }} do not accept writes."
+          runbook: docs/operate/alerts.md#roadsteadgroupsunavailable
+
+      - alert: RoadsteadRouteWithoutGroup
+        expr: max by (job) (roadstead_cluster_problems{cause="route_without_group"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} routes keys to {{ $value }} groups that do not exist."
+          runbook: docs/operate/alerts.md#roadsteadroutewithoutgroup
+
       - alert: RoadsteadGroupFailed
         expr: roadstead_groups_failed > 0
         labels: {severity: critical}
@@ -160,3 +177,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}."
           runbook: docs/operate/alerts.md#roadsteadbackupold
+
+      - alert: RoadsteadRedundancyLow
+        expr: max by (job, cause) (roadstead_cluster_problems{cause=~"under_replicated|absent|quorum_in_one_zone"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} groups of {{ $labels.job }} tolerate too few faults ({{ $labels.cause }})."
+          runbook: docs/operate/alerts.md#roadsteadredundancylow
+
+      - alert: RoadsteadRepairBlocked
+        expr: max by (job, cause) (roadstead_cluster_problems{cause=~"blocked|stuck|pinned"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Changes in {{ $value }} groups of {{ $labels.job }} need an operator ({{ $labels.cause }})."
+          runbook: docs/operate/alerts.md#roadsteadrepairblocked
+
+      - alert: RoadsteadCatalogUnhealthy
+        expr: max by (job, cause) (roadstead_cluster_problems{cause=~"catalog_.*|no_controller|restored"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The catalog of {{ $labels.job }} needs attention ({{ $labels.cause }})."
+          runbook: docs/operate/alerts.md#roadsteadcatalogunhealthy

@@ -55,6 +55,29 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
 }
 
 #[test]
+fn status_metrics_and_probes_agree_on_a_missing_group() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.does("group add 2 --members 3 --consensus-protocol raft");
+    cluster.does("cluster adopt --yes");
+    let node = cluster.endpoint(1).to_owned();
+    until("permission to stop", || admin::text(&node, "/readyz/can_stop").ok());
+
+    cluster.node(3).kill();
+    let refusal = admin::text(&node, "/readyz/can_stop").unwrap_err().to_string();
+    assert!(refusal.contains("group 1 and 1 more would have no caught-up quorum"), "{refusal}");
+    let status = until("a missing group", || {
+        let output = roadstead(&["status", "--json", "--user", "a:b", "--endpoints", &node]);
+        let report: Value = serde_json::from_slice(&output.stdout).ok()?;
+        (report["groups"][1]["causes"] == json!(["missing"])).then_some(output.status)
+    });
+    assert_eq!(status.code(), Some(1));
+    let missing = r#"roadstead_cluster_problems{cause="missing"}"#;
+    until("its metric", || admin::metric(&node, missing).ok().filter(|it| *it == 1.0));
+    view(&cluster, "its row", |it| it["groups"][1]["health"] == "unavailable");
+    until("readiness", || admin::text(&node, "/readyz").ok());
+}
+
+#[test]
 fn metrics_say_how_busy_and_how_large_a_group_is() {
     let cluster = Cluster::start(&[1, 2, 3], "[etcd]\ndefault_group = 1");
     ["a 1234", "b 1234", "a 56"]

@@ -20,6 +20,7 @@ pub mod env;
 pub mod epochs;
 pub mod flow;
 pub mod frame;
+pub mod health;
 pub mod hex;
 pub mod histogram;
 pub mod input;

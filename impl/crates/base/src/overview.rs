@@ -1,6 +1,7 @@
 //! The JSON of `GET /v1/cluster`: the whole cluster as one node finds it. The console and
 //! `roadstead top` show it. Fields are only ever added. Of a group, what is 0 or false is left out.
 
+pub use roadstead_spec::cluster::health::Health;
 use serde::{Deserialize, Serialize};
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -19,6 +20,8 @@ pub struct Overview {
     pub health: Health,
     /// What is wrong, the worst first.
     pub problems: Vec<Problem>,
+    /// What an operator should know, although it does not affect `health`.
+    pub notices: Vec<Problem>,
     /// Ascending by id.
     pub nodes: Vec<NodeRow>,
     /// Ascending by id.
@@ -27,33 +30,32 @@ pub struct Overview {
     pub events: Vec<EventRow>,
     /// To replicas that are catching up, by sender.
     pub transfers: Vec<crate::api_types::TransferStatus>,
+    /// Dead or draining nodes whose replicas are being rebuilt elsewhere.
+    pub evacuations: Vec<EvacuationRow>,
+    /// What the controller still has to do.
+    pub waiting: Vec<WaitRow>,
 }
 
-/// How a group or a cluster is, from best to worst.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Health {
-    /// All members take part.
-    #[default]
-    Ok,
-    /// It takes writes, but a member is missing or behind.
-    Degraded,
-    /// No member has answered, though some are connected.
-    Unknown,
-    /// It takes no writes.
-    Unavailable,
+/// A node that the controller is emptying.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EvacuationRow {
+    /// Its id.
+    pub node: u32,
+    /// How many groups are left to move.
+    pub groups: usize,
 }
 
-impl Health {
-    /// The name in JSON and texts.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Ok => "ok",
-            Self::Degraded => "degraded",
-            Self::Unknown => "unknown",
-            Self::Unavailable => "unavailable",
-        }
-    }
+/// Groups that wait for the same thing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WaitRow {
+    /// What each waits for.
+    pub text: String,
+    /// The controller cannot go on by itself.
+    pub blocked: bool,
+    /// How many there are.
+    pub groups: usize,
 }
 
 /// Something that an operator should look at.
@@ -62,6 +64,10 @@ impl Health {
 pub struct Problem {
     /// Whether clients fail, or data is in danger.
     pub critical: bool,
+    /// The name of its cause, for programs.
+    pub cause: String,
+    /// How many groups it affects; 1 if it is not about groups.
+    pub count: usize,
     /// What is wrong.
     pub text: String,
     /// What to do.
@@ -132,7 +138,7 @@ pub struct GroupRow {
     pub keys: u64,
     #[serde(skip_serializing_if = "is_default")]
     pub bytes: u64,
-    /// No member has answered, so this is from an earlier answer.
+    /// No member has answered, so this is from an earlier answer or from the catalog.
     #[serde(skip_serializing_if = "is_default")]
     pub stale: bool,
 }

@@ -5,14 +5,18 @@ use std::{collections::BTreeSet, fmt::Write};
 use clap::Args as ClapArgs;
 use serde::Serialize;
 
-use roadstead_base::api_types::{NamedAlarm, PeerState, PeerStatus, StatusAnswer, TransferStatus};
+use roadstead_base::{
+    api_types::{PeerState, PeerStatus, StatusAnswer, TransferStatus},
+    health::Explainer,
+    overview::{Health, Problem},
+};
 use roadstead_spec::priority::DEFAULT;
 
 use super::{
     admin::Admin,
     block_on,
-    cluster::{self, GroupView, NodeAnswer},
-    endpoints::Endpoints,
+    cluster::{self, Cluster, GroupView, NodeAnswer},
+    endpoints::Writer,
     failure::Failure,
     output::{Output, lines, seconds, table},
 };
@@ -25,8 +29,8 @@ Examples:
 
 One endpoint is enough: the nodes that it names are asked, too. A group is healthy if it takes writes,
 and no members serve different data.
-Exit code 1: a group is not healthy, or a node does not answer and no other has a group.
-Exit code 0 does not say that all nodes run.";
+Exit code 1: a group is missing or not healthy, or a node does not answer and no other has a group.
+Exit code 0 does not say that all nodes run; `health` in --json does.";
 
 /// Groups up to which the table shows all, and members that are missing in more.
 const GROUPS_SHOWN: usize = 32;
@@ -38,7 +42,7 @@ const PRIORITIES_SHOWN: usize = 5;
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     #[command(flatten)]
-    endpoints: Endpoints,
+    access: Writer,
     /// Show healthy groups also when there are many
     #[arg(long)]
     all: bool,
@@ -46,73 +50,74 @@ pub(crate) struct Args {
 
 /// What `--json` prints.
 #[derive(Serialize)]
-struct Report {
-    nodes: Vec<NodeReport>,
+struct Report<'a> {
+    health: Health,
+    problems: Vec<Problem>,
+    notices: Vec<Problem>,
+    nodes: Vec<NodeReport<'a>>,
     groups: Vec<GroupView>,
 }
 
 #[derive(Serialize)]
-struct NodeReport {
+struct NodeReport<'a> {
     endpoint: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<StatusAnswer>,
+    status: Option<&'a StatusAnswer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
 
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let admin = Admin::reader(&args.endpoints)?;
-    let answers =
-        block_on(async { Ok(cluster::ask_cluster(&admin, &args.endpoints.nodes()).await) })?;
-    if answers.iter().all(|node| node.answer.is_err()) {
-        let reasons: Vec<String> = answers
-            .iter()
-            .filter_map(|node| node.answer.as_ref().err().map(ToString::to_string))
-            .collect();
-        return Err(args.endpoints.nobody(&reasons));
-    }
-    let report = Report::of(answers);
-    output.value(&report, |report| text(report, args.all))?;
-    let healthy = !report.is_inconclusive() && report.groups.iter().all(|group| group.healthy);
-    if healthy { Ok(()) } else { Err(Failure::Told) }
+/// Status needs no login, so credentials in the environment that cannot be read are no obstacle.
+pub(super) fn connect(access: &Writer) -> Result<Admin, Failure> {
+    Admin::writer(access).or_else(|_| Admin::reader(&access.endpoints))
 }
 
-impl Report {
-    fn of(answers: Vec<NodeAnswer>) -> Self {
-        let mut groups = cluster::groups(&answers);
-        let nodes: Vec<_> = answers.into_iter().map(NodeReport::from).collect();
-        let split =
-            named_alarms(&nodes).filter(|it| it.kind == NamedAlarm::CORRUPT && !it.outvoted);
-        let split: BTreeSet<i32> = split.filter_map(|alarm| alarm.group).collect();
-        groups.iter_mut().for_each(|group| group.healthy &= !split.contains(&group.id));
-        Self { nodes, groups }
+pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let (admin, endpoints) = (connect(&args.access)?, &args.access.endpoints);
+    block_on(async {
+        let answers = cluster::ask_cluster(&admin, &endpoints.nodes()).await;
+        let mut cluster = Cluster::new(&answers);
+        cluster.complete(&admin).await?;
+        let report = Report::of(&answers, &cluster);
+        if let Some(errors) = Option::<Vec<_>>::from_iter(report.errors()) {
+            return Err(endpoints.nobody(&errors));
+        }
+        output.value(&report, |report| text(report, args.all))?;
+        // A group is not down just because only the other nodes can reach its members.
+        let all_serve = report.groups.iter().all(|it| it.healthy || it.health == Health::Unknown);
+        if !report.is_inconclusive() && all_serve { Ok(()) } else { Err(Failure::Told) }
+    })
+}
+
+impl<'a> Report<'a> {
+    fn of(answers: &'a [NodeAnswer], cluster: &Cluster<'_>) -> Self {
+        let (verdict, groups) = cluster.judge();
+        let (problems, notices) = Explainer::new(&cluster.survey).all(&verdict);
+        let nodes = answers.iter().map(|NodeAnswer { endpoint, answer }| NodeReport {
+            endpoint: endpoint.to_string(),
+            status: answer.as_ref().ok().map(|it| &it.0),
+            error: answer.as_ref().err().map(ToString::to_string),
+        });
+        Self { health: verdict.health, problems, notices, nodes: nodes.collect(), groups }
+    }
+
+    fn errors(&self) -> impl Iterator<Item = Option<String>> {
+        self.nodes.iter().map(|it| it.error.clone())
     }
 
     /// Whether all groups, if there are any, are on nodes that do not answer.
     fn is_inconclusive(&self) -> bool {
-        self.groups.is_empty() && self.nodes.iter().any(|node| node.status.is_none())
+        self.groups.iter().all(|it| it.health == Health::Unknown)
+            && self.errors().any(|it| it.is_some())
     }
 }
 
-impl From<NodeAnswer> for NodeReport {
-    fn from(NodeAnswer { endpoint, answer }: NodeAnswer) -> Self {
-        let (status, error) = match answer {
-            Ok((status, _)) => (Some(status), None),
-            Err(error) => (None, Some(error.to_string())),
-        };
-        Self { endpoint: endpoint.to_string(), status, error }
-    }
-}
-
-fn text(report: &Report, all: bool) -> String {
-    let mut text = groups_text(&report.groups, all);
-    text.push('\n');
-    text.push_str(&nodes_text(&report.nodes));
-    text.extend(report.nodes.iter().filter_map(|node| priorities(node.status.as_ref()?)));
+fn text(report: &Report<'_>, all: bool) -> String {
+    let mut text = groups_text(&report.groups, all) + "\n" + &nodes_text(&report.nodes);
+    text.extend(report.nodes.iter().filter_map(|node| priorities(node.status?)));
     text.push_str(&transfers_text(&report.nodes, all));
-    for problem in problems(report) {
-        let _ = writeln!(text, "! {problem}");
-    }
+    text.extend(report.notices.iter().map(|notice| format!("note: {notice}\n")));
+    text.extend(problems(report).map(|problem| format!("! {problem}\n")));
     text
 }
 
@@ -120,20 +125,21 @@ fn text(report: &Report, all: bool) -> String {
 /// those are shown that lack something.
 fn groups_text(groups: &[GroupView], all: bool) -> String {
     let healthy = groups.iter().filter(|group| group.healthy).count();
-    let lacking = groups.iter().filter(|group| group.healthy && !group.is_whole()).count();
-    let mut text = format!("{healthy} of {} groups healthy", groups.len());
-    text.push_str(&if lacking > 0 {
-        format!(", {lacking} of them without all members\n")
-    } else {
-        "\n".to_owned()
-    });
+    let lacking = groups.iter().filter(|it| it.healthy && it.alive < it.members.len()).count();
+    let degraded = || groups.iter().filter(|it| it.healthy && it.health != Health::Ok);
+    let detail = match degraded().count() {
+        0 => String::new(),
+        count if count == lacking => format!(", {count} of them without all members"),
+        count => format!(", {count} of them degraded"),
+    };
+    let mut text = format!("{healthy} of {} groups healthy{detail}\n", groups.len());
     let mut shown: Vec<&GroupView> = groups
         .iter()
         .filter(|group| all || groups.len() <= GROUPS_SHOWN || !group.healthy)
         .collect();
     if shown.len() < GROUPS_SHOWN && shown.len() < groups.len() {
         let room = GROUPS_SHOWN - shown.len();
-        shown.extend(groups.iter().filter(|group| group.healthy && !group.is_whole()).take(room));
+        shown.extend(degraded().take(room));
         shown.sort_by_key(|group| group.id);
     }
     if shown.is_empty() {
@@ -141,15 +147,11 @@ fn groups_text(groups: &[GroupView], all: bool) -> String {
     }
     let mut table = table(&[">GROUP", "LEADER", "ALIVE", ">TERM", ">COMMIT", "BEHIND", "WAITING"]);
     for group in &shown {
+        let quorum = if group.alive < group.quorum { ", no quorum" } else { "" };
         table.add_row([
             group.id.to_string(),
             group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
-            format!(
-                "{} of {}{}",
-                group.alive,
-                group.members.len(),
-                if group.alive < group.quorum { ", no quorum" } else { "" }
-            ),
+            format!("{} of {}{quorum}", group.alive, group.members.len()),
             group.epoch.to_string(),
             group.commit.to_string(),
             behind(group),
@@ -167,14 +169,9 @@ fn groups_text(groups: &[GroupView], all: bool) -> String {
 fn behind(group: &GroupView) -> String {
     let behind = group.members.iter().filter_map(|member| {
         let entries = member.behind.filter(|entries| *entries > 0);
-        match (member.state.is_alive(), entries) {
-            (true, None) => None,
-            (true, Some(entries)) => Some(format!("node {}: {entries}", member.node)),
-            (false, None) => Some(format!("node {}: {}", member.node, member.state.name())),
-            (false, Some(entries)) => {
-                Some(format!("node {}: {}, {entries}", member.node, member.state.name()))
-            }
-        }
+        let state = (!member.state.is_alive()).then(|| member.state.name().to_owned());
+        let parts = Vec::from_iter(state.into_iter().chain(entries.map(|it| it.to_string())));
+        (!parts.is_empty()).then(|| format!("node {}: {}", member.node, parts.join(", ")))
     });
     or_dash(behind.collect())
 }
@@ -188,20 +185,15 @@ fn waiting(group: &GroupView) -> String {
         ("reads", queues.reads),
         ("mailbox", queues.mailbox),
     ];
-    or_dash(
-        waiting
-            .iter()
-            .filter(|(_, count)| *count > 0)
-            .map(|(name, count)| format!("{name} {count}"))
-            .collect(),
-    )
+    let waiting = waiting.iter().filter(|(_, count)| *count > 0);
+    or_dash(waiting.map(|(name, count)| format!("{name} {count}")).collect())
 }
 
 fn or_dash(parts: Vec<String>) -> String {
     if parts.is_empty() { "-".to_owned() } else { parts.join(", ") }
 }
 
-fn nodes_text(nodes: &[NodeReport]) -> String {
+fn nodes_text(nodes: &[NodeReport<'_>]) -> String {
     let mut table = table(&[
         "ENDPOINT",
         "NODE",
@@ -259,8 +251,8 @@ fn legacy(peers: &[PeerStatus]) -> String {
 }
 
 /// Replicas that are catching up. Queued snapshots are only counted, unless `all` are wanted.
-fn transfers_text(nodes: &[NodeReport], all: bool) -> String {
-    let transfers = nodes.iter().filter_map(|it| it.status.as_ref()).flat_map(|it| &it.transfers);
+fn transfers_text(nodes: &[NodeReport<'_>], all: bool) -> String {
+    let transfers = nodes.iter().filter_map(|it| it.status).flat_map(|it| &it.transfers);
     let count = transfers.clone().count();
     if count == 0 {
         return String::new();
@@ -289,49 +281,34 @@ fn transfers_text(nodes: &[NodeReport], all: bool) -> String {
     format!("\nreplicas catching up: {count}, of which {queued} queued\n{}", lines(&rows))
 }
 
-/// Several nodes may report the same one; it is shown once.
-fn named_alarms(nodes: &[NodeReport]) -> impl Iterator<Item = &NamedAlarm> {
-    let mut seen = BTreeSet::new();
-    let statuses = nodes.iter().filter_map(|node| node.status.as_ref());
-    let alarms = statuses.flat_map(|status| &status.named_alarms);
-    alarms.filter(move |alarm| seen.insert((alarm.kind.clone(), alarm.node, alarm.group)))
-}
-
-fn problems(report: &Report) -> impl Iterator<Item = String> {
-    let silent = report.nodes.iter().filter_map(|node| node.error.clone());
-    let refused = report.nodes.iter().filter_map(|node| node.status.as_ref()).flat_map(|status| {
+/// The verdict's problems, and then what single nodes and replicas report.
+fn problems(report: &Report<'_>) -> impl Iterator<Item = String> {
+    let refused = report.nodes.iter().filter_map(|node| node.status).flat_map(|status| {
         status.peers.iter().filter(|peer| peer.state == PeerState::Refused).map(move |peer| {
             let reason = peer.reason.as_deref().unwrap_or("no reason given");
             format!("node {}, peer {} at {}: {reason}", status.node, peer.id, peer.addr)
         })
     });
-    let alarms = report.nodes.iter().filter_map(|node| node.status.as_ref()).flat_map(|status| {
-        status.alarms.iter().map(move |alarm| {
-            format!("node {}, alarm {}: {}", status.node, alarm.kind, alarm.reason)
-        })
-    });
-    let named = named_alarms(&report.nodes)
-        .map(|alarm| format!("node {}, alarm {}: {}", alarm.node, alarm.kind, alarm.reason));
     let inconclusive = "no node that answers has a group; those of the others may be down";
-    silent
+    let mut seen = BTreeSet::new();
+    (report.problems.iter().map(ToString::to_string))
+        .chain(report.errors().flatten())
         .chain(report.is_inconclusive().then(|| inconclusive.to_owned()))
-        .chain(alarms)
-        .chain(named)
         .chain(refused)
         .chain(report.groups.iter().flat_map(|group| group.problems.clone()))
+        .filter(move |it| seen.insert(it.clone()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{NamedAlarm, Report, cluster, text};
-    use crate::{
-        admin::AdminError,
-        cluster::{
-            NodeAnswer,
-            tests::{group, node},
-        },
-    };
-    use roadstead_base::api_types::Role;
+    use super::{Cluster, NodeAnswer, Report};
+    use crate::admin::AdminError;
+    use crate::cluster::tests::{group, node};
+    use roadstead_base::api_types::{NamedAlarm, Role};
+
+    fn text(answers: &[NodeAnswer], all: bool) -> String {
+        super::text(&Report::of(answers, &Cluster::new(answers)), all)
+    }
 
     /// Goal: the whole text, as an operator sees it with one node of three down.
     #[test]
@@ -341,23 +318,11 @@ mod tests {
             endpoint: endpoint.clone(),
             why: "Connection refused".to_owned(),
         };
-        let answers = vec![
-            node(
-                1,
-                &[2],
-                vec![group(1, Role::Leader, Some(1), 4, 120), group(2, Role::Follower, None, 7, 9)],
-            ),
-            node(
-                2,
-                &[1],
-                vec![
-                    group(1, Role::Follower, Some(1), 4, 100),
-                    group(2, Role::Candidate, None, 8, 9),
-                ],
-            ),
-            NodeAnswer { endpoint, answer: Err(down) },
-        ];
-        let report = Report::of(answers);
+        let first = [group(1, Role::Leader, Some(1), 4, 120), group(2, Role::Follower, None, 7, 9)];
+        let second =
+            [group(1, Role::Follower, Some(1), 4, 100), group(2, Role::Candidate, None, 8, 9)];
+        let third = NodeAnswer { endpoint, answer: Err(down) };
+        let answers = [node(1, &[2], first.into()), node(2, &[1], second.into()), third];
         let expected = "\
 1 of 2 groups healthy, 1 of them without all members
 GROUP  LEADER  ALIVE   TERM  COMMIT  BEHIND                     WAITING
@@ -368,6 +333,11 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
 127.0.0.1:7400  1          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2            2
 127.0.0.1:7401  2          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2            -
 127.0.0.1:7402  no answer
+! no leader in group 2: an election takes a few seconds; if it lasts, check the members' disks \
+and network
+! node 3 at 127.0.0.1:7402 is down: start it; if it is lost, `roadstead node remove 3` moves its \
+members to other nodes, and `roadstead node replace 3 NEW` to a new one
+! a member is down in group 1: writes succeed, but a further failure may stop them
 ! 127.0.0.1:7402: Connection refused
 ";
         let squeeze = |text: &str| {
@@ -375,7 +345,7 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
                 .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(squeeze(&text(&report, false)), squeeze(expected));
+        assert_eq!(squeeze(&text(&answers, false)), squeeze(expected));
     }
 
     #[test]
@@ -389,7 +359,7 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
                 (alarm.group, alarm.outvoted, alarm.reason) = (Some(1), outvoted, reason);
                 status.named_alarms.push(alarm);
             }
-            let text = text(&Report::of(answers.into()), false);
+            let text = text(&answers, false);
             assert!(text.starts_with(&format!("{healthy} of 1 groups healthy")), "{text}");
             assert_eq!(text.matches("! node 3, alarm corrupt: why\n").count(), 1, "{text}");
         }
@@ -407,8 +377,7 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
         if let Ok((_, groups)) = &mut answers[0].answer {
             groups[6].unavailable = Some("its disk is stalled".to_owned());
         }
-        let report = Report { groups: cluster::groups(&answers), nodes: Vec::new() };
-        let short = text(&report, false);
+        let short = text(&answers, false);
         assert!(short.starts_with("39 of 40 groups healthy\n"), "{short}");
         assert_eq!(
             short.lines().filter(|line| line.contains("node 1")).count(),
@@ -416,17 +385,13 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
             "the row and the problem of group 7:\n{short}"
         );
         assert!(short.contains("! group 7, node 1: its disk is stalled"), "{short}");
-        assert_eq!(text(&report, true).lines().filter(|line| line.contains("3 of 3")).count(), 40);
+        assert_eq!(text(&answers, true).lines().filter(|line| line.contains("3 of 3")).count(), 40);
 
-        for (answer, id) in answers.iter_mut().zip(1..) {
-            *answer = node(
-                id,
-                &[1, 2],
-                answer.answer.as_ref().map(|(_, groups)| groups.clone()).unwrap(),
-            );
-        }
         answers.pop();
-        let short = text(&Report { groups: cluster::groups(&answers), nodes: Vec::new() }, false);
+        for (answer, id) in answers.iter_mut().zip(1..) {
+            *answer = node(id, &[1, 2], answer.answer.as_ref().unwrap().1.clone());
+        }
+        let short = text(&answers, false);
         assert!(
             short.starts_with("39 of 40 groups healthy, 39 of them without all members\n"),
             "{short}"

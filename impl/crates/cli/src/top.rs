@@ -1,9 +1,8 @@
 //! `roadstead top`: the busiest and the slowest groups, live.
 
 use super::{
-    admin::Admin,
     block_on,
-    endpoints::Endpoints,
+    endpoints::Writer,
     failure::Failure,
     output::{Output, lines, seconds, table},
     signals::Stop,
@@ -44,7 +43,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     count: Option<u32>,
     #[command(flatten)]
-    endpoints: Endpoints,
+    access: Writer,
 }
 
 /// What `--json` prints each time.
@@ -59,8 +58,9 @@ struct Top<'a> {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let admin = Admin::reader(&args.endpoints)?;
-    let look = async || Ok::<Overview, _>(admin.get_any(&args.endpoints, "/v1/cluster").await?.1);
+    let admin = super::status::connect(&args.access)?;
+    let look =
+        async || Ok::<Overview, _>(admin.get_any(&args.access.endpoints, "/v1/cluster").await?.1);
     let rows = args.groups.map(|count| count as usize);
     block_on(async {
         let mut view = look().await?;
@@ -167,9 +167,8 @@ impl<'a> Top<'a> {
             up().fold(0.0, |sum, it| sum + it.writes_per_second),
             up().fold(0.0, |sum, it| sum + it.reads_per_second),
         );
-        for Problem { text: what, advice, .. } in self.problems.iter().take(PROBLEMS_MAX) {
-            text += &format!("! {what}: {advice}").replace('\n', " ");
-            text.push('\n');
+        for problem in self.problems.iter().take(PROBLEMS_MAX) {
+            text += &format!("! {}\n", problem.to_string().replace('\n', " "));
         }
         if self.busiest.is_empty() {
             return text + "\nno group has had a request lately\n";

@@ -3,8 +3,9 @@
 //! and `/readyz/NAME` makes only that one.
 //!
 //! They check this node, not the cluster: a live node must not be restarted because its peers are
-//! down.
+//! down. Only `/readyz/can_stop` is about the others.
 
+use crate::{cluster::rollout, routes::Admin};
 use axum::{
     Router,
     extract::{Path, RawQuery, State},
@@ -12,8 +13,12 @@ use axum::{
     routing::get,
 };
 use roadstead_base::api_types::{GroupCounts, NamedAlarm};
-use roadstead_node::{Conditions, Handle};
-use std::fmt::Write;
+use roadstead_node::Conditions;
+use std::{fmt::Write, time::Duration};
+
+const CAUGHT_UP: &str = "caught_up";
+const CAN_STOP: &str = "can_stop";
+const WAIT_SECONDS_MAX: u64 = 3_600;
 
 /// What the checks look at.
 #[derive(Default)]
@@ -22,6 +27,12 @@ struct Node {
     conditions: Conditions,
     /// The reason of an alarm `corrupt` about this node.
     corrupt: Option<String>,
+    /// Why clients should go to another node.
+    unready: Option<String>,
+    /// Why it has not caught up since its start.
+    behind: Option<String>,
+    /// Why it must not stop now.
+    needed: Option<String>,
 }
 
 /// A question about a node, and why the answer is no.
@@ -31,7 +42,14 @@ type Check = (&'static str, fn(&Node) -> Option<String>);
 /// loop runs.
 const LIVE: &[Check] = &[("ping", |_| None)];
 /// A node that does not pass them is to get no requests.
-const READY: &[Check] = &[("ping", |_| None), ("leader", leader), ("apply", apply)];
+const READY: &[Check] = &[
+    ("ping", |_| None),
+    ("leader", leader),
+    ("apply", apply),
+    (CAUGHT_UP, |node| node.behind.clone()),
+];
+/// Not part of `/readyz`: a node that the others need must get requests all the more.
+const ROLLOUT: &[Check] = &[(CAN_STOP, |node| node.needed.clone())];
 
 /// The names that etcd has, for probes that were written for it. Source: etcd's
 /// `server/etcdserver/api/etcdhttp/health.go`.
@@ -45,52 +63,73 @@ const READY_OF_ETCD: &[Check] = &[
     ("non_learner", |_| None),
 ];
 
-pub(super) fn router(handle: Handle) -> Router {
+pub(super) fn router(admin: Admin) -> Router {
     let all = |checks: &'static [Check]| {
-        get(move |State(handle): State<Handle>, RawQuery(query): RawQuery| async move {
-            probe(&handle, checks, query).await
+        get(move |State(admin): State<Admin>, RawQuery(query): RawQuery| async move {
+            probe(&admin, checks, query).await
         })
     };
-    let one = |known: [&'static [Check]; 2]| {
+    let one = |known: &'static [&'static [Check]]| {
         get(
-            move |State(handle): State<Handle>, Path(name): Path<String>, RawQuery(query)| async move {
+            move |State(admin): State<Admin>, Path(name): Path<String>, RawQuery(query)| async move {
                 let checks = known.concat();
                 let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
                     let names = Vec::from_iter(checks.iter().map(|check| check.0)).join(", ");
                     return (StatusCode::NOT_FOUND, format!("no such check; there are {names}\n"));
                 };
-                probe(&handle, &[check], query).await
+                probe(&admin, &[check], query).await
             },
         )
     };
     Router::new()
         .route("/livez", all(LIVE))
-        .route("/livez/{id}", one([LIVE, LIVE_OF_ETCD]))
+        .route("/livez/{id}", one(&[LIVE, LIVE_OF_ETCD]))
         .route("/readyz", all(READY))
-        .route("/readyz/{id}", one([READY, READY_OF_ETCD]))
-        .with_state(handle)
+        .route("/readyz/{id}", one(&[READY, READY_OF_ETCD, ROLLOUT]))
+        .with_state(admin)
 }
 
-async fn probe(handle: &Handle, checks: &[Check], query: Option<String>) -> (StatusCode, String) {
-    look(handle).await.map_or(
-        (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned()),
-        |node| answer(checks, &node, query.as_deref().unwrap_or_default()),
-    )
+async fn probe(admin: &Admin, checks: &[Check], query: Option<String>) -> (StatusCode, String) {
+    let query = query.unwrap_or_default();
+    let runs = |name| checks.iter().any(|it| it.0 == name) && !is_excluded(&query, name);
+    let wait = query.split('&').find_map(|it| it.strip_prefix("wait=")).filter(|_| runs(CAN_STOP));
+    let Ok(wait @ ..=WAIT_SECONDS_MAX) = wait.map_or(Ok(0), str::parse::<u64>) else {
+        let error = format!("`wait` takes whole seconds, at most {WAIT_SECONDS_MAX}\n");
+        return (StatusCode::BAD_REQUEST, error);
+    };
+    let is_liveness = checks.iter().all(|it| it.0 == "ping");
+    let Some(mut node) = look(admin, is_liveness, runs(CAUGHT_UP)).await else {
+        return (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned());
+    };
+    if runs(CAN_STOP) {
+        node.needed = rollout::can_stop(admin, Duration::from_secs(wait)).await;
+    }
+    answer(checks, &node, &query)
 }
 
-async fn look(handle: &Handle) -> Option<Node> {
-    let status = handle.status().await?;
+/// A liveness probe must not wait for peers.
+async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option<Node> {
+    let (handle, status) = (&admin.handle, admin.handle.status().await?);
+    let behind = if checks_catch_up { rollout::caught_up(admin, &status).await } else { None };
     let is_own = |it: &NamedAlarm| it.kind == NamedAlarm::CORRUPT && it.node == status.node;
     let corrupt = handle.named_alarms().await.into_iter().find(is_own).map(|alarm| alarm.reason);
-    Some(Node { groups: status.groups, conditions: handle.conditions(), corrupt })
+    let conditions = handle.conditions();
+    let unready = if !is_liveness && handle.is_spare() {
+        rollout::can_forward(handle, &status).await
+    } else {
+        conditions.unready()
+    };
+    Some(Node { groups: status.groups, conditions, corrupt, unready, behind, needed: None })
+}
+
+fn is_excluded(query: &str, name: &str) -> bool {
+    query.split('&').any(|part| part.strip_prefix("exclude=") == Some(name))
 }
 
 fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
-    let excluded =
-        |name: &str| query.split('&').any(|part| part.strip_prefix("exclude=") == Some(name));
     let verbose = query.split('&').any(|part| part.split('=').next() == Some("verbose"));
     let (mut lines, mut passed) = (String::new(), true);
-    for (name, check) in checks.iter().filter(|(name, _)| !excluded(name)) {
+    for (name, check) in checks.iter().filter(|(name, _)| !is_excluded(query, name)) {
         let _ = match check(node) {
             None => writeln!(lines, "[+]{name} ok"),
             Some(why) => {
@@ -122,7 +161,7 @@ fn default_leader(node: &Node) -> Option<String> {
 }
 
 fn apply(node: &Node) -> Option<String> {
-    node.conditions.unready()
+    node.unready.clone()
 }
 
 #[cfg(test)]
@@ -142,16 +181,16 @@ mod tests {
         assert_eq!(ready(&served, ""), (StatusCode::OK, text("ok\n")));
         assert_eq!(
             ready(&served, "verbose"),
-            (StatusCode::OK, text("[+]ping ok\n[+]leader ok\n[+]apply ok\nok\n"))
+            (StatusCode::OK, text("[+]ping ok\n[+]leader ok\n[+]apply ok\n[+]caught_up ok\nok\n"))
         );
         assert_eq!(
             ready(&cut_off, "exclude=leader&verbose=true"),
-            (StatusCode::OK, text("[+]ping ok\n[+]apply ok\nok\n"))
+            (StatusCode::OK, text("[+]ping ok\n[+]apply ok\n[+]caught_up ok\nok\n"))
         );
         let refused = "[+]ping ok\n\
                        [-]leader failed: none of the node's 3 groups knows a leader; `roadstead \
                        status` says why\n\
-                       [+]apply ok\n";
+                       [+]apply ok\n[+]caught_up ok\n";
         assert_eq!(ready(&cut_off, ""), (StatusCode::SERVICE_UNAVAILABLE, text(refused)));
         assert_eq!(
             answer(LIVE, &cut_off, ""),

@@ -22,6 +22,8 @@ pub struct Conditions {
     /// The groups that keys are routed to, the default group first.
     routed: Vec<GroupId>,
     leader_changes: u64,
+    /// Known once the node has had a replica.
+    node: Option<NodeId>,
 }
 
 impl Conditions {
@@ -68,6 +70,10 @@ impl Conditions {
             })
     }
 
+    fn has_no_member(&self) -> bool {
+        self.groups.values().all(|it| it.trouble == Some(Trouble::Removed))
+    }
+
     /// Returns the group's leader if that is a new one.
     fn set(&mut self, group: GroupId, condition: Option<Condition>) -> Option<NodeId> {
         let before = self.groups.get(&group).and_then(|it| it.leader);
@@ -112,17 +118,36 @@ impl Handle {
         self.conditions.lock().groups.get(&group).copied()
     }
 
-    /// Whether [`Conditions::unready`] finds nothing.
+    /// Whether [`Conditions::unready`] finds nothing, or the node is a spare.
     #[doc(hidden)]
     pub fn is_ready(&self) -> bool {
-        self.conditions.lock().unready().is_none()
+        self.is_spare() || self.conditions.lock().unready().is_none()
     }
 
-    /// Whether the node was taken out of all its groups.
+    /// Whether the node has no replica, but belongs to a cluster whose controller may give it some.
+    /// It serves through its peers.
+    #[doc(hidden)]
+    pub fn is_spare(&self) -> bool {
+        let (is_empty, node) = {
+            let conditions = self.conditions.lock();
+            (conditions.has_no_member(), conditions.node)
+        };
+        let is_leaving = |node| self.with_catalog(|it| it.intent.is_leaving(node));
+        is_empty && self.has_catalog() && node.and_then(is_leaving) != Some(true)
+    }
+
+    /// Whether the node was taken out of all its groups, and is no spare.
     #[doc(hidden)]
     pub fn has_left(&self) -> bool {
-        let groups = &self.conditions.lock().groups;
-        !groups.is_empty() && groups.values().all(|it| it.trouble == Some(Trouble::Removed))
+        let was_removed = |it: &Conditions| !it.groups.is_empty() && it.has_no_member();
+        let was_removed = was_removed(&self.conditions.lock());
+        was_removed && !self.is_spare()
+    }
+
+    /// The groups that keys are routed to, the default group first.
+    #[doc(hidden)]
+    pub fn routed_groups(&self) -> Vec<GroupId> {
+        self.conditions.lock().routed.clone()
     }
 
     /// Those of all members.
@@ -191,12 +216,14 @@ impl ConditionHandler<'_> {
             return;
         }
         let mut published = self.conditions.lock();
+        published.node = Some(self.options.node);
         for (group, condition) in changed {
             self.router.condition_changed(group, condition);
             self.router.handle().cluster.journal.note(Some(group));
             let is_catalog = self.registry.group(group).is_some_and(|it| it.service == CATALOG);
             let leads = condition.is_some_and(|it| it.leader == Some(self.options.node));
             self.controllers.set(self.router.handle(), group, is_catalog && leads);
+            self.note_members(now, group, condition.filter(|_| leads));
             // Clients never wait for the catalog, so it has no bearing on readiness.
             if is_catalog {
                 continue;
@@ -215,6 +242,16 @@ impl ConditionHandler<'_> {
         }
         drop(published);
         self.not_applying.log(self.options.node);
+    }
+
+    /// `led` is the group's condition if this node leads it.
+    fn note_members(&mut self, now: Millis, group: GroupId, led: Option<Condition>) {
+        let status = led.filter(|it| it.configured_at.0 > 0).and_then(|_| self.shard.status(group));
+        let is_changing = status.and_then(|it| it.configuration).is_some_and(|it| it.changing);
+        let record = led.and_then(|_| self.registry.group(group));
+        let recovered =
+            record.filter(|it| it.incarnation != open::first_incarnation(self.options, it));
+        self.surveyed.note_members(now, group, is_changing, recovered.map(|it| it.members.len()));
     }
 
     /// 0 for the first generation of a group as it was founded. A later generation, and a group that

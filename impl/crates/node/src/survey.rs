@@ -1,6 +1,8 @@
 //! Surveys: a node says how it and its members are, to its own handlers and to its peers. So any
 //! node can show the whole cluster. Questions and answers are postcard (docs/reference/wire.md).
 
+mod diagnostics;
+
 use super::{
     event_loop::EventLoop,
     events::Events,
@@ -25,7 +27,7 @@ use roadstead_spec::{
     wire::body::{Consistency, Relay, RelayKind},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// How long a peer may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,6 +55,10 @@ pub(crate) enum Question {
     },
     /// A message of [`crate::cluster`] follows.
     Cluster,
+    /// The answer is a string of JSON, so that later releases can add fields.
+    Diagnostics {
+        lists_kv_groups: bool,
+    },
 }
 
 /// What a node says of itself.
@@ -194,6 +200,10 @@ pub(crate) struct Surveyed {
     pub(crate) certificates: Vec<NodeTls>,
     pub(crate) events: Events,
     pub(crate) routes: std::sync::Arc<super::RouteBoard>,
+    /// Since when this node leads each membership change.
+    changing: BTreeMap<GroupId, Millis>,
+    /// The number of founders of each group that has had a forced recovery.
+    recovered: BTreeMap<GroupId, usize>,
     looked: u64,
     /// The histogram of syncs when the last window began, and when this one did.
     sync_marks: [Counts; 2],
@@ -252,6 +262,9 @@ impl StatusView<'_> {
             Question::Ping => encode(&()),
             Question::Routes => Some(self.surveyed.routes.report()),
             Question::Node => encode(&self.report()),
+            Question::Diagnostics { lists_kv_groups } => {
+                encode(&serde_json::to_string(&self.diagnostics(lists_kv_groups)).ok()?)
+            }
             Question::Transfers => encode(&shard.transfers()),
             Question::Census { founder, from } => encode(&self.census_page(founder, from)),
             Question::Groups { from } => {

@@ -3,7 +3,7 @@
 
 use crate::{context::Context, progress::Progress, slowness::SlowFollower};
 use roadstead_base::restore::Closure;
-use roadstead_spec::{Index, NodeId, Term};
+use roadstead_spec::{Index, NodeId, Term, cluster::health::Fault};
 use roadstead_store::space::Room;
 use serde::{Deserialize, Serialize};
 
@@ -100,6 +100,19 @@ impl Trouble {
             Self::Failed => "failed",
             Self::NuRaft => "nuraft",
             Self::FollowsNuRaft => "follows_nuraft",
+        }
+    }
+
+    /// What it means for the group's health.
+    #[doc(hidden)]
+    pub const fn fault(self) -> Fault {
+        match self {
+            Self::DiskStalled | Self::DiskFull | Self::StateMachine | Self::Lag => Fault::Lagging,
+            Self::Recovering => Fault::Recovering,
+            Self::Restoring => Fault::Restoring,
+            Self::Removed => Fault::Removed,
+            Self::Failed | Self::NuRaft => Fault::Failed,
+            Self::FollowsNuRaft => Fault::FollowsNuRaft,
         }
     }
 

@@ -9,7 +9,10 @@ use super::{
     slot::{Phase, Slot},
     timers::Millis,
 };
-use roadstead_spec::GroupId;
+use roadstead_spec::{
+    GroupId, Incarnation, Index, NodeId, Term,
+    cluster::health::{Fault, ReplicaFacts},
+};
 use roadstead_store::Protocol;
 use serde::{Deserialize, Serialize};
 
@@ -69,6 +72,21 @@ impl Summary {
     pub fn mean_seconds(&self) -> f32 {
         let waited = |load: Load| load.per_second * load.mean_seconds;
         (waited(self.writes) + waited(self.reads)) / self.per_second().max(f32::MIN_POSITIVE)
+    }
+
+    /// What the verdict on health needs of it.
+    #[doc(hidden)]
+    pub fn facts(&self, node: NodeId) -> ReplicaFacts {
+        let mut it = ReplicaFacts::default();
+        (it.node, it.is_pbft) = (node, self.is_pbft);
+        (it.generation, it.incarnation) = (self.generation, Incarnation(self.incarnation));
+        it.voters = self.voters.iter().copied().map(NodeId).collect();
+        it.leader = self.leader.map(NodeId);
+        (it.term, it.commit) = (Term(self.epoch), Index(self.commit));
+        it.fault = self.lacks_space.then_some(Fault::NoSpace).or(self.trouble.map(Trouble::fault));
+        it.reason = self.trouble.map(|trouble| trouble.to_string());
+        it.has_equivocation = self.has_liar;
+        it
     }
 
     pub(crate) fn set_load(&mut self, intake: &Intake, now: Millis) {

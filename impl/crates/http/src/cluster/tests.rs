@@ -1,8 +1,20 @@
-use super::merge::{Heard, Said, believe_other_links, detail, keep_earlier_answers, overview};
-use roadstead_base::overview::{Health, NodeState};
+use super::{
+    collect::{Heard, Said, believe_other_links, keep_earlier_answers, survey},
+    merge,
+};
+use roadstead_base::{
+    catalog::Head,
+    overview::{Health, NodeState, Overview},
+};
 use roadstead_node::{MemberReport, NodeReport};
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Summary, Trouble};
+use roadstead_spec::cluster::health::health;
+
+fn overview(node: u32, nodes: &[Heard]) -> Overview {
+    let survey = survey(nodes, Head::default(), None);
+    merge::overview(node, nodes, &survey, &health(None, &survey))
+}
 
 fn member(id: i32, voters: &[u32], leader: u32) -> Summary {
     let (voters, leader) = (voters.to_vec(), Some(leader));
@@ -10,7 +22,7 @@ fn member(id: i32, voters: &[u32], leader: u32) -> Summary {
 }
 
 fn up(id: u32, groups: Vec<Summary>) -> Heard {
-    let said = Said { at: Instant::now(), node: NodeReport::default(), groups };
+    let said = Said { at: Instant::now(), node: NodeReport::default(), groups, diagnostics: None };
     Heard { id, addr: format!("n{id}:1"), state: NodeState::Up, reason: None, said: Some(said) }
 }
 
@@ -83,7 +95,8 @@ fn a_group_without_a_quorum_has_no_leader_and_its_own_advice() {
     let nodes = [up(1, vec![member(7, &[1, 2, 3], 1)]), down(2), down(3)];
     let summary = member(7, &[1, 2, 3], 1);
     let report = MemberReport { summary, service: "kv".into(), unavailable: None };
-    let group = detail(&nodes, &[(1, report)].into()).unwrap();
+    let (reports, survey) = ([(1, report)].into(), survey(&nodes, Head::default(), None));
+    let group = merge::detail(&nodes, &reports, None, &survey, &health(None, &survey)).unwrap();
     assert_eq!((group.row.leader, group.replicas[0].role), (None, "follower"));
     assert_eq!(group.problem.unwrap().text, "no quorum in group 7");
 }

@@ -27,6 +27,7 @@ const SCRIPTS: &str = joined![
     "plots.js",
     "summary.js",
     "nodes.js",
+    "repairs.js",
     "transfers.js",
     "events.js",
     "groups.js",

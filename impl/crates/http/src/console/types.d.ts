@@ -11,6 +11,9 @@ interface Overview {
   groups: Group[];
   events: EventRow[];
   transfers?: Transfer[];
+  notices?: Problem[];
+  evacuations?: { node: number; groups: number }[];
+  waiting?: { text: string; blocked: boolean; groups: number }[];
 }
 
 interface Transfer {
@@ -26,6 +29,7 @@ interface Transfer {
 
 interface Problem {
   critical: boolean;
+  cause?: string;
   text: string;
   advice: string;
   groups: number[];

@@ -3,6 +3,7 @@
 //!
 //! Names carry their unit. A counter's name ends in `_total`, which the encoder adds.
 
+mod cluster;
 mod encode;
 mod etcd;
 mod etcd_meter;
@@ -27,10 +28,12 @@ const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset
 
 /// `GET /metrics`.
 pub(super) async fn exposition(
-    State(Admin { handle, etcd: meter, .. }): State<Admin>,
+    State(admin): State<Admin>,
     RawQuery(query): RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
     let room = room(query.as_deref().unwrap_or_default())?;
+    let latest = super::cluster::for_scrape(&admin).await;
+    let Admin { handle, etcd: meter, .. } = admin;
     if let Some(meter) = &meter {
         meter.probe(&handle).await;
     }
@@ -62,6 +65,7 @@ pub(super) async fn exposition(
     node::alarms(registry, &observation, &alarms);
     node::troubles(registry, &conditions);
     node::peers(registry, &observation);
+    cluster::register(registry, latest.as_deref());
     transfers::register(registry, &transfers, room);
     node::storage(registry, &observation.storage);
     groups::totals(registry, id, &summaries, chosen.len());

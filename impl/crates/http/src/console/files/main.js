@@ -1,5 +1,6 @@
 // Starts the polls, and shows the view that the address names: `#group=7`, or else the whole cluster.
-/* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, samples, summary, theme, transfersView */
+/* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, repairsView, samples, summary */
+/* global theme, transfersView */
 "use strict";
 
 (() => {
@@ -35,6 +36,7 @@
     if (opened) return groupView.show(opened.id, opened.poll, cluster);
     if (!answer) return;
     summary.show(answer, isOld);
+    repairsView.show(answer);
     nodesView.show(answer.nodes);
     transfersView.show(answer.transfers ?? []);
     eventsView.show("events", answer.events, cluster.ageSeconds);

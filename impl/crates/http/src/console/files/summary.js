@@ -29,11 +29,11 @@ const summary = (() => {
   }
 
   /** @param {Problem} problem */
-  function problem({ critical, text, advice, groups }) {
-    const tone = critical ? "unavailable" : "degraded";
+  function problem({ critical, text, advice, groups }, isNotice = false) {
+    const tone = isNotice ? "unknown" : critical ? "unavailable" : "degraded";
     return el(
       `li.${tone}`,
-      el("span.spoken", critical ? "Critical: " : "Warning: "),
+      el("span.spoken", isNotice ? "Notice: " : critical ? "Critical: " : "Warning: "),
       dom.badge(tone, dom.prose(text)),
       groups.length > 0 && el("span.ids", groups.length > 1 ? " such as " : " open group ", dom.groupLinks(groups)),
       advice && el("p", dom.prose(advice)),
@@ -62,7 +62,9 @@ const summary = (() => {
       ["Busiest group", busiest ? dom.groupLink(busiest.id) : format.NONE],
     ]);
     dom.show("totals", totals);
-    dom.show("problems", overview.problems.map(problem));
+    // Evacuations have a card of their own.
+    const notices = (overview.notices ?? []).filter((it) => it.cause !== "evacuating");
+    dom.show("problems", overview.problems.map((it) => problem(it)), notices.map((it) => problem(it, true)));
   }
 
   /**

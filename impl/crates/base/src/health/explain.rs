@@ -1,0 +1,310 @@
+//! Says what is wrong and what to do: once per cause, however many groups it affects.
+
+use crate::{
+    api_types::{Equivocation, GroupState, GroupStatus, Role},
+    overview::Problem,
+};
+use roadstead_spec::{
+    GroupId,
+    cluster::{
+        Wait,
+        health::{Cause, Fault, Health, Survey, Verdict},
+    },
+};
+use std::fmt;
+
+/// Groups that one problem names.
+const NAMED_MAX: usize = 8;
+const DAY_SECONDS: i64 = 24 * 3_600;
+
+/// Puts causes into words, with details from the survey.
+#[derive(Clone, Copy, Debug)]
+pub struct Explainer<'a>(&'a Survey);
+
+macro_rules! say {
+    ($text:literal, $advice:literal $(,)?) => {
+        (format!($text), format!($advice))
+    };
+}
+
+impl<'a> Explainer<'a> {
+    /// For the verdict on this survey.
+    pub const fn new(survey: &'a Survey) -> Self {
+        Self(survey)
+    }
+
+    /// The problems, with the critical ones first, and the notices.
+    pub fn all(self, verdict: &Verdict) -> (Vec<Problem>, Vec<Problem>) {
+        let (mut problems, mut notices) = (Vec::new(), Vec::new());
+        for (cause, groups) in &verdict.causes {
+            let list = if cause.health() == Health::Ok { &mut notices } else { &mut problems };
+            list.push(self.one(*cause, groups));
+        }
+        problems.sort_by_key(|it| !it.critical);
+        (problems, notices)
+    }
+
+    /// One cause, which affects these groups.
+    pub fn one(self, cause: Cause, groups: &[GroupId]) -> Problem {
+        // The controller names only some of the groups that wait.
+        let waiting = if let Cause::Blocked(it) = cause { self.0.waiting.get(&it) } else { None };
+        let count = waiting.copied().unwrap_or(groups.len()).max(1);
+        let named = match groups {
+            [] => "the catalog".to_owned(),
+            [id] => format!("group {id}"),
+            _ => format!("{count} groups"),
+        };
+        let first = groups.first().copied().unwrap_or_default();
+        let (text, advice) = (self.of_node(cause))
+            .or_else(|| self.of_catalog(cause))
+            .or_else(|| self.of_replicas(cause, first, &named))
+            .or_else(|| self.of_placement(cause, first, &named))
+            .unwrap_or_else(|| (cause.name().to_owned(), String::new()));
+        let groups = groups.iter().take(NAMED_MAX).map(|it| it.get()).collect();
+        let (critical, cause) = (cause.is_critical(), cause.name().to_owned());
+        Problem { critical, text, advice, groups, cause, count }
+    }
+
+    fn of_node(self, cause: Cause) -> Option<(String, String)> {
+        let nodes = &self.0.nodes;
+        Some(match cause {
+            Cause::Isolated => say!(
+                "this node reaches no other",
+                "it may be cut off or removed while the cluster is healthy; ask another node \
+                 before you follow any further advice",
+            ),
+            Cause::NodeDown(id) => {
+                let advice = match self.0.catalog {
+                    Some(_) => format!(
+                        "start it; otherwise each replica of an unpinned Raft group is rebuilt \
+                         after `replace_after` on a node that lacks the group, and `roadstead node \
+                         remove {id}` moves all of them now"
+                    ),
+                    None => format!(
+                        "start it; if it is lost, `roadstead node remove {id}` moves its members \
+                         to other nodes, and `roadstead node replace {id} NEW` to a new one"
+                    ),
+                };
+                (format!("node {id} at {} is down", nodes.get(&id)?.address), advice)
+            }
+            Cause::NodeSilent(id) => {
+                let node = nodes.get(&id)?;
+                let reason = node.reason.as_deref().unwrap_or("other nodes are connected to it");
+                (format!("node {id} at {} has not answered", node.address), reason.to_owned())
+            }
+            Cause::NodeReplaced(id) => say!(
+                "node {id} is dead, and no group needs it any more",
+                "start it to use it again, or run `roadstead node remove {id}`",
+            ),
+            Cause::Alarm(position) => {
+                let ((id, kind, _), reason) = self.0.alarms.iter().nth(position)?;
+                say!("node {id}, alarm {kind}", "{reason}")
+            }
+            Cause::DiskLow(id) => {
+                let disk = nodes.get(&id)?.resources;
+                let left = disk.free_bytes.saturating_sub(disk.reserve_bytes) >> 20;
+                say!(
+                    "the disk of node {id} has {left} MiB left for data",
+                    "free space there, or compact the history of its groups",
+                )
+            }
+            Cause::DiskSlow(id) => {
+                let seconds = nodes.get(&id)?.resources.sync_ms as f64 / 1e3;
+                say!(
+                    "the disk of node {id} takes up to {seconds} s to sync",
+                    "check it; `roadstead node drain {id}` moves its leaders away",
+                )
+            }
+            Cause::Certificate { node, is_authority, seconds_left } => {
+                let name = if is_authority { "certificate authority" } else { "certificate" };
+                let when = match seconds_left {
+                    ..0 => "has expired".to_owned(),
+                    left => format!("expires within {} days", left / DAY_SECONDS + 1),
+                };
+                say!(
+                    "the {name} of node {node} {when}",
+                    "replace the files of [tls]; the node reads them without a restart",
+                )
+            }
+            _ => return None,
+        })
+    }
+
+    fn of_catalog(self, cause: Cause) -> Option<(String, String)> {
+        let id = self.0.catalog.unwrap_or_default();
+        Some(match cause {
+            Cause::CatalogUnavailable => say!(
+                "the catalog has no quorum, or no leader",
+                "reads and writes do not need it, but repairs and administrative changes wait; \
+                 start its voters, or if most are lost, run `roadstead cluster adopt --rebuild`",
+            ),
+            Cause::CatalogDegraded => say!(
+                "the catalog lacks a working replica, or depends on one zone",
+                "if that lasts, check `/v1/groups/{id}` on its voters",
+            ),
+            Cause::NoController => say!(
+                "the controller does not respond",
+                "it starts within seconds of an election; if that lasts, see the log of the \
+                 catalog's leader",
+            ),
+            Cause::Restored => say!(
+                "the catalog was restored and may be outdated, so nothing is repaired",
+                "check `roadstead node list` and `group list`, then run `roadstead cluster resume`",
+            ),
+            Cause::Paused => say!(
+                "moves are paused, so nothing is repaired",
+                "`roadstead cluster resume` starts them again",
+            ),
+            _ => return None,
+        })
+    }
+
+    fn of_replicas(self, cause: Cause, first: GroupId, groups: &str) -> Option<(String, String)> {
+        let reason = |fault, node: Option<_>| {
+            let mut all = self.0.replicas.get(&first).into_iter().flatten();
+            let it = all.find(|it| it.fault == Some(fault) && node.is_none_or(|id| it.node == id));
+            let unknown = "it is behind; if that lasts, check its disk and network";
+            it.and_then(|it| it.reason.as_deref()).unwrap_or(unknown).to_owned()
+        };
+        Some(match cause {
+            Cause::Missing => say!(
+                "no running node has a replica of {groups}",
+                "start the nodes that are down; if the data is lost, restore a backup, or give the \
+                 group up with `roadstead group remove`",
+            ),
+            Cause::NoQuorum => say!(
+                "no quorum in {groups}",
+                "start the members; if most are permanently lost, see `roadstead group recover \
+                 --help`",
+            ),
+            Cause::Unheard => say!("no member has answered for {groups}", "ask a member's node"),
+            Cause::NoLeader => say!(
+                "no leader in {groups}",
+                "an election takes a few seconds; if it lasts, check the members' disks and network",
+            ),
+            Cause::Closed(Fault::NoSpace) => {
+                say!("full disks stop the writes of {groups}", "free space on the members' disks")
+            }
+            Cause::Closed(Fault::Restoring) => say!(
+                "a restore has closed {groups}",
+                "wait for it, or repeat `roadstead backup restore` if it was interrupted",
+            ),
+            Cause::Closed(Fault::FollowsNuRaft) => say!(
+                "NuRaft still takes the writes of {groups}",
+                "see `roadstead nuraft status`, and take over once NuRaft has stopped",
+            ),
+            Cause::Closed(it) => (format!("writes are rejected in {groups}"), reason(it, None)),
+            Cause::Diverged => {
+                say!("replicas serve different data in {groups}", "see the `corrupt` alarm")
+            }
+            Cause::OtherGroup(node) => say!(
+                "node {node} has another group in the place of {groups}",
+                "nodes have different groups with this id; delete the replicas of one with \
+                 `roadstead group remove {first} --only-on NODE --even-healthy`",
+            ),
+            Cause::Equivocation => {
+                (format!("a member lies in {groups}"), Equivocation::ADVICE.to_owned())
+            }
+            Cause::Member(node, it) => {
+                (format!("node {node} applies nothing new in {groups}"), reason(it, Some(node)))
+            }
+            Cause::Absent(node) => {
+                let advice = match self.0.catalog {
+                    Some(_) => {
+                        "if it is not restored soon, replace it with `roadstead group members`"
+                    }
+                    None => {
+                        "repeat the `roadstead group add` or `group remove` that was interrupted"
+                    }
+                };
+                say!("node {node} lacks its copy of {groups}", "{advice}")
+            }
+            Cause::MemberDown => say!(
+                "a member is down in {groups}",
+                "writes succeed, but a further failure may stop them",
+            ),
+            Cause::CutOff(node) => say!(
+                "node {node} does not hear the leader of {groups}",
+                "if it lasts, check that it has the leader's address and reaches it",
+            ),
+            _ => return None,
+        })
+    }
+
+    fn of_placement(self, cause: Cause, first: GroupId, groups: &str) -> Option<(String, String)> {
+        let unless_automatic = match self.0.catalog {
+            Some(_) => "the controller corrects that in unpinned Raft groups; otherwise ",
+            None => "",
+        };
+        Some(match cause {
+            Cause::RouteWithoutGroup => say!(
+                "keys are routed to {groups}, which no node has",
+                "requests for them fail; run `roadstead group add {first}`, or correct [etcd] in \
+                 the configuration",
+            ),
+            Cause::UnderReplicated => say!(
+                "replicas are missing in {groups}",
+                "{unless_automatic}run `roadstead group members {first} add NODE`",
+            ),
+            Cause::QuorumInOneZone => say!(
+                "the loss of one zone would stop {groups}",
+                "{unless_automatic}move a voter to another zone with `roadstead group balance` or \
+                 `group members`",
+            ),
+            Cause::Stuck => {
+                let error = self.0.tasks.get(&first).and_then(|it| it.error.as_deref());
+                let advice = error.unwrap_or("check that the new members run and catch up");
+                say!(
+                    "a change is stuck in {groups}",
+                    "{advice}; see `roadstead group show {first}`"
+                )
+            }
+            Cause::Blocked(wait @ Wait::Unlisted) => say!("found unlisted {groups}", "{wait}"),
+            Cause::Blocked(wait) => say!("a repair or move is blocked in {groups}", "{wait}"),
+            Cause::Pinned(node) => say!(
+                "dead node {node} is a pinned member of {groups}",
+                "pinned replicas are not rebuilt; start the node, or run `roadstead node remove \
+                 {node}`",
+            ),
+            Cause::Evacuating(node) => say!(
+                "{groups} left to move off node {node}",
+                "the controller rebuilds these replicas on other nodes",
+            ),
+            Cause::Open => say!(
+                "authentication is enabled, but leaves {groups} open",
+                "any client can read and write there, unless the group has users of its own; see \
+                 docs/operate/users.md",
+            ),
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)?;
+        if self.groups.len() > 1 {
+            let ids = Vec::from_iter(self.groups.iter().map(i32::to_string)).join(", ");
+            write!(f, " ({ids}{})", if self.count > self.groups.len() { ", …" } else { "" })?;
+        }
+        write!(f, ": {}", self.advice)
+    }
+}
+
+/// What one replica reports in its own words.
+pub fn complaints(node: u32, group: &GroupStatus) -> impl Iterator<Item = String> {
+    let why = match &group.state {
+        GroupState::Failed { reason } => Some(format!("failed: {reason}")),
+        GroupState::Recovering => group.unavailable.clone().or(Some("recovering".to_owned())),
+        GroupState::Removing => Some("being removed".to_owned()),
+        GroupState::Running => group.unavailable.clone(),
+    };
+    // In PBFT a change may wait for other operators.
+    let is_primary = group.role == Role::Leader && group.consensus_protocol == "pbft";
+    let change = group.configuration.iter().filter(move |it| is_primary && it.changing);
+    let liars = (group.equivocations.iter())
+        .map(|it| format!("member {}, view {}: {}", it.member, it.view, Equivocation::ADVICE));
+    (why.into_iter().chain(change.map(|it| format!("its members change: {}", it.text))))
+        .chain(liars)
+        .map(move |why| format!("group {}, node {node}: {why}", group.id))
+}

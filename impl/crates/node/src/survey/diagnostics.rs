@@ -1,0 +1,116 @@
+//! Collects a node's [`Diagnostics`], without waking any group.
+
+use super::{NodeReport, Question, Surveyed};
+use crate::{Handle, open::millis, status::StatusView};
+use roadstead_base::{env::clock::unix_time, health::Diagnostics};
+use roadstead_kv::{self as kv, Asker, AuthRequest};
+use roadstead_rt::time::timeout;
+use roadstead_shard::Millis;
+use roadstead_spec::{
+    GroupId, NodeId,
+    cluster::{CATALOG, health::Resources},
+};
+use std::time::Duration;
+
+const KV: &str = "kv";
+/// A stalled disk must not hold up the report of it.
+const DISK_TIMEOUT: Duration = Duration::from_millis(250);
+
+impl Handle {
+    /// Whether authentication is enabled, according to this node's own data. A query of the default
+    /// group would count as load, and wait for a stalled state machine.
+    #[doc(hidden)]
+    pub async fn has_authentication(&self) -> bool {
+        if self.has_catalog() {
+            return self.is_auth_enabled();
+        }
+        let Some(&group) = self.routed_groups().first() else { return false };
+        let query = kv::Request::Auth(AuthRequest::Status).encode_for(&Asker::Node);
+        let Ok(Ok(bytes)) = timeout(DISK_TIMEOUT, self.stored_users(group, query)).await else {
+            return false;
+        };
+        matches!(kv::decode::<kv::Answer>(&bytes), Ok(Ok(kv::Response::Auth(it))) if it.enabled)
+    }
+
+    /// Those of a peer, or of this node. Releases before 0.4 have none.
+    #[doc(hidden)]
+    pub async fn diagnostics(
+        &self,
+        peer: Option<NodeId>,
+        has_authentication: bool,
+    ) -> Option<Diagnostics> {
+        let lists_kv_groups = has_authentication && !self.has_catalog();
+        let json: String =
+            self.survey(peer, Question::Diagnostics { lists_kv_groups }).await.ok()?;
+        let (mut found, routed): (Diagnostics, _) =
+            (serde_json::from_str(&json).ok()?, self.routed_groups());
+        if peer.is_none() {
+            let head = self.with_catalog(|catalog| {
+                let groups = catalog.intent.groups().iter().take_while(|_| has_authentication);
+                let public = groups.filter(|(_, it)| it.is_listed() && it.is_public);
+                found.open.extend(public.filter(|it| it.1.service == KV).map(|it| *it.0));
+                catalog.head
+            });
+            found.head = self.has_catalog().then(|| head.unwrap_or_default());
+            let conditions = self.conditions();
+            found.faults.extend(conditions.troubles().map(|(id, it)| (id, it.fault())));
+            found.routed.clone_from(&routed);
+        }
+        found.open.retain(|id| !routed.contains(id));
+        Some(found)
+    }
+}
+
+impl NodeReport {
+    /// Its disk and certificates, as of now.
+    #[doc(hidden)]
+    pub fn resources(&self) -> Resources {
+        let (mut it, now) = (Resources::default(), unix_time().as_secs() as i64);
+        (it.free_bytes, it.reserve_bytes) = (self.disk_free_bytes, self.reserve_bytes);
+        it.sync_ms = (self.sync_seconds[1] * 1e3) as u64;
+        it.expiry_seconds = self.certificates_end.map(|end| Some(i64::try_from(end?).ok()? - now));
+        it
+    }
+}
+
+impl Surveyed {
+    /// Keeps the few groups that diagnostics list, so that a survey need not look at all others.
+    /// `founders` is given for a group that has had a forced recovery.
+    pub(crate) fn note_members(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        leads_change: bool,
+        founders: Option<usize>,
+    ) {
+        let since = self.changing.remove(&group).unwrap_or(now);
+        self.changing.extend(leads_change.then_some((group, since)));
+        self.recovered.remove(&group);
+        self.recovered.extend(founders.map(|count| (group, count)));
+    }
+}
+
+impl StatusView<'_> {
+    pub(super) fn diagnostics(&self, lists_kv_groups: bool) -> Diagnostics {
+        let (mut found, now) = (Diagnostics::default(), millis(self.started));
+        for record in self.registry.groups() {
+            if record.service == CATALOG {
+                found.catalogs.extend(self.shard.status(record.group));
+                let trouble = self.shard.summary(record.group).and_then(|it| it.trouble);
+                found.faults.extend(trouble.map(|it| (record.group, it.fault())));
+            } else if lists_kv_groups && record.service == KV {
+                found.open.push(record.group);
+            }
+        }
+        found.changes.extend(self.surveyed.changing.iter().filter_map(|(&group, since)| {
+            let status = self.shard.status(group)?;
+            let voters = status.configuration.filter(|it| it.changing)?.voters.into_iter();
+            let joining = voters.filter(|it| !status.members.contains(it)).map(NodeId);
+            Some((group, (now.0.saturating_sub(since.0), joining.collect())))
+        }));
+        (found.peers, found.named_alarms) = (self.status().peers, self.named_alarms());
+        found.resources = self.report().resources();
+        found.recovered.clone_from(&self.surveyed.recovered);
+        found
+    }
+}
