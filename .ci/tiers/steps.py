@@ -57,6 +57,8 @@ def simulate(programs: str, options: str, first: int, last: int) -> str:
 
 
 SIMULATIONS = {
+    "--controller": 60,
+    "--controller --liveness": 60,
     "--protocol raft": 300,
     "--protocol pbft": 100,
     "--members": 100,
@@ -201,7 +203,7 @@ ALWAYS = [
         "sim-short",
         "some seeds of the simulation",
         f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}; "
-        + "; ".join(simulate(DEBUG, it, 1, 1) for it in ("--etcd", "--library", "--admin")),
+        + "; ".join(simulate(DEBUG, it, 1, 1) for it in ("--etcd", "--library", "--admin", "--controller")),
         10,
         BUILT,
         beside=True,
